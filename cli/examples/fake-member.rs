@@ -9,7 +9,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 
-use quorate_plan::testing::sound_member;
+use quorate_plan::testing::healthy_member;
 use quorate_wire::{MemberState, MemberStatus};
 use rustix::fs::{FlockOperation, flock};
 
@@ -64,7 +64,7 @@ fn answer(mut stream: TcpStream, unready: bool, name: &str) -> std::io::Result<(
                 name: name.to_owned(),
                 state: MemberState::Empty,
                 ready: !unready,
-                ..sound_member()
+                ..healthy_member()
             })?,
         ),
         _ => ("404 Not Found", String::new()),

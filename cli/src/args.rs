@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::builder::{EnumValueParser, OsStringValueParser, PossibleValue, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use super::TopicsArgs;
+use super::KafkaArgs;
 use crate::completion::CompletionArgs;
 use crate::label_selector::LabelSelector;
 use crate::template::Template;
@@ -108,7 +108,7 @@ pub(crate) enum Command {
         visible_alias = "log",
         after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers"
     )]
-    Kafka(TopicsArgs),
+    Kafka(KafkaArgs),
     /// Injects faults into a resource of the running `up`.
     #[command(
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"

@@ -3,16 +3,18 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use quorate_local::{Control, ControlError, Difference, ResourceType, Writers, dry_run, sorts};
+use quorate_local::{
+    Control, ControlError, Difference, ResourceType, Writers, dry_run, resource_types,
+};
 use serde_json::Value;
 
 use crate::args::{ApplyArgs, DeleteArgs, DryRun, ScaleArgs};
-use crate::get::one;
+use crate::get::named_target;
 use crate::manifest::{self, label};
 use crate::selection::queries;
 
 /// How long a deletion may take before a notice is printed.
-const PATIENCE: Duration = Duration::from_secs(3);
+const SLOW_DELETE_NOTICE: Duration = Duration::from_secs(3);
 
 /// `control` may be `None` only for a client dry run.
 pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow::Result<()> {
@@ -27,7 +29,7 @@ pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow
         let outcome = match (control, args.dry_run) {
             (Some(control), DryRun::None) => control.apply(document).await,
             _ => match dry_run(control, document).await {
-                Err(ControlError::NothingRuns(_)) if args.dry_run == DryRun::Client => {
+                Err(ControlError::NotRunning(_)) if args.dry_run == DryRun::Client => {
                     dry_run(None, document).await
                 }
                 outcome => outcome,
@@ -36,17 +38,17 @@ pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow
         match outcome {
             Ok((applied, difference)) => {
                 println!("{label} {}{suffix}", format!("{applied:?}").to_lowercase());
-                tell(&difference);
+                print_difference(&difference);
             }
-            Err(error @ ControlError::NothingRuns(_)) => return Err(error.into()),
-            Err(error) => tally.fault(format!("{label}: {error}")),
+            Err(error @ ControlError::NotRunning(_)) => return Err(error.into()),
+            Err(error) => tally.record_error(format!("{label}: {error}")),
         }
     }
-    tally.end("applied")
+    tally.finish("applied")
 }
 
 /// Prints the changed fields, and the warnings to standard error.
-pub(crate) fn tell(difference: &Difference) {
+pub(crate) fn print_difference(difference: &Difference) {
     for field in &difference.fields {
         println!("  {field}");
     }
@@ -56,12 +58,12 @@ pub(crate) fn tell(difference: &Difference) {
 }
 
 pub(crate) async fn scale(control: &Control, args: &ScaleArgs) -> anyhow::Result<()> {
-    let (resource, name) = one(&args.kind, args.name.as_deref())?;
+    let (resource, name) = named_target(&args.kind, args.name.as_deref())?;
     let difference = control
         .scale(resource, &args.namespace, name, args.replicas)
         .await?;
     println!("{}/{name} scaled", resource.singular);
-    tell(&difference);
+    print_difference(&difference);
     // A kind may have a `spec.replicas` that is not its size.
     let field = resource.replicas_path().unwrap_or_default().join(".");
     let object = control.get(resource, Some(&args.namespace), Some(name));
@@ -110,9 +112,9 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
         let metadata = &document["metadata"];
         let namespace = metadata["namespace"].as_str().unwrap_or(&args.namespace);
         let name = metadata["name"].as_str().unwrap_or_default();
-        match sorts().writable(document) {
+        match resource_types().writable_type(document) {
             Ok(resource) => targets.push((resource, namespace, name.to_owned())),
-            Err(error) => tally.fault(format!("{}: {error}", label(document))),
+            Err(error) => tally.record_error(format!("{}: {error}", label(document))),
         }
     }
     for (resource, namespace, name) in targets {
@@ -120,11 +122,11 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
             Ok(()) => println!("{}/{name} deleted", resource.singular),
             // It was deleted since it was listed, for example with its owner.
             Err(ControlError::Refused { code: 404, .. }) if args.selector.is_some() => {}
-            Err(error @ ControlError::NothingRuns(_)) => return Err(error.into()),
-            Err(error) => tally.fault(format!("{}/{name}: {error}", resource.singular)),
+            Err(error @ ControlError::NotRunning(_)) => return Err(error.into()),
+            Err(error) => tally.record_error(format!("{}/{name}: {error}", resource.singular)),
         }
     }
-    tally.end("deleted")
+    tally.finish("deleted")
 }
 
 async fn delete_one(
@@ -137,23 +139,23 @@ async fn delete_one(
     let before = control.get(resource, Some(namespace), Some(name)).await?;
     control.delete(resource, namespace, name).await?;
     if wait {
-        gone(control, resource, namespace, &before).await?;
+        wait_deleted(control, resource, namespace, &before).await?;
     }
     Ok(())
 }
 
 /// Waits until the object with this UID no longer exists.
-async fn gone(
+async fn wait_deleted(
     control: &Control,
     resource: &ResourceType,
     namespace: &str,
     object: &Value,
 ) -> Result<(), ControlError> {
     let name = object["metadata"]["name"].as_str();
-    let (begun, mut told) = (Instant::now(), false);
+    let (started, mut notified) = (Instant::now(), false);
     loop {
-        if !told && begun.elapsed() > PATIENCE {
-            told = true;
+        if !notified && started.elapsed() > SLOW_DELETE_NOTICE {
+            notified = true;
             eprintln!(
                 "waiting for deletion: a claim and its data are deleted only after the pod that uses it (Ctrl-C stops waiting, not the deletion)"
             );

@@ -1,22 +1,22 @@
 //! `quorate describe`: prints an object with its conditions, pods and events.
 
-use quorate_local::{Control, sorts};
+use quorate_local::{Control, resource_types};
 use serde_json::{Value, json};
 
 use crate::args::ObjectArgs;
-use crate::get::{lines, one, print, rows, yaml};
+use crate::get::{lines, named_target, print, rows, yaml};
 
 pub(crate) async fn describe(control: &Control, args: ObjectArgs) -> anyhow::Result<()> {
-    let (resource, name) = one(&args.kind, args.name.as_deref())?;
+    let (resource, name) = named_target(&args.kind, args.name.as_deref())?;
     let object = control
         .get(resource, Some(&args.namespace), Some(name))
         .await?;
     let list = async |kind: &str| -> anyhow::Result<Vec<Value>> {
-        let Some(sort) = sorts().named(kind) else {
+        let Some(sort) = resource_types().named(kind) else {
             return Ok(Vec::new());
         };
-        let answer = control.get(sort, Some(&args.namespace), None).await?;
-        Ok(answer["items"].as_array().cloned().unwrap_or_default())
+        let response = control.get(sort, Some(&args.namespace), None).await?;
+        Ok(response["items"].as_array().cloned().unwrap_or_default())
     };
     let uid = &object["metadata"]["uid"];
     let owns = |owner: &Value, item: &Value| {
@@ -54,7 +54,7 @@ pub(crate) async fn describe(control: &Control, args: ObjectArgs) -> anyhow::Res
 
     let mut text = head(&object)?;
     for (title, kind, items) in [("Pods", "pods", pods), ("Events", "events", events)] {
-        if let Some(sort) = sorts().named(kind).filter(|_| !items.is_empty()) {
+        if let Some(sort) = resource_types().named(kind).filter(|_| !items.is_empty()) {
             text += &section(title, &lines(&rows(sort, &items, true, false)));
         }
     }
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_stand_in_a_table_of_their_own() {
+    fn conditions_are_printed_as_a_table() {
         let text = head(&json!({
             "kind": "K",
             "metadata": { "name": "a", "resourceVersion": "1" },

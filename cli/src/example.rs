@@ -1,7 +1,7 @@
 //! `quorate example`: prints the example resource of a kind. The examples are compiled in, so no checkout is needed.
 
 use anyhow::Context;
-use quorate_local::{ResourceType, sorts};
+use quorate_local::{ResourceType, resource_types};
 
 use crate::args::ExampleArgs;
 use crate::get::{lines, print};
@@ -22,7 +22,7 @@ pub(crate) fn example(args: &ExampleArgs) -> anyhow::Result<()> {
 
 /// Every kind with its example.
 fn examples() -> impl Iterator<Item = (&'static ResourceType, &'static str)> {
-    sorts().iter().filter_map(|sort| {
+    resource_types().iter().filter_map(|sort| {
         let kind_line = format!("\nkind: {}\n", sort.kind);
         let text = EXAMPLES.into_iter().find(|text| text.contains(&kind_line));
         Some((sort, text?))
@@ -31,7 +31,7 @@ fn examples() -> impl Iterator<Item = (&'static ResourceType, &'static str)> {
 
 /// The example of a kind, by any name that `quorate get` accepts, with or without hyphens.
 fn find(name: &str) -> anyhow::Result<&'static str> {
-    let wanted = sorts().named(&name.replace('-', ""));
+    let wanted = resource_types().named(&name.replace('-', ""));
     let found = examples().find(|(sort, _)| wanted.is_some_and(|wanted| wanted.kind == sort.kind));
     found.map(|(_, text)| text).with_context(|| {
         let kinds: Vec<_> = examples().map(|(sort, _)| sort.singular.as_str()).collect();
@@ -58,13 +58,13 @@ mod tests {
 
     #[test]
     fn every_kind_has_an_example_under_each_of_its_names() {
-        for sort in sorts().iter() {
+        for sort in resource_types().iter() {
             let Some(kind) = sort.custom else { continue };
-            let file = format!("../examples/{}.yaml", kind.marks().app);
+            let file = format!("../examples/{}.yaml", kind.kind_names().app);
             let expected = std::fs::read_to_string(file).unwrap();
             let names = [&sort.kind, &sort.singular, &sort.plural].into_iter();
             let names = names.chain(&sort.short).map(String::as_str);
-            for name in names.chain([kind.marks().app]) {
+            for name in names.chain([kind.kind_names().app]) {
                 assert_eq!(find(name).unwrap(), expected, "{name}");
             }
         }

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use anyhow::{Context, bail, ensure};
 use jiff::Timestamp;
-use quorate_local::{Control, ResourceType, sorts};
+use quorate_local::{Control, ResourceType, resource_types};
 use serde_json::{Value, json};
 
 use crate::args::{Format, GetArgs, Output};
@@ -30,7 +30,7 @@ pub(crate) async fn get(control: &Control, args: GetArgs) -> anyhow::Result<()> 
         }
         objects.extend(found);
     }
-    objects.iter_mut().for_each(hide_managers);
+    objects.iter_mut().for_each(remove_managed_fields);
     match &args.output {
         _ if missing.len() == queries.len() => {}
         Some(output) if !args.is_table() => {
@@ -73,7 +73,7 @@ pub(crate) fn serialize(output: &Output, document: &Value) -> anyhow::Result<Str
         Output::Format(Format::Name) => {
             let items = document["items"].as_array();
             let items = items.map_or(std::slice::from_ref(document), Vec::as_slice);
-            let name = |item| Some(qualified_name(sorts().of_object(item)?, item) + "\n");
+            let name = |item| Some(qualified_name(resource_types().of_object(item)?, item) + "\n");
             Ok(items.iter().filter_map(name).collect())
         }
         Output::Format(Format::Json | Format::Wide) => {
@@ -86,7 +86,7 @@ pub(crate) fn serialize(output: &Output, document: &Value) -> anyhow::Result<Str
 fn tables(objects: &[Value], args: &GetArgs, qualify: bool) -> String {
     let groups = objects.chunk_by(|a, b| a["kind"] == b["kind"]);
     let tables = groups.filter_map(|items| {
-        let resource = sorts().of_object(items.first()?)?;
+        let resource = resource_types().of_object(items.first()?)?;
         let mut table = rows(resource, items, args.is_wide(), args.all_namespaces);
         if qualify {
             for (row, item) in table.iter_mut().skip(1).zip(items) {
@@ -100,7 +100,7 @@ fn tables(objects: &[Value], args: &GetArgs, qualify: bool) -> String {
 }
 
 /// Removes `managedFields`, as kubectl does.
-pub(crate) fn hide_managers(object: &mut Value) {
+pub(crate) fn remove_managed_fields(object: &mut Value) {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.remove("managedFields");
     }
@@ -124,7 +124,7 @@ pub(crate) fn target<'a>(
         "the name is empty; write KIND NAME or KIND/NAME"
     );
     let known = || {
-        sorts()
+        resource_types()
             .iter()
             .map(|resource| resource.plural.as_str())
             .collect::<Vec<_>>()
@@ -136,7 +136,7 @@ pub(crate) fn target<'a>(
 }
 
 /// Like [`target`], but the name is required.
-pub(crate) fn one<'a>(
+pub(crate) fn named_target<'a>(
     kind: &'a str,
     name: Option<&'a str>,
 ) -> anyhow::Result<(&'static ResourceType, &'a str)> {
@@ -223,16 +223,16 @@ mod tests {
 
     #[test]
     fn an_object_is_named_in_either_way() {
-        assert_eq!(one("po/a", None).unwrap().1, "a");
-        assert_eq!(one("pods", Some("a")).unwrap().0.kind, "Pod");
-        assert!(one("po/a", Some("b")).is_err());
+        assert_eq!(named_target("po/a", None).unwrap().1, "a");
+        assert_eq!(named_target("pods", Some("a")).unwrap().0.kind, "Pod");
+        assert!(named_target("po/a", Some("b")).is_err());
         assert!(
-            one("pods", None)
+            named_target("pods", None)
                 .unwrap_err()
                 .to_string()
                 .contains("pod NAME")
         );
-        let unknown = one("nodes", Some("a")).err().unwrap().to_string();
+        let unknown = named_target("nodes", Some("a")).err().unwrap().to_string();
         assert!(
             unknown.contains("nodes") && unknown.contains("pods"),
             "{unknown}"
@@ -245,7 +245,7 @@ mod tests {
             "metadata": { "name": "a-0", "annotations": { "quorate.dev/pid": "42" } },
             "status": { "reason": "Running", "podIP": "127.1.2.3", "containerStatuses": [{ "ready": true, "restartCount": 3 }] },
         });
-        let pods = sorts().named("pods").unwrap();
+        let pods = resource_types().named("pods").unwrap();
         let narrow = rows(pods, std::slice::from_ref(&pod), false, false);
         assert_eq!(narrow[1][..4], ["a-0", "true", "Running", "3"]);
         let wide = rows(pods, &[pod], true, false);

@@ -11,7 +11,7 @@ use rustix::termios::{
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 /// Short enough that a key press feels immediate.
-const PERIOD: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The last line of the table.
 pub(crate) const HINT: &str = "?: help   q: quit";
@@ -47,7 +47,7 @@ pub(crate) struct Keyboard(Option<Terminal>);
 /// A terminal in non-canonical mode without echo. Dropping it restores the previous mode.
 struct Terminal {
     before: Termios,
-    looks: Interval,
+    poll: Interval,
 }
 
 impl Keyboard {
@@ -57,7 +57,7 @@ impl Keyboard {
     }
 
     /// Whether keys can be read.
-    pub fn is_there(&self) -> bool {
+    pub fn is_available(&self) -> bool {
         self.0.is_some()
     }
 
@@ -67,7 +67,7 @@ impl Keyboard {
             return pending().await;
         };
         loop {
-            terminal.looks.tick().await;
+            terminal.poll.tick().await;
             if let Some(key) = Terminal::read() {
                 return key;
             }
@@ -87,9 +87,12 @@ impl Terminal {
         keys.special_codes[SpecialCodeIndex::VMIN] = 0;
         keys.special_codes[SpecialCodeIndex::VTIME] = 0;
         tcsetattr(stdin(), OptionalActions::Now, &keys).ok()?;
-        let mut looks = interval(PERIOD);
+        let mut looks = interval(POLL_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Some(Self { before, looks })
+        Some(Self {
+            before,
+            poll: looks,
+        })
     }
 
     fn read() -> Option<Key> {

@@ -11,25 +11,25 @@ use crate::keys::HINT;
 use crate::table::{GAP, align};
 
 /// How many printed lines are kept for redrawing after a resize.
-const KEPT: usize = 200;
+const SCROLLBACK_LINES: usize = 200;
 
 /// The minimum width of a truncated text cell, in characters.
-const WORDS: usize = 15;
+const MIN_TEXT_WIDTH: usize = 15;
 
 /// How long not-ready messages are hidden at startup. Problems that need the user are printed on their own line.
-const START: Duration = quorate_local::START.unsigned_abs();
+const STARTUP_GRACE: Duration = quorate_local::STARTUP_GRACE.unsigned_abs();
 
 /// The output of `up`.
 #[derive(Debug)]
 pub(crate) struct Screen {
     terminal: bool,
-    begun: Instant,
+    started: Instant,
     coloured: bool,
     /// Whether keyboard input is available.
     has_keys: bool,
     /// The terminal size when the table was last drawn.
     size: Size,
-    said: VecDeque<String>,
+    scrollback: VecDeque<String>,
     drawn: Vec<Line>,
     rows: Vec<MemberRow>,
 }
@@ -38,14 +38,14 @@ impl Screen {
     pub fn new(has_keys: bool) -> Self {
         Self {
             terminal: stdout().is_terminal(),
-            begun: Instant::now(),
+            started: Instant::now(),
             coloured: is_coloured(
                 std::env::var_os("NO_COLOR").as_deref(),
                 std::env::var_os("TERM").as_deref(),
             ),
             has_keys,
             size: Size::now(),
-            said: VecDeque::new(),
+            scrollback: VecDeque::new(),
             drawn: Vec::new(),
             rows: Vec::new(),
         }
@@ -62,9 +62,9 @@ impl Screen {
         let begin = self.clear(table.len());
         self.write(&(begin + line + "\n" + &joined(&table, self.coloured)));
         self.drawn = table;
-        self.said.push_back(line.to_owned());
-        if self.said.len() > KEPT {
-            self.said.pop_front();
+        self.scrollback.push_back(line.to_owned());
+        if self.scrollback.len() > SCROLLBACK_LINES {
+            self.scrollback.pop_front();
         }
     }
 
@@ -73,7 +73,7 @@ impl Screen {
     fn clear(&mut self, table: usize) -> String {
         let size = Size::now();
         if std::mem::replace(&mut self.size, size).width != size.width {
-            return anew(&self.said, table, size);
+            return redraw(&self.scrollback, table, size);
         }
         match table {
             0 => String::new(),
@@ -83,14 +83,14 @@ impl Screen {
 
     /// [`Screen::say`], prefixed with the elapsed time.
     pub fn step(&mut self, line: &str) {
-        self.say(&timed(self.begun.elapsed(), line));
+        self.say(&timed(self.started.elapsed(), line));
     }
 
     /// Shows the resources and the members as they are now.
     pub fn show(&mut self, resources: Vec<ResourceRow>, rows: Vec<MemberRow>) {
         if self.terminal {
             let width = Size::now().width;
-            let starts = self.begun.elapsed() < START;
+            let starts = self.started.elapsed() < STARTUP_GRACE;
             let table: Vec<Line> = resources
                 .iter()
                 .map(|row| resource(row, width, starts))
@@ -105,8 +105,8 @@ impl Screen {
         } else {
             let lines: String = rows
                 .iter()
-                .filter_map(|row| news(&self.rows, row))
-                .map(|line| timed(self.begun.elapsed(), &line))
+                .filter_map(|row| change_line(&self.rows, row))
+                .map(|line| timed(self.started.elapsed(), &line))
                 .collect();
             self.write(&lines);
         }
@@ -122,10 +122,10 @@ impl Screen {
 
 /// The display style of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mood {
-    Head,
+enum Style {
+    Header,
     Hint,
-    Well,
+    Healthy,
     Waiting,
     Bad,
 }
@@ -134,19 +134,19 @@ enum Mood {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Line {
     text: String,
-    mood: Mood,
+    style: Style,
 }
 
 impl Line {
     /// The text with its colour codes.
     fn shown(&self, coloured: bool) -> String {
-        let code = match self.mood {
+        let code = match self.style {
             _ if !coloured => return self.text.clone(),
-            Mood::Head => "1",
-            Mood::Hint => "2",
-            Mood::Well => "32",
-            Mood::Waiting => "33",
-            Mood::Bad => "31",
+            Style::Header => "1",
+            Style::Hint => "2",
+            Style::Healthy => "32",
+            Style::Waiting => "33",
+            Style::Bad => "31",
         };
         format!("\x1b[{code}m{}\x1b[0m", self.text)
     }
@@ -162,9 +162,9 @@ fn resource(row: &ResourceRow, width: usize, starts: bool) -> Line {
         "" | "default" => row.resource.clone(),
         namespace => format!("{namespace}/{}", row.resource),
     };
-    let (state, mood) = match row.ready {
-        true => ("ready", Mood::Well),
-        false => ("not ready", Mood::Waiting),
+    let (state, style) = match row.ready {
+        true => ("ready", Style::Healthy),
+        false => ("not ready", Style::Waiting),
     };
     let mut text = format!("{name}: {state}");
     let message = match starts && !row.ready {
@@ -177,23 +177,23 @@ fn resource(row: &ResourceRow, width: usize, starts: bool) -> Line {
         }
     }
     Line {
-        text: cut(&text, width),
-        mood,
+        text: truncate(&text, width),
+        style,
     }
 }
 
 fn hint(width: usize) -> Line {
     Line {
-        text: cut(HINT, width),
-        mood: Mood::Hint,
+        text: truncate(HINT, width),
+        style: Style::Hint,
     }
 }
 
-fn mood(row: &MemberRow) -> Mood {
+fn member_style(row: &MemberRow) -> Style {
     match (row.state.as_str(), row.ready) {
-        ("Running", true) => Mood::Well,
-        ("Running" | "Pending" | "Terminating" | "Stopped", _) => Mood::Waiting,
-        _ => Mood::Bad,
+        ("Running", true) => Style::Healthy,
+        ("Running" | "Pending" | "Terminating" | "Stopped", _) => Style::Waiting,
+        _ => Style::Bad,
     }
 }
 
@@ -203,7 +203,7 @@ fn table(rows: &[MemberRow], width: usize) -> Vec<Line> {
     let mut own: Vec<(&str, bool)> = Vec::new();
     for pair in rows.iter().flat_map(|row| &row.summary) {
         if own.iter().all(|(name, _)| *name != pair.name) {
-            own.push((&pair.name, pair.moves));
+            own.push((&pair.name, pair.is_volatile));
         }
     }
     let column = |name: &str, weight: u8, cell: &dyn Fn(&MemberRow) -> String| Column {
@@ -219,7 +219,7 @@ fn table(rows: &[MemberRow], width: usize) -> Vec<Line> {
             let pair = pairs.find(|pair| pair.name == name);
             pair.map(|pair| pair.value.clone()).unwrap_or_default()
         };
-        columns.push(column(name, if moves { FIGURES } else { 4 }, &value));
+        columns.push(column(name, if moves { COUNTER_WEIGHT } else { 4 }, &value));
     }
     let ready = |row: &MemberRow| if row.ready { "yes" } else { "no" }.to_owned();
     columns.extend([
@@ -229,16 +229,16 @@ fn table(rows: &[MemberRow], width: usize) -> Vec<Line> {
         column("address", 7, &|row| row.address.clone()),
         column("version", 2, &|row| row.version.clone()),
     ]);
-    let columns = fitting(columns, width);
+    let columns = fit_columns(columns, width);
     let lines: Vec<Vec<String>> = (0..=rows.len())
         .map(|line| columns.iter().map(|one| one.cells[line].clone()).collect())
         .collect();
-    let moods = std::iter::once(Mood::Head).chain(rows.iter().map(mood));
-    let lines = align(&lines).into_iter().zip(moods);
+    let styles = std::iter::once(Style::Header).chain(rows.iter().map(member_style));
+    let lines = align(&lines).into_iter().zip(styles);
     lines
-        .map(|(line, mood)| Line {
-            text: cut(&line, width),
-            mood,
+        .map(|(line, style)| Line {
+            text: truncate(&line, width),
+            style,
         })
         .collect()
 }
@@ -250,10 +250,10 @@ struct Column {
 }
 
 /// The weight of counters that change constantly. They matter less than a role.
-const FIGURES: u8 = 1;
+const COUNTER_WEIGHT: u8 = 1;
 
 /// The columns that fit, chosen by descending weight. Text that exceeds the remaining width is truncated.
-fn fitting(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
+fn fit_columns(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
     let mut order: Vec<usize> = (0..columns.len()).collect();
     order.sort_by_key(|&column| std::cmp::Reverse(columns[column].weight));
     let mut left = width + GAP;
@@ -263,14 +263,14 @@ fn fitting(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
         let Column { weight, cells } = &mut columns[column];
         let widest = cells.iter().map(|cell| cell.chars().count().max(1)).max();
         let needed = widest.unwrap_or(0) + GAP;
-        let is_cut = needed > left && needed > GAP + WORDS && left >= GAP + WORDS;
+        let is_cut = needed > left && needed > GAP + MIN_TEXT_WIDTH && left >= GAP + MIN_TEXT_WIDTH;
         if is_cut {
             cells
                 .iter_mut()
-                .for_each(|cell| *cell = cut(cell, left - GAP));
+                .for_each(|cell| *cell = truncate(cell, left - GAP));
         }
         // The name column is always shown. Counters are shown only if no more important column was dropped.
-        let fits = needed <= left && (*weight > FIGURES || !lacks);
+        let fits = needed <= left && (*weight > COUNTER_WEIGHT || !lacks);
         if fits || is_cut || left == width + GAP {
             shown[column] = true;
             left = left.saturating_sub(needed);
@@ -284,10 +284,10 @@ fn fitting(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
 }
 
 /// A log line if the member changed, ignoring counters.
-fn news(before: &[MemberRow], row: &MemberRow) -> Option<String> {
+fn change_line(before: &[MemberRow], row: &MemberRow) -> Option<String> {
     let steady = |row: &MemberRow| {
         let mut row = row.clone();
-        row.summary.retain(|pair| !pair.moves);
+        row.summary.retain(|pair| !pair.is_volatile);
         row
     };
     let old = before
@@ -328,9 +328,9 @@ fn name(row: &MemberRow) -> String {
 }
 
 /// Clears the terminal, and reprints the last lines that fit above the table.
-fn anew(said: &VecDeque<String>, table: usize, size: Size) -> String {
+fn redraw(scrollback: &VecDeque<String>, table: usize, size: Size) -> String {
     let mut room = size.height.saturating_sub(table + 1);
-    let lines = said.iter().rev().take_while(|line| {
+    let lines = scrollback.iter().rev().take_while(|line| {
         let rows = line.chars().count().div_ceil(size.width).max(1);
         let fits = rows <= room;
         room = room.saturating_sub(rows);
@@ -351,7 +351,7 @@ fn joined(lines: &[Line], coloured: bool) -> String {
 }
 
 /// Truncates with an ellipsis. A wrapped line would take two rows and shift the table on every redraw.
-fn cut(line: &str, width: usize) -> String {
+fn truncate(line: &str, width: usize) -> String {
     if line.chars().count() <= width {
         return line.to_owned();
     }
@@ -393,7 +393,7 @@ mod tests {
             state: "Running".into(),
             summary: vec![
                 SummaryPair::steady("role", role),
-                SummaryPair::moving("commit", commit),
+                SummaryPair::volatile("commit", commit),
             ],
             ready: true,
             ..MemberRow::default()
@@ -401,27 +401,31 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_printed_when_a_member_changed_and_not_when_it_only_went_on() {
+    fn a_state_change_is_printed_and_a_counter_change_is_not() {
         let before = [row("Follower", 1)];
-        assert_eq!(news(&before, &row("Follower", 2)), None);
-        let line = news(&before, &row("Leader", 2)).unwrap();
+        assert_eq!(change_line(&before, &row("Follower", 2)), None);
+        let line = change_line(&before, &row("Leader", 2)).unwrap();
         assert!(
             line.starts_with("a-0: Running role Leader, ready"),
             "{line}"
         );
-        assert!(news(&[], &row("Leader", 2)).is_some());
+        assert!(change_line(&[], &row("Leader", 2)).is_some());
         // The same name in another namespace.
         let elsewhere = MemberRow {
             namespace: "n".into(),
             ..row("Leader", 2)
         };
         let both = [row("Follower", 2), elsewhere.clone()];
-        assert_eq!(news(&both, &elsewhere), None);
-        assert!(news(&before, &elsewhere).unwrap().starts_with("n/a-0: "));
+        assert_eq!(change_line(&both, &elsewhere), None);
+        assert!(
+            change_line(&before, &elsewhere)
+                .unwrap()
+                .starts_with("n/a-0: ")
+        );
     }
 
     #[test]
-    fn the_table_has_a_column_for_each_thing_that_any_member_says_of_itself() {
+    fn the_table_has_a_column_for_every_summary_field() {
         let silent = MemberRow {
             pod: "a-1".into(),
             ..MemberRow::default()
@@ -433,12 +437,12 @@ mod tests {
         ];
         assert_eq!(heads, expected);
         assert!(lines[1].text.contains("Leader") && lines[1].text.contains('7'));
-        let moods: Vec<_> = lines.iter().map(|line| line.mood).collect();
-        assert_eq!(moods, [Mood::Head, Mood::Well, Mood::Bad]);
+        let styles: Vec<_> = lines.iter().map(|line| line.style).collect();
+        assert_eq!(styles, [Style::Header, Style::Healthy, Style::Bad]);
     }
 
     #[test]
-    fn a_narrow_terminal_loses_what_one_misses_least_and_sees_where_it_is_cut() {
+    fn a_narrow_terminal_drops_minor_columns_and_marks_truncation() {
         let mut member = row("Leader", 7);
         member.address = "127.0.0.2:7070".into();
         let heads = |member: &MemberRow, width: usize| {
@@ -461,7 +465,7 @@ mod tests {
         member.state = "Damaged: its log lacks entries that it had acknowledged".into();
         assert_eq!(heads(&member, 60), ["MEMBER", "STATE", "READY", "ADDRESS"]);
         assert_eq!(heads(&member, 40), ["MEMBER", "ROLE", "READY", "ADDRESS"]);
-        assert_eq!(cut("äbc", 2), "ä\u{2026}");
+        assert_eq!(truncate("äbc", 2), "ä\u{2026}");
         let row = ResourceRow {
             resource: "k/a".into(),
             reason: "NoLeader".into(),
@@ -474,9 +478,10 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_of_another_width_shows_the_last_lines_that_fit_above_the_table() {
-        let said = VecDeque::from(["one", "two", "a line of 20 letters", "end"].map(String::from));
-        let shown = |width, height| anew(&said, 3, Size { width, height });
+    fn a_resize_reprints_the_last_lines_that_fit() {
+        let scrollback =
+            VecDeque::from(["one", "two", "a line of 20 letters", "end"].map(String::from));
+        let shown = |width, height| redraw(&scrollback, 3, Size { width, height });
         let clear = "\x1b[H\x1b[2J";
         assert_eq!(
             shown(80, 24),
@@ -489,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_are_off_by_no_color_and_on_a_terminal_that_has_none() {
+    fn no_color_and_dumb_terminals_disable_colours() {
         let coloured = |no_color: Option<&str>, term: Option<&str>| {
             is_coloured(no_color.map(OsStr::new), term.map(OsStr::new))
         };
@@ -498,7 +503,7 @@ mod tests {
         assert!(!coloured(None, Some("dumb")) && !coloured(None, None));
         let line = Line {
             text: "a".into(),
-            mood: Mood::Bad,
+            style: Style::Bad,
         };
         assert_eq!(line.shown(false), "a");
         assert_eq!(line.shown(true), "\x1b[31ma\x1b[0m");

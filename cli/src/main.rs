@@ -9,6 +9,7 @@ mod completion;
 mod demo;
 mod describe;
 mod example;
+mod fault_journal;
 mod get;
 mod jsonpath;
 mod keys;
@@ -22,7 +23,6 @@ mod selection;
 mod table;
 mod tally;
 mod template;
-mod undo;
 mod up;
 mod version;
 mod wait;
@@ -33,16 +33,16 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Parser;
-use quorate_local::{Control, StateDir, become_member, default_state_dir};
+use quorate_local::{Control, StateDir, default_state_dir, exec_member};
 
 use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
-use commit_log::{TopicsArgs, log};
+use commit_log::{KafkaArgs, kafka};
 
 fn main() -> ExitCode {
     let quorate = Quorate::parse();
     if let Command::Launch { folder } = &quorate.command {
         // Before any thread exists, because this process is about to exec the member.
-        let (code, message) = become_member(folder);
+        let (code, message) = exec_member(folder);
         eprintln!("quorate: {message}");
         return ExitCode::from(u8::try_from(code).unwrap_or(1));
     }
@@ -85,7 +85,7 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
             Command::Wait(args) => wait::wait(&control(&state)?, &args).await,
             Command::Delete(args) => change::delete(&control(&state)?, &args).await,
             Command::Logs(args) => logs(&control(&state)?, &args).await,
-            Command::Kafka(args) => log(control(&state), args).await,
+            Command::Kafka(args) => kafka(control(&state), args).await,
             Command::Chaos(args) => chaos::chaos(&control(&state)?, args).await,
             Command::Demo(args) => demo::demo(args).await,
             Command::Version(args) => version::version(|| optional_control(&state), &args).await,
@@ -114,11 +114,11 @@ fn state_path(state: &StateArgs) -> anyhow::Result<std::path::PathBuf> {
 fn control(state: &StateArgs) -> anyhow::Result<Control> {
     let path = state_path(state)?;
     if !path.exists() {
-        return Err(quorate_local::ControlError::NothingRuns(path).into());
+        return Err(quorate_local::ControlError::NotRunning(path).into());
     }
     let dir = StateDir::existing(&path)?;
-    for words in undo::undo(&dir.faults()) {
-        warn(&words);
+    for text in fault_journal::revert_abandoned(&dir.faults()) {
+        warn(&text);
     }
     Ok(Control::new(dir, warn))
 }
@@ -131,8 +131,8 @@ fn optional_control(state: &StateArgs) -> anyhow::Result<Option<Control>> {
         .transpose()
 }
 
-fn warn(words: &str) {
-    let _ = writeln!(std::io::stderr(), "Warning: {words}");
+fn warn(text: &str) {
+    let _ = writeln!(std::io::stderr(), "Warning: {text}");
 }
 
 async fn logs(control: &Control, args: &LogsArgs) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ mod yaml;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use quorate_local::{Schemas, sorts};
+use quorate_local::{Schemas, resource_types};
 use serde_json::Value;
 
 use crate::tally::{Tally, shorten};
@@ -44,7 +44,7 @@ pub(crate) fn read(paths: &[PathBuf]) -> anyhow::Result<Manifest> {
 /// KIND/NAME of a document.
 pub(crate) fn label(document: &Value) -> String {
     let kind = document["kind"].as_str().unwrap_or_default();
-    let kind = sorts()
+    let kind = resource_types()
         .named(kind)
         .map_or(kind, |resource| resource.singular.as_str());
     match document["metadata"]["name"].as_str() {
@@ -62,8 +62,10 @@ impl Manifest {
 
     /// The documents, and a tally for them and `others` more requests, in which the faults have already failed.
     pub fn tallied(self, others: usize) -> (Vec<Value>, Tally) {
-        let mut tally = Tally::of(others + self.documents.len() + self.faults.len());
-        self.faults.into_iter().for_each(|words| tally.fault(words));
+        let mut tally = Tally::new(others + self.documents.len() + self.faults.len());
+        self.faults
+            .into_iter()
+            .for_each(|words| tally.record_error(words));
         (self.documents, tally)
     }
 }

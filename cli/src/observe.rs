@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use quorate_faults::signal;
-use quorate_local::{Node, StateDir, followed, heed, scraped};
+use quorate_local::{Node, StateDir, monitored_resources, poll_error_budgets, scrape_targets};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -21,11 +21,11 @@ use tokio::task::JoinHandle;
 const PROGRAM: &str = "prometheus";
 const PAGE: &str = include_str!("observe/page.html");
 /// The scrape and evaluation interval. It is short because both are cheap on one machine, and a user is watching.
-const EVERY: &str = "5s";
+const SCRAPE_INTERVAL: &str = "5s";
 /// The file that records Prometheus's address.
-const ADDRESS: &str = "address";
+const ADDRESS_FILE: &str = "address";
 /// How often targets and specs are checked for changes.
-const LOOKS: Duration = Duration::from_secs(2);
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Checks that Prometheus can be started, before anything else is.
 pub(crate) fn check(address: SocketAddr) -> anyhow::Result<()> {
@@ -43,7 +43,7 @@ pub(crate) fn check(address: SocketAddr) -> anyhow::Result<()> {
 
 /// The last recorded Prometheus address of this state folder. It may be stale.
 pub(crate) fn address(dir: &StateDir) -> Option<SocketAddr> {
-    let address = fs::read_to_string(dir.observe().join(ADDRESS)).ok()?;
+    let address = fs::read_to_string(dir.observe().join(ADDRESS_FILE)).ok()?;
     address.parse().ok()
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Observer {
     address: SocketAddr,
     process: Child,
     /// The task that feeds SLO state to rollouts and autoscaling.
-    heeded: JoinHandle<()>,
+    slo_task: JoinHandle<()>,
     /// The specs from which the rules and dashboards were generated.
     specs: Vec<[Value; 2]>,
     scraped: Value,
@@ -68,12 +68,12 @@ impl Observer {
         fs::create_dir_all(&page).with_context(|| format!("cannot create {}", page.display()))?;
         fs::write(page.join("index.html"), PAGE)?;
         runbooks::write(&page.join("runbooks")).context("cannot write the runbooks")?;
-        fs::write(folder.join(ADDRESS), address.to_string())?;
-        let (specs, scraped) = (specs(node), scraped(node));
+        fs::write(folder.join(ADDRESS_FILE), address.to_string())?;
+        let (specs, scraped) = (specs(node), scrape_targets(node));
         write_rules(&folder, node, address)?;
         write(&folder, "scraped.json", &scraped)?;
         let configuration = json!({
-            "global": { "scrape_interval": EVERY, "scrape_timeout": "2s", "evaluation_interval": EVERY },
+            "global": { "scrape_interval": SCRAPE_INTERVAL, "scrape_timeout": "2s", "evaluation_interval": SCRAPE_INTERVAL },
             "rule_files": ["rules.json"],
             "scrape_configs": [{
                 "job_name": "members",
@@ -101,20 +101,20 @@ impl Observer {
             folder,
             address,
             process,
-            heeded: tokio::spawn(async move { heed(&heeding, address).await }),
+            slo_task: tokio::spawn(async move { poll_error_budgets(&heeding, address).await }),
             specs,
             scraped,
-            next: Instant::now() + LOOKS,
+            next: Instant::now() + SYNC_INTERVAL,
             has_ended: false,
         })
     }
 
     /// Updates the scrape targets and rules. Returns a message for the user, if any.
-    pub fn follow(&mut self, node: &Node) -> Option<String> {
+    pub fn poll(&mut self, node: &Node) -> Option<String> {
         if self.has_ended || Instant::now() < self.next {
             return None;
         }
-        self.next = Instant::now() + LOOKS;
+        self.next = Instant::now() + SYNC_INTERVAL;
         if let Ok(Some(status)) = self.process.try_wait() {
             self.has_ended = true;
             let log = self.folder.join("prometheus.log");
@@ -123,12 +123,12 @@ impl Observer {
                 log.display()
             ));
         }
-        let told = self.tell(node).err();
-        told.map(|error| format!("cannot update the Prometheus configuration: {error:#}"))
+        let failure = self.sync_config(node).err();
+        failure.map(|error| format!("cannot update the Prometheus configuration: {error:#}"))
     }
 
-    fn tell(&mut self, node: &Node) -> anyhow::Result<()> {
-        let scraped = scraped(node);
+    fn sync_config(&mut self, node: &Node) -> anyhow::Result<()> {
+        let scraped = scrape_targets(node);
         if self.scraped != scraped {
             write(&self.folder, "scraped.json", &scraped)?;
             self.scraped = scraped;
@@ -156,8 +156,8 @@ impl Display for Observer {
 
 impl Drop for Observer {
     fn drop(&mut self) {
-        self.heeded.abort();
-        let _ = fs::remove_file(self.folder.join(ADDRESS));
+        self.slo_task.abort();
+        let _ = fs::remove_file(self.folder.join(ADDRESS_FILE));
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -173,14 +173,14 @@ fn specs(node: &Node) -> Vec<[Value; 2]> {
 }
 
 fn write_rules(folder: &Path, node: &Node, address: SocketAddr) -> anyhow::Result<()> {
-    let followed = followed(node);
+    let followed = monitored_resources(node);
     let groups = followed.iter().flat_map(|resource| {
         let mut rules = resource.rules();
         let groups = rules["groups"].as_array_mut().map(std::mem::take);
         groups.unwrap_or_default()
     });
     let groups = groups.map(|mut group| {
-        group["interval"] = EVERY.into();
+        group["interval"] = SCRAPE_INTERVAL.into();
         runbooks::link(&mut group, &format!("http://{address}/user/runbooks"));
         group
     });

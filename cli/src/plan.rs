@@ -1,6 +1,9 @@
 //! `quorate plan`: a dry run that shows object diffs and member actions.
 
-use quorate_local::{Act, Changed, Control, ControlError, Doing, Forecast, from_nothing, sorts};
+use quorate_local::{
+    ActionKind, Control, ControlError, DryRunResult, ObjectDiff, PlannedAction, predict_creation,
+    resource_types,
+};
 use serde_json::Value;
 
 use crate::args::PlanArgs;
@@ -10,41 +13,43 @@ pub(crate) async fn plan(control: Option<&Control>, args: &PlanArgs) -> anyhow::
     let (documents, mut tally) = manifest::read(&args.files)?.warn().tallied(0);
     for document in &documents {
         let label = label(document);
-        match told(control, document).await {
-            Ok((forecast, beside)) => {
-                println!("{label}{beside}");
-                let sort = sorts().of_object(document);
-                let lines = match sort.is_some_and(|sort| sort.custom.is_some()) {
+        match plan_document(control, document).await {
+            Ok((forecast, note)) => {
+                println!("{label}{note}");
+                let resource_type = resource_types().of_object(document);
+                let lines = match resource_type
+                    .is_some_and(|resource_type| resource_type.custom.is_some())
+                {
                     true => lines(&forecast, args.whole),
                     false => object_lines(&forecast, args.whole),
                 };
                 println!("{}", lines.join("\n"));
             }
-            Err(error) => tally.fault(format!("{label}: {error}")),
+            Err(error) => tally.record_error(format!("{label}: {error}")),
         }
     }
-    tally.end("planned")
+    tally.finish("planned")
 }
 
 /// Plans against the running `up`, or against an empty state if there is none.
-async fn told(
+async fn plan_document(
     control: Option<&Control>,
     document: &Value,
-) -> Result<(Forecast, &'static str), ControlError> {
+) -> Result<(DryRunResult, &'static str), ControlError> {
     if let Some(control) = control {
         match control.forecast(document).await {
-            Err(ControlError::NothingRuns(_)) => {}
-            told => return Ok((told?, "")),
+            Err(ControlError::NotRunning(_)) => {}
+            reported => return Ok((reported?, "")),
         }
     }
-    let beside = " (no `quorate up` is running: everything is new)";
-    Ok((from_nothing(document)?, beside))
+    let note = " (no `quorate up` is running: everything is new)";
+    Ok((predict_creation(document)?, note))
 }
 
-fn object_lines(forecast: &Forecast, whole: bool) -> Vec<String> {
+fn object_lines(forecast: &DryRunResult, whole: bool) -> Vec<String> {
     let mut lines = vec!["  objects:".to_owned()];
     for changed in &forecast.objects {
-        lines.extend(of_object(changed, whole));
+        lines.extend(object_diff(changed, whole));
     }
     if forecast.objects.is_empty() {
         lines.push("    unchanged".to_owned());
@@ -52,18 +57,18 @@ fn object_lines(forecast: &Forecast, whole: bool) -> Vec<String> {
     lines
 }
 
-fn lines(forecast: &Forecast, whole: bool) -> Vec<String> {
+fn lines(forecast: &DryRunResult, whole: bool) -> Vec<String> {
     let mut lines = object_lines(forecast, whole);
     lines.push("  members:".to_owned());
     let acts = forecast
-        .acts
+        .actions
         .iter()
-        .map(|act| format!("    {}", of_act(act)));
+        .map(|act| format!("    {}", action_line(act)));
     lines.extend(acts);
-    if forecast.acts.is_empty() {
+    if forecast.actions.is_empty() {
         lines.push("    unchanged".to_owned());
     }
-    let ending = &forecast.ending;
+    let ending = &forecast.final_state;
     let then = if ending.is_ready {
         "then it is ready"
     } else {
@@ -73,64 +78,68 @@ fn lines(forecast: &Forecast, whole: bool) -> Vec<String> {
     lines
 }
 
-fn of_object(changed: &Changed, whole: bool) -> Vec<String> {
-    let Changed {
+fn object_diff(changed: &ObjectDiff, whole: bool) -> Vec<String> {
+    let ObjectDiff {
         object,
         is_new,
         lines,
     } = changed;
-    let mut told = match is_new {
+    let mut reported = match is_new {
         true => vec![format!("    {object} is created")],
         false => vec![format!("    {object} changes")],
     };
     if whole || !is_new {
-        told.extend(lines.lines().map(|line| format!("      {line}")));
+        reported.extend(lines.lines().map(|line| format!("      {line}")));
     }
-    told
+    reported
 }
 
-fn of_act(act: &Act) -> String {
-    let (to, why) = (act.to.as_deref().unwrap_or_default(), &act.why);
-    match &act.doing {
-        Doing::Start => format!("{to} starts: {why}"),
-        Doing::Restart => format!("{to} restarts: {why}"),
-        Doing::Leave => format!("{to} leaves: {why}"),
-        Doing::Act(name) => format!("{to}, {name}: {why}"),
-        Doing::Refuse(predicate) => format!("  refused by {predicate}: {why}"),
-        Doing::Ask => format!("the rollout pauses until you promote it: {why}"),
+fn action_line(act: &PlannedAction) -> String {
+    let (to, why) = (act.target.as_deref().unwrap_or_default(), &act.reason);
+    match &act.kind {
+        ActionKind::Start => format!("{to} starts: {why}"),
+        ActionKind::Restart => format!("{to} restarts: {why}"),
+        ActionKind::Leave => format!("{to} leaves: {why}"),
+        ActionKind::Action(name) => format!("{to}, {name}: {why}"),
+        ActionKind::Refuse(predicate) => format!("  refused by {predicate}: {why}"),
+        ActionKind::AwaitApproval => format!("the rollout pauses until you promote it: {why}"),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_local::Ending;
+    use quorate_local::FinalState;
 
     use super::*;
 
     #[test]
-    fn a_plan_says_what_changes_who_restarts_and_what_is_refused() {
-        let act = |doing, to: Option<&str>, why: &str| Act {
-            doing,
-            to: to.map(str::to_owned),
-            why: why.to_owned(),
+    fn a_plan_lists_changes_restarts_and_refusals() {
+        let act = |doing, to: Option<&str>, why: &str| PlannedAction {
+            kind: doing,
+            target: to.map(str::to_owned),
+            reason: why.to_owned(),
         };
-        let changed = |object: &str, is_new| Changed {
+        let changed = |object: &str, is_new| ObjectDiff {
             object: object.to_owned(),
             is_new,
             lines: "-a\n+b\n".to_owned(),
         };
-        let forecast = Forecast {
+        let forecast = DryRunResult {
             objects: vec![changed("Service a", true), changed("StatefulSet a", false)],
-            acts: vec![
-                act(Doing::Restart, Some("a-1"), "a-1 gets the new revision"),
-                act(Doing::Refuse("NoLeader".into()), None, "nobody leads"),
+            actions: vec![
+                act(
+                    ActionKind::Restart,
+                    Some("a-1"),
+                    "a-1 gets the new revision",
+                ),
+                act(ActionKind::Refuse("NoLeader".into()), None, "nobody leads"),
             ],
-            ending: Ending {
+            final_state: FinalState {
                 is_ready: false,
                 message: "nobody leads".to_owned(),
             },
         };
-        let told = lines(&forecast, false).join("\n");
+        let reported = lines(&forecast, false).join("\n");
         let expected = "  objects:
     Service a is created
     StatefulSet a changes
@@ -140,7 +149,7 @@ mod tests {
     a-1 restarts: a-1 gets the new revision
       refused by NoLeader: nobody leads
   then it is blocked before it matches the spec: nobody leads";
-        assert_eq!(told, expected);
+        assert_eq!(reported, expected);
         assert_eq!(lines(&forecast, true).len(), 11);
     }
 }

@@ -6,29 +6,29 @@ mod undo;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use quorate_local::{Control, ROLLOUT, ResourceType, Word};
+use quorate_local::{Control, ROLLOUT, ResourceType, RolloutVerb};
 use serde_json::Value;
 
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
-use crate::get::one;
+use crate::get::named_target;
 
 /// Longer than one reconcile takes.
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn rollout(control: &Control, args: RolloutArgs) -> anyhow::Result<()> {
-    let (word, object) = match args.command {
+    let (command, object) = match args.command {
         RolloutCommand::Status(object) => (None, object),
-        RolloutCommand::Promote(object) => (Some(Word::Promote), object),
-        RolloutCommand::Abort(object) => (Some(Word::Abort), object),
-        RolloutCommand::Retry(object) => (Some(Word::Retry), object),
+        RolloutCommand::Promote(object) => (Some(RolloutVerb::Promote), object),
+        RolloutCommand::Abort(object) => (Some(RolloutVerb::Abort), object),
+        RolloutCommand::Retry(object) => (Some(RolloutVerb::Retry), object),
         RolloutCommand::Restart(object) => return restart::restart(control, &object).await,
         RolloutCommand::Undo(object) => return undo::undo(control, &object).await,
     };
-    let mut status = look(control, &object).await?;
-    if let Some(word) = word {
-        status = say(control, &object, word, &status).await?;
+    let mut status = fetch_status(control, &object).await?;
+    if let Some(command) = command {
+        status = send_command(control, &object, command, &status).await?;
     }
-    println!("{}", told(&status));
+    println!("{}", status_line(&status));
     Ok(())
 }
 
@@ -37,7 +37,7 @@ async fn unpaused<'a>(
     control: &Control,
     args: &'a ObjectArgs,
 ) -> anyhow::Result<(&'static ResourceType, &'a str, Value)> {
-    let (resource, name) = one(&args.kind, args.name.as_deref())?;
+    let (resource, name) = named_target(&args.kind, args.name.as_deref())?;
     ensure!(
         resource.custom.is_some(),
         "{} have no rollouts of their own; name one of the resources that `quorate get quorate` lists",
@@ -54,50 +54,50 @@ async fn unpaused<'a>(
     Ok((resource, name, object))
 }
 
-async fn look(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {
-    let (resource, name) = one(&object.kind, object.name.as_deref())?;
+async fn fetch_status(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {
+    let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let namespace = Some(object.namespace.as_str());
     let found = control.get(resource, namespace, Some(name)).await?;
     Ok(found["status"].clone())
 }
 
 /// Sends a command for the current rollout step, and waits until the operator has acted on it.
-async fn say(
+async fn send_command(
     control: &Control,
     object: &ObjectArgs,
-    word: Word,
+    command: RolloutVerb,
     status: &Value,
 ) -> anyhow::Result<Value> {
-    let (resource, name) = one(&object.kind, object.name.as_deref())?;
+    let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let progress = |status: &Value| status["rollout"]["progress"].clone();
-    let asked = progress(status);
-    let since = asked["since"].as_str();
+    let before = progress(status);
+    let since = before["since"].as_str();
     let since = since.context("no canary rollout (spec.rollout) is in progress")?;
-    let phase = asked["phase"].as_str().unwrap_or_default();
-    let fits = match word {
-        Word::Promote => phase == "Paused",
-        Word::Retry => phase == "Paused" || phase == "RolledBack",
-        Word::Abort => phase != "RolledBack",
+    let phase = before["phase"].as_str().unwrap_or_default();
+    let fits = match command {
+        RolloutVerb::Promote => phase == "Paused",
+        RolloutVerb::Retry => phase == "Paused" || phase == "RolledBack",
+        RolloutVerb::Abort => phase != "RolledBack",
     };
     ensure!(
         fits,
         "there is nothing to {}: {}",
-        word.name(),
-        told(status)
+        command.name(),
+        status_line(status)
     );
-    let text = format!("{} {since}", word.name());
+    let text = format!("{} {since}", command.name());
     let namespace = &object.namespace;
     control
         .annotate(resource, namespace, name, (ROLLOUT, &text))
         .await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        let now = look(control, object).await?;
-        if progress(&now) != asked {
+        let now = fetch_status(control, object).await?;
+        if progress(&now) != before {
             return Ok(now);
         }
         ensure!(
-            begun.elapsed() < PATIENCE,
+            started.elapsed() < COMMAND_TIMEOUT,
             "the operator has not acted on the command yet: see `quorate describe`"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -105,7 +105,7 @@ async fn say(
 }
 
 /// The rollout status in one line.
-fn told(status: &Value) -> String {
+fn status_line(status: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let rollout = &status["rollout"];
     if rollout.is_null() {
@@ -139,22 +139,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_how_an_upgrade_stands() {
+    fn the_rollout_status_is_one_line() {
         let target = json!({ "image": "member:2" });
         let status = |progress: Value| {
             let rollout = json!({ "target": target, "updated": 1, "progress": progress });
             json!({ "stable": { "image": "member:1" }, "rollout": rollout })
         };
         assert_eq!(
-            told(&json!({ "stable": { "image": "member:1" } })),
+            status_line(&json!({ "stable": { "image": "member:1" } })),
             "no rollout in progress: all members run member:1"
         );
         assert_eq!(
-            told(&status(json!({ "phase": "Analysing", "step": 0 }))),
+            status_line(&status(json!({ "phase": "Analysing", "step": 0 }))),
             "member:2: Analysing in step 1, 1 members run it"
         );
         assert_eq!(
-            told(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
+            status_line(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
             "member:2 was rolled back: slow"
         );
     }

@@ -1,7 +1,7 @@
 //! The objects that a command line selects: `KIND[,KIND] [NAME...]` or `KIND/NAME...`, and a label selector.
 
 use anyhow::{Result, ensure};
-use quorate_local::{Control, ControlError, ResourceType, sorts};
+use quorate_local::{Control, ControlError, ResourceType, resource_types};
 use serde_json::Value;
 
 use crate::get::target;
@@ -87,7 +87,9 @@ pub(crate) fn queries<'a>(
 /// Splits a list of kinds, and expands the categories `quorate` and `all`.
 fn kinds(list: &str) -> Vec<&str> {
     let custom = || {
-        let custom = sorts().iter().filter(|resource| resource.custom.is_some());
+        let custom = resource_types()
+            .iter()
+            .filter(|resource| resource.custom.is_some());
         custom.map(|resource| resource.plural.as_str())
     };
     let expanded = list.split(',').flat_map(|kind| match kind {
@@ -97,7 +99,9 @@ fn kinds(list: &str) -> Vec<&str> {
     });
     let mut kinds = Vec::new();
     for kind in expanded {
-        let kind = sorts().named(kind).map_or(kind, |found| &found.plural);
+        let kind = resource_types()
+            .named(kind)
+            .map_or(kind, |found| &found.plural);
         if !kinds.contains(&kind) {
             kinds.push(kind);
         }
@@ -117,8 +121,8 @@ pub(crate) fn qualified_name(resource: &ResourceType, object: &Value) -> String 
 /// Finds a kind by its name, with or without its API group.
 pub(crate) fn kind_named(name: &str) -> Option<&'static ResourceType> {
     let Some((kind, group)) = name.split_once('.') else {
-        return sorts().named(name);
+        return resource_types().named(name);
     };
-    let found = sorts().named(kind)?;
+    let found = resource_types().named(kind)?;
     (found.api_version.split_once('/')?.0 == group).then_some(found)
 }

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn ages_are_kubectls() {
+    fn ages_are_formatted_as_in_kubectl() {
         let now: Timestamp = "2026-11-23T12:00:00Z".parse().unwrap();
         for (time, shown) in [
             ("2026-11-23T11:59:01Z", "59s"),

@@ -32,31 +32,31 @@ pub(crate) fn summary(faults: &[String]) -> String {
 /// The errors so far.
 #[derive(Debug)]
 pub(crate) struct Tally {
-    of: usize,
-    faults: Vec<String>,
+    total: usize,
+    errors: Vec<String>,
 }
 
 impl Tally {
     /// A tally for this many items.
-    pub fn of(of: usize) -> Self {
+    pub fn new(of: usize) -> Self {
         Self {
-            of,
-            faults: Vec::new(),
+            total: of,
+            errors: Vec::new(),
         }
     }
 
     /// Records and prints a failure. If there is only one item, [`Tally::finish`] reports it instead.
-    pub fn fault(&mut self, words: String) {
-        let words = shorten(&words);
-        if self.of > 1 && self.faults.len() < MAX_SHOWN {
-            eprintln!("quorate: {words}");
+    pub fn record_error(&mut self, text: String) {
+        let text = shorten(&text);
+        if self.total > 1 && self.errors.len() < MAX_SHOWN {
+            eprintln!("quorate: {text}");
         }
-        self.faults.push(words);
+        self.errors.push(text);
     }
 
     /// Fails if any item failed. `done` is the verb for the message, such as `applied`.
-    pub fn end(self, done: &str) -> anyhow::Result<()> {
-        match (self.of, self.faults.as_slice()) {
+    pub fn finish(self, done: &str) -> anyhow::Result<()> {
+        match (self.total, self.errors.as_slice()) {
             (_, []) => Ok(()),
             (1, [only]) => bail!("{only}"),
             (of, faults) if faults.len() > MAX_SHOWN => bail!(
@@ -75,9 +75,9 @@ mod tests {
     #[test]
     fn one_failure_of_many_fails_the_command() {
         let end = |of: usize, faults: usize| {
-            let mut tally = Tally::of(of);
-            (0..faults).for_each(|number| tally.fault(format!("fault {number}")));
-            tally.end("applied").map_err(|error| error.to_string())
+            let mut tally = Tally::new(of);
+            (0..faults).for_each(|number| tally.record_error(format!("fault {number}")));
+            tally.finish("applied").map_err(|error| error.to_string())
         };
         assert_eq!(end(3, 0), Ok(()));
         assert_eq!(end(1, 1), Err("fault 0".to_owned()));

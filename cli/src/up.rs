@@ -8,25 +8,25 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use quorate_faults::{FaultFs, unmount_if_stale};
 use quorate_local::{
-    Images, Node, Notice, Options, ResourceType, Run, StateDir, Up, member_rows, resource_rows,
+    Images, Node, Notice, Options, ResourceType, RunMode, StateDir, Up, member_rows, resource_rows,
 };
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::MissedTickBehavior;
 
 use crate::args::{StateArgs, UpArgs};
+use crate::fault_journal::revert_abandoned;
 use crate::keys::{HELP, Key, Keyboard};
 use crate::live::Screen;
 use crate::manifest::{self, Manifest};
 use crate::observe::{self, Observer};
 use crate::state_path;
 use crate::tally::{shorten, summary};
-use crate::undo::undo;
 
-const REFRESH: Duration = Duration::from_millis(500);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a start error must persist before `up` gives up. A terminating member soon releases its port, and an existing
 /// group soon elects a leader without it.
-const PATIENCE: Duration = Duration::from_secs(5);
+const START_FAILURE_GRACE: Duration = Duration::from_secs(5);
 
 pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     let Manifest {
@@ -42,19 +42,19 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     let dir = StateDir::create(&state_path(state)?)?;
     let lock = dir.lock()?;
     // Dropped after the members stop, because their files are on this mount.
-    let _disks = disks(&dir.volumes(), args.chaos)?;
+    let _disks = mount_fault_fs(&dir.volumes(), args.chaos)?;
     // Install the handlers first: a signal at any time must stop whatever was started.
     let (mut interrupt, mut terminate) = (
         signal(SignalKind::interrupt())?,
         signal(SignalKind::terminate())?,
     );
-    let itself = std::env::current_exe().context("cannot find the path of this executable")?;
-    let path = path_wanted(&itself, std::env::var_os("PATH").unwrap_or_default());
-    let launcher = vec![itself, "__launch".into()];
-    let (mut up, mut notices) = Up::start_under(
+    let executable = std::env::current_exe().context("cannot find the path of this executable")?;
+    let path = path_hint(&executable, std::env::var_os("PATH").unwrap_or_default());
+    let launcher = vec![executable, "__launch".into()];
+    let (mut up, mut notices) = Up::start_locked(
         lock,
         Options {
-            sorts: quorate_local::sorts(),
+            types: quorate_local::resource_types(),
             dir,
             images,
             launcher,
@@ -79,7 +79,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     );
 
     let mut keyboard = Keyboard::open();
-    let mut screen = Screen::new(keyboard.is_there());
+    let mut screen = Screen::new(keyboard.is_available());
     for words in summary(&faults).lines() {
         screen.say(&format!("refused: {words}"));
     }
@@ -87,7 +87,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     screen.say(&format!(
         "state: {} (log of a member: `quorate logs POD{}`)",
         up.node().dir.root().display(),
-        in_folder(&up.node().dir)
+        state_dir_flag(&up.node().dir)
     ));
     // The resources run even if Prometheus fails to start.
     let observer = args
@@ -103,39 +103,39 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             None
         }
     });
-    let mut start = Start {
+    let mut start = Startup {
         seen: BTreeMap::new(),
         ready: BTreeSet::new(),
-        folder: in_folder(&up.node().dir),
+        folder: state_dir_flag(&up.node().dir),
         path,
-        hopeless_since: None,
+        failing_since: None,
     };
-    let (broken, mut mended) = (up.node().dir.faults(), BTreeSet::new());
-    let mut refresh = tokio::time::interval(REFRESH);
+    let (faults_dir, mut reported) = (up.node().dir.faults(), BTreeSet::new());
+    let mut refresh = tokio::time::interval(REFRESH_INTERVAL);
     refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let hear = |screen: &mut Screen, notice: &Notice| {
+    let show_notice = |screen: &mut Screen, notice: &Notice| {
         if args.verbose || !notice.detail {
             screen.step(&shorten(&notice.text));
         }
     };
     let failed = loop {
         tokio::select! {
-            Some(notice) = notices.recv() => hear(&mut screen, &notice),
+            Some(notice) = notices.recv() => show_notice(&mut screen, &notice),
             _ = refresh.tick() => {
-                if let Some(words) = up.gone() {
+                if let Some(words) = up.moved_error() {
                     break Some(words);
                 }
                 screen.show(resource_rows(up.node()), member_rows(up.node()));
-                start.greet(up.node(), &mut screen);
-                for words in undo(&broken) {
-                    if mended.insert(words.clone()) {
+                start.announce_ready(up.node(), &mut screen);
+                for words in revert_abandoned(&faults_dir) {
+                    if reported.insert(words.clone()) {
                         screen.say(&words);
                     }
                 }
-                if let Some(words) = observer.as_mut().and_then(|observer| observer.follow(up.node())) {
+                if let Some(words) = observer.as_mut().and_then(|observer| observer.poll(up.node())) {
                     screen.say(&words);
                 }
-                if let Some(reason) = start.hopeless(&up) {
+                if let Some(reason) = start.fatal_error(&up) {
                     break Some(reason);
                 }
             }
@@ -146,20 +146,20 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             () = either(&mut interrupt, &mut terminate) => break None,
         }
     };
-    if up.gone().is_some() {
-        up.order(Run::Kill);
+    if up.moved_error().is_some() {
+        up.shut_down(RunMode::Kill);
     } else {
         screen.say("stopping the members (press Ctrl-C again to kill them)");
-        up.order(Run::Drain);
+        up.shut_down(RunMode::Drain);
     }
     // The resources are no longer reconciled, so their stale status is hidden.
     let ended = loop {
         tokio::select! {
-            ended = up.ended() => break ended,
-            Some(notice) = notices.recv() => hear(&mut screen, &notice),
+            ended = up.wait() => break ended,
+            Some(notice) = notices.recv() => show_notice(&mut screen, &notice),
             _ = refresh.tick() => screen.show(Vec::new(), member_rows(up.node())),
-            key = keyboard.pressed() => if key == Key::Quit { up.order(Run::Kill) },
-            () = either(&mut interrupt, &mut terminate) => up.order(Run::Kill),
+            key = keyboard.pressed() => if key == Key::Quit { up.shut_down(RunMode::Kill) },
+            () = either(&mut interrupt, &mut terminate) => up.shut_down(RunMode::Kill),
         }
     };
     screen.end_keys();
@@ -189,8 +189,8 @@ pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
             .with_context(|| format!("--image {name}={}", path.display()))?;
         entries.insert(name, path);
     }
-    let itself = std::env::current_exe().ok();
-    let beside = itself.and_then(|path| Some(path.parent()?.to_owned()));
+    let executable = std::env::current_exe().ok();
+    let beside = executable.and_then(|path| Some(path.parent()?.to_owned()));
     let images = Images::new(
         entries,
         beside,
@@ -201,10 +201,10 @@ pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
 }
 
 /// Mounts the fault-injecting file system if requested. A stale mount left by a killed `up` is always removed.
-fn disks(volumes: &Path, ail: bool) -> anyhow::Result<Option<FaultFs>> {
+fn mount_fault_fs(volumes: &Path, enabled: bool) -> anyhow::Result<Option<FaultFs>> {
     let cannot = |what: &str| format!("cannot {what} a file system on {}", volumes.display());
     unmount_if_stale(volumes).with_context(|| cannot("unmount"))?;
-    if !ail {
+    if !enabled {
         return Ok(None);
     }
     std::fs::create_dir_all(volumes).with_context(|| cannot("mount"))?;
@@ -223,7 +223,7 @@ async fn either(interrupt: &mut Signal, terminate: &mut Signal) {
 }
 
 /// The progress of startup.
-struct Start {
+struct Startup {
     /// When each resource was first seen.
     seen: BTreeMap<String, Instant>,
     ready: BTreeSet<String>,
@@ -231,23 +231,27 @@ struct Start {
     folder: String,
     /// The command that puts `quorate` on PATH, if needed.
     path: Option<String>,
-    hopeless_since: Option<Instant>,
+    failing_since: Option<Instant>,
 }
 
-impl Start {
+impl Startup {
     /// Announces once that a resource is ready, with commands to try.
-    fn greet(&mut self, node: &Node, screen: &mut Screen) {
-        for (sort, resource) in node.resources() {
+    fn announce_ready(&mut self, node: &Node, screen: &mut Screen) {
+        for (resource_type, resource) in node.resources() {
             let [namespace, name] = ["namespace", "name"]
                 .map(|field| resource["metadata"][field].as_str().unwrap_or_default());
-            let label = format!("{}/{name}{}", sort.singular, in_namespace(namespace));
+            let label = format!(
+                "{}/{name}{}",
+                resource_type.singular,
+                namespace_flag(namespace)
+            );
             let seen = *self.seen.entry(label.clone()).or_insert_with(Instant::now);
             if is_ready(&resource) && self.ready.insert(label.clone()) {
                 screen.step(&format!(
                     "{label} is ready after {:.1} s",
                     seen.elapsed().as_secs_f64()
                 ));
-                next_steps(sort, &resource, &self.folder, self.path.as_deref())
+                next_steps(resource_type, &resource, &self.folder, self.path.as_deref())
                     .iter()
                     .for_each(|line| screen.say(line));
             }
@@ -255,16 +259,16 @@ impl Start {
     }
 
     /// Why startup cannot succeed. Once a resource has been ready, failures are retried instead.
-    fn hopeless(&mut self, up: &Up) -> Option<String> {
+    fn fatal_error(&mut self, up: &Up) -> Option<String> {
         let reason = if self.ready.is_empty() {
-            up.hopeless()
+            up.fatal_start_error()
         } else {
             None
         };
-        match (&reason, self.hopeless_since) {
-            (None, _) => self.hopeless_since = None,
-            (Some(_), None) => self.hopeless_since = Some(Instant::now()),
-            (Some(_), Some(since)) if since.elapsed() >= PATIENCE => return reason,
+        match (&reason, self.failing_since) {
+            (None, _) => self.failing_since = None,
+            (Some(_), None) => self.failing_since = Some(Instant::now()),
+            (Some(_), Some(since)) if since.elapsed() >= START_FAILURE_GRACE => return reason,
             (Some(_), Some(_)) => {}
         }
         None
@@ -282,7 +286,7 @@ pub(crate) fn is_ready(resource: &Value) -> bool {
 }
 
 /// The flag that selects this namespace.
-fn in_namespace(namespace: &str) -> String {
+fn namespace_flag(namespace: &str) -> String {
     match namespace {
         "default" => String::new(),
         other => format!(" -n {other}"),
@@ -290,7 +294,7 @@ fn in_namespace(namespace: &str) -> String {
 }
 
 /// The flag that selects this state folder from any directory. Empty for the default folder.
-fn in_folder(dir: &StateDir) -> String {
+fn state_dir_flag(dir: &StateDir) -> String {
     let default =
         state_path(&StateArgs { state_dir: None }).and_then(|path| Ok(path.canonicalize()?));
     match default {
@@ -300,15 +304,15 @@ fn in_folder(dir: &StateDir) -> String {
 }
 
 /// The shell command that puts this executable on PATH, unless it is already found there.
-fn path_wanted(itself: &Path, path: OsString) -> Option<String> {
+fn path_hint(executable: &Path, path: OsString) -> Option<String> {
     let found = std::env::split_paths(&path)
         .map(|folder| folder.join("quorate"))
         .find(|file| file.is_file())
         .and_then(|file| file.canonicalize().ok());
-    if found.is_some() && found == itself.canonicalize().ok() {
+    if found.is_some() && found == executable.canonicalize().ok() {
         return None;
     }
-    let folder = quoted(itself.parent()?);
+    let folder = quoted(executable.parent()?);
     Some(format!("export PATH={folder}:\"$PATH\""))
 }
 
@@ -323,36 +327,37 @@ fn quoted(path: &Path) -> String {
 }
 
 fn next_steps(
-    sort: &ResourceType,
+    resource_type: &ResourceType,
     resource: &Value,
     folder: &str,
     path: Option<&str>,
 ) -> Vec<String> {
     let [namespace, name] =
         ["namespace", "name"].map(|field| resource["metadata"][field].as_str().unwrap_or_default());
-    let flag = in_namespace(namespace) + folder;
+    let flag = namespace_flag(namespace) + folder;
     let Some(endpoint) = resource["status"]["endpoints"]["client"][0].as_str() else {
         return Vec::new();
     };
     let mut lines = vec!["try, in another terminal:".to_owned()];
     lines.extend(path.map(|command| format!("  {command}")));
-    if let Some(secret) = sort.certificates(resource) {
+    if let Some(secret) = resource_type.certificates(resource) {
         lines.push(format!(
             r#"  quorate get secret {secret}{flag} -o json | sed -n 's/.*"ca.crt": "\(.*\)".*/\1/p' | base64 -d > ca.crt"#
         ));
     }
     lines.extend(
-        sort.try_next(resource, endpoint)
+        resource_type
+            .example_commands(resource, endpoint)
             .into_iter()
             .map(|command| format!("  {command}")),
     );
     lines.push(format!(
         "  quorate get {} {name}{flag} -o yaml",
-        sort.singular
+        resource_type.singular
     ));
     lines.push(format!(
         "  quorate scale {}/{name}{flag} --replicas N",
-        sort.singular
+        resource_type.singular
     ));
     lines
 }
@@ -365,7 +370,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn ready_counts_for_the_generation_that_it_speaks_of() {
+    fn ready_counts_only_for_the_current_generation() {
         let resource = |generation: i64, status: &str| json!({ "metadata": { "generation": 2 }, "status": { "conditions": [{ "type": "Ready", "status": status, "observedGeneration": generation }] } });
         assert!(is_ready(&resource(2, "True")));
         assert!(!is_ready(&resource(1, "True")));
@@ -374,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_is_told_how_to_find_the_command_unless_it_does() {
+    fn a_path_hint_is_printed_only_when_needed() {
         let temp = tempfile::tempdir().unwrap();
         let folder = |name: &str| {
             let folder = temp.path().join(name);
@@ -386,7 +391,7 @@ mod tests {
         };
         let (ours, other) = (folder("it's ours"), folder("other"));
         let told = |path: &[&PathBuf]| {
-            path_wanted(&ours.join("quorate"), std::env::join_paths(path).unwrap())
+            path_hint(&ours.join("quorate"), std::env::join_paths(path).unwrap())
         };
         assert_eq!(told(&[&ours, &other]), None);
         for path in [&[&other, &ours][..], &[]] {
@@ -402,19 +407,25 @@ mod tests {
     }
 
     #[test]
-    fn the_next_steps_are_told_for_the_namespace_of_the_resource() {
-        let sort = quorate_local::sorts()
+    fn next_steps_include_the_namespace() {
+        let resource_type = quorate_local::resource_types()
             .iter()
-            .find(|sort| sort.custom.is_some());
+            .find(|resource_type| resource_type.custom.is_some());
         let steps = |namespace: &str| {
-            let sort = sort.unwrap();
+            let resource_type = resource_type.unwrap();
             let resource = json!({
-                "apiVersion": sort.api_version, "kind": sort.kind,
+                "apiVersion": resource_type.api_version, "kind": resource_type.kind,
                 "metadata": { "name": "a", "namespace": namespace },
                 "spec": {},
                 "status": { "endpoints": { "client": ["http://127.0.0.2:7070"] } },
             });
-            next_steps(sort, &resource, " --state-dir /s", Some("export PATH=x")).join("\n")
+            next_steps(
+                resource_type,
+                &resource,
+                " --state-dir /s",
+                Some("export PATH=x"),
+            )
+            .join("\n")
         };
         assert!(!steps("default").contains(" -n "));
         assert!(steps("default").contains(" a --state-dir /s -o yaml"));

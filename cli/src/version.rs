@@ -54,7 +54,7 @@ async fn server_version(control: Result<Option<Control>>) -> Result<Option<Value
         return Ok(None);
     };
     match control.version().await {
-        Err(ControlError::NothingRuns(_)) => Ok(None),
+        Err(ControlError::NotRunning(_)) => Ok(None),
         Err(ControlError::Refused { code: 404, .. }) => {
             crate::warn("the running `quorate up` is too old to report its version");
             Ok(None)

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use jiff::SignedDuration;
-use quorate_local::{Control, sorts};
+use quorate_local::{Control, resource_types};
 use serde_json::Value;
 
 use crate::get::print;
@@ -67,7 +67,7 @@ enum Goal {
 
 pub(crate) async fn wait(control: &Control, args: &WaitArgs) -> Result<()> {
     let (documents, tally) = manifest::read(&args.files)?.tallied(0);
-    tally.end("read")?;
+    tally.finish("read")?;
     let queries = args.queries(&documents)?;
     let started = Instant::now();
     let expired = || started.elapsed() >= args.timeout;
@@ -124,7 +124,7 @@ impl WaitArgs {
             let queries = documents.iter().map(|document| {
                 let metadata = &document["metadata"];
                 Ok(Query {
-                    resource: sorts().writable(document)?,
+                    resource: resource_types().writable_type(document)?,
                     namespace: metadata["namespace"].as_str().or(Some(&self.namespace)),
                     name: metadata["name"].as_str(),
                     selector: None,

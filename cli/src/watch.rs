@@ -9,7 +9,7 @@ use quorate_local::Control;
 use serde_json::Value;
 
 use crate::args::{Format, GetArgs, Output};
-use crate::get::{hide_managers, rows, serialize};
+use crate::get::{remove_managed_fields, rows, serialize};
 use crate::selection::Query;
 use crate::table::Widths;
 
@@ -43,7 +43,7 @@ fn changes(known: &mut BTreeMap<String, Value>, objects: Vec<Value>) -> Vec<Valu
     let mut before = std::mem::take(known);
     let mut changed = Vec::new();
     for mut object in objects {
-        hide_managers(&mut object);
+        remove_managed_fields(&mut object);
         let uid = object["metadata"]["uid"].to_string();
         if before.remove(&uid).as_ref() != Some(&object) {
             changed.push(object.clone());

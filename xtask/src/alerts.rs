@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use quorate_manager::watched;
+use quorate_manager::monitoring;
 use quorate_plan::slo::{Alert, BUDGETS_BURNING, BUDGETS_LEFT, Dashboard, Rule, Slo, overviews};
 use serde_json::{Value, json};
 
@@ -20,11 +20,11 @@ const SECTIONS: [&str; 5] = [
 ];
 
 /// The SLOs of each kind's example, of resources with more features enabled, and of the operator.
-fn promises() -> BTreeMap<String, Slo> {
+fn slos() -> BTreeMap<String, Slo> {
     let root = crate::root().unwrap();
     let mut promises = BTreeMap::new();
     for kind in quorate_plan::kinds() {
-        let app = kind.marks().app;
+        let app = kind.kind_names().app;
         let example = fs::read_to_string(root.join(format!("examples/{app}.yaml"))).unwrap();
         let more = kind.example().golden.iter();
         let more = more.map(|(name, text)| (format!("{app}-{name}"), (*text).to_owned()));
@@ -32,7 +32,7 @@ fn promises() -> BTreeMap<String, Slo> {
             promises.insert(name, slo::of(*kind, &text).unwrap());
         }
     }
-    promises.insert("operator".into(), watched::slo());
+    promises.insert("operator".into(), monitoring::slo());
     promises
 }
 
@@ -47,7 +47,7 @@ fn alerts(slo: &Slo) -> Vec<Alert> {
 }
 
 #[test]
-fn promtool_sees_each_alert_when_it_is_due_and_only_then() {
+fn promtool_rule_tests_pass() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         let path = folder.path().join(name);
@@ -56,7 +56,7 @@ fn promtool_sees_each_alert_when_it_is_due_and_only_then() {
     };
     let (mut rules, mut tests) = (Vec::new(), Vec::new());
     let mut seen = BTreeSet::new();
-    for (name, slo) in promises() {
+    for (name, slo) in slos() {
         let alerts: BTreeSet<_> = alerts(&slo).iter().map(|alert| alert.alert).collect();
         // Rule tests take seconds, and different thresholds produce the same alerts.
         if seen.insert(alerts) {
@@ -69,7 +69,7 @@ fn promtool_sees_each_alert_when_it_is_due_and_only_then() {
         }
     }
     let others = overviews("A test").into_iter();
-    for (name, dashboard) in others.chain([("of-operator", watched::dashboard("A test"))]) {
+    for (name, dashboard) in others.chain([("of-operator", monitoring::dashboard("A test"))]) {
         rules.push(write(&format!("{name}.panels.yaml"), &panels(&dashboard)));
     }
     promtool(&["check", "rules"], &rules);
@@ -95,9 +95,9 @@ fn panels(dashboard: &Dashboard) -> String {
 
 #[test]
 fn every_alert_is_linked_from_a_panel() {
-    for (name, slo) in promises() {
+    for (name, slo) in slos() {
         let dashboard = match name.as_str() {
-            "operator" => watched::dashboard(""),
+            "operator" => monitoring::dashboard(""),
             _ => slo.dashboard(""),
         };
         let text = serde_json::to_string(&dashboard).unwrap();
@@ -112,9 +112,9 @@ fn every_alert_is_linked_from_a_panel() {
 fn dashboards_query_only_metrics_that_the_kind_exports() {
     let surface = crate::root().unwrap().join("docs/reference/surface.txt");
     let surface = fs::read_to_string(surface).unwrap();
-    let promises = promises();
+    let promises = slos();
     for kind in quorate_plan::kinds() {
-        let app = kind.marks().app;
+        let app = kind.kind_names().app;
         let queries = panels(&promises[app].dashboard(""));
         let words = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let metrics: BTreeSet<_> = words.filter(|word| word.starts_with("quorate_")).collect();
@@ -136,9 +136,9 @@ fn promtool(command: &[&str], files: &[String]) {
 
 /// promtool would accept a test that expects no alert.
 #[test]
-fn each_alert_is_expected_in_some_trial_and_not_in_all() {
-    for (name, slo) in promises() {
-        let trials = serde_json::to_value(slo.trials("rules.yaml")).unwrap();
+fn each_alert_fires_in_some_rule_tests_but_not_all() {
+    for (name, slo) in slos() {
+        let trials = serde_json::to_value(slo.rule_tests("rules.yaml")).unwrap();
         let tests = trials["tests"].as_array().unwrap().iter();
         let checks: Vec<&Value> = tests
             .flat_map(|test| test["alert_rule_test"].as_array())
@@ -181,7 +181,7 @@ fn runbooks() -> BTreeMap<String, String> {
 #[test]
 fn every_alert_has_a_runbook_and_every_runbook_an_alert() {
     let pages = runbooks();
-    let alerts: Vec<_> = promises().values().flat_map(alerts).collect();
+    let alerts: Vec<_> = slos().values().flat_map(alerts).collect();
     for alert in &alerts {
         let path = format!("docs/runbooks/{}.md", alert.alert);
         assert_eq!(alert.annotations["runbook"], path);
@@ -258,7 +258,7 @@ fn an_experiment_and_the_runbooks_of_its_alerts_name_each_other() {
 fn each_kind_has_a_member_killed_and_a_day_of_faults() {
     let all = experiments();
     for kind in quorate_plan::kinds() {
-        let app = kind.marks().app;
+        let app = kind.kind_names().app;
         let of_it = all.iter().filter(|(folder, ..)| folder == app);
         let texts: Vec<_> = of_it.map(|(.., text)| text).collect();
         for what in ["kind: PodChaos\n", "kind: Workflow\n"] {
@@ -269,7 +269,7 @@ fn each_kind_has_a_member_killed_and_a_day_of_faults() {
 }
 
 #[test]
-fn what_goes_on_by_itself_asks_whether_the_budget_burns_as_fast_as_for_a_page() {
+fn unattended_experiments_check_the_paging_burn_rate() {
     let root = crate::root().unwrap();
     let series = "quorate:failures:ratio5m{";
     for (app, path, text) in experiments() {
@@ -293,10 +293,10 @@ fn what_goes_on_by_itself_asks_whether_the_budget_burns_as_fast_as_for_a_page() 
         let (_, burns) = text.split_once(series).unwrap();
         let (burns, _) = burns.split_once(')').unwrap();
         // The rules record it per request class.
-        let is_told = rules.split(series).any(|rule| {
+        let is_recorded = rules.split(series).any(|rule| {
             let all = rule.split_once(',').map(|(_, rest)| rest);
             all.is_some_and(|rest| rest.starts_with(burns))
         });
-        assert!(is_told, "{path}: no rule of slo/{app}.yaml has {burns}");
+        assert!(is_recorded, "{path}: no rule of slo/{app}.yaml has {burns}");
     }
 }

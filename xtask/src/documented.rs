@@ -32,7 +32,7 @@ fn after<'a>(text: &'a str, before: &'a str, ends: &'a [char]) -> impl Iterator<
 }
 
 /// The commands that a page shows.
-fn typed(text: &str) -> String {
+fn shown_commands(text: &str) -> String {
     let blocks = after(text, "```sh\n", &['`']);
     blocks.collect::<Vec<_>>().join("\n")
 }
@@ -63,7 +63,7 @@ fn every_file_that_a_page_gives_to_a_command_or_links_to_exists() {
         assert!(there, "{} names {file}, which is not there", page.display());
     };
     for (page, text) in pages() {
-        let typed = typed(&text);
+        let typed = shown_commands(&text);
         for option in [" -f ", " --config "] {
             // `-` is standard input.
             for file in after(&typed, option, &[' ', '\n']).filter(|file| *file != "-") {

@@ -3,14 +3,14 @@
 
 #[cfg(test)]
 mod alerts;
-mod arrows;
+mod architecture;
 mod bench;
 mod cluster;
 mod dist;
 #[cfg(test)]
 mod documented;
 #[cfg(test)]
-mod forms;
+mod external_schemas;
 // Not `gen`, which is a keyword now.
 mod generate;
 mod image;
@@ -65,7 +65,7 @@ enum Task {
     #[command(
         after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --profile fast\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
     )]
-    Image(image::Make),
+    Image(image::BuildImage),
     /// Builds the release tarball: binaries, examples, packaged charts and documentation.
     #[command(after_help = "Examples:\n  cargo xtask dist\n  cargo xtask dist --profile fast")]
     Dist(dist::Dist),
@@ -80,7 +80,7 @@ enum Task {
 fn main() -> Result<()> {
     match Xtask::parse().task {
         Task::Gen(task) => task.run(&root()?),
-        Task::Arrows => arrows::run(&root()?),
+        Task::Arrows => architecture::run(&root()?),
         Task::Mutants(task) => task.run(&root()?),
         Task::Soak(task) => task.run(&root()?),
         Task::Variants => variants::run(&workspace()?),

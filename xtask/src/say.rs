@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_has_gone_is_no_error_and_a_full_disk_is_one() {
+    fn a_broken_pipe_is_ignored_but_a_full_disk_is_an_error() {
         assert!(say_to(Fails(ErrorKind::BrokenPipe), "x").is_ok());
         assert!(say_to(Fails(ErrorKind::StorageFull), "x").is_err());
     }

@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn the_cli_the_operator_and_every_kind_are_shipped_and_nothing_else() {
         let kinds = quorate_plan::kinds().iter();
-        let members = kinds.map(|kind| format!("quorate-{}", kind.marks().app));
+        let members = kinds.map(|kind| format!("quorate-{}", kind.kind_names().app));
         let others = ["quorate", "quorate-operator"].map(str::to_owned);
         let mut expected: Vec<_> = members.chain(others).collect();
         expected.sort();

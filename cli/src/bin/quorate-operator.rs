@@ -6,6 +6,6 @@ use quorate_manager::{Settings, run};
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::parse();
-    settings.begin_to_log()?;
+    settings.init_logging()?;
     run(settings).await
 }

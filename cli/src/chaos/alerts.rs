@@ -7,15 +7,15 @@ use std::time::Duration;
 /// `began` is how long ago the fault started.
 pub(super) fn rows(
     expected: &str,
-    told: &BTreeMap<String, Duration>,
+    fired: &BTreeMap<String, Duration>,
     began: Duration,
 ) -> Vec<Vec<String>> {
     let expected = expected.split(',').map(str::trim);
     let expected: BTreeSet<_> = expected.filter(|name| !name.is_empty()).collect();
-    let all = told.keys().map(String::as_str);
+    let all = fired.keys().map(String::as_str);
     let all: BTreeSet<_> = all.chain(expected.iter().copied()).collect();
     let rows = all.into_iter().map(|name| {
-        let after = told.get(name).map(|ago| began.saturating_sub(*ago));
+        let after = fired.get(name).map(|ago| began.saturating_sub(*ago));
         let seen = match after {
             None => "not fired",
             Some(Duration::ZERO) => "already firing",
@@ -34,10 +34,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_told_stands_beside_what_was_expected() {
+    fn fired_alerts_are_compared_with_expected_ones() {
         let ago = |name: &str, seconds| (name.to_owned(), Duration::from_secs(seconds));
-        let told = [ago("A", 30), ago("C", 10), ago("D", 101)].into();
-        let rows = rows("A, B", &told, Duration::from_secs(100));
+        let fired = [ago("A", 30), ago("C", 10), ago("D", 101)].into();
+        let rows = rows("A, B", &fired, Duration::from_secs(100));
         let rows: Vec<_> = rows.iter().map(|row| row.join("|")).collect();
         assert_eq!(
             rows,

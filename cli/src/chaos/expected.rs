@@ -9,14 +9,14 @@ use crate::up::is_ready;
 
 /// A condition, and its status or its reason: `Ready=False`, `Degraded=NoLeader`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Expected {
+pub(super) struct ExpectedCondition {
     condition: String,
-    word: String,
+    status_or_reason: String,
 }
 
-impl Expected {
+impl ExpectedCondition {
     /// Parses a comma-separated list.
-    pub fn read(list: &str) -> anyhow::Result<Vec<Self>> {
+    pub fn parse_list(list: &str) -> anyhow::Result<Vec<Self>> {
         let all = list.split(',').map(str::trim);
         let all = all.filter(|text| !text.is_empty()).map(|text| {
             let (condition, word) = text
@@ -24,14 +24,14 @@ impl Expected {
                 .with_context(|| format!("`{text}`: write it as Ready=False"))?;
             Ok(Self {
                 condition: condition.to_owned(),
-                word: word.to_owned(),
+                status_or_reason: word.to_owned(),
             })
         });
         all.collect()
     }
 
     fn holds(&self, resource: &Value) -> bool {
-        let (name, word) = (self.condition.as_str(), self.word.as_str());
+        let (name, word) = (self.condition.as_str(), self.status_or_reason.as_str());
         let conditions = resource["status"]["conditions"].as_array();
         conditions.into_iter().flatten().any(|condition| {
             condition["type"] == name
@@ -42,7 +42,7 @@ impl Expected {
 
 /// Tracks the expected conditions. One that held before the fault must hold throughout, and any other must appear.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct ConditionTracker {
     rows: Vec<Row>,
     /// When the resource last became Ready, relative to the start of the fault.
     ready_since: Option<Duration>,
@@ -50,15 +50,15 @@ pub(super) struct Watch {
 
 #[derive(Debug)]
 struct Row {
-    expected: Expected,
+    expected: ExpectedCondition,
     held_before: bool,
     /// When it was first seen to differ from its state before the fault.
     changed: Option<Duration>,
 }
 
-impl Watch {
+impl ConditionTracker {
     /// Records the state before the fault.
-    pub fn begin(expected: &[Expected], resource: &Value) -> Self {
+    pub fn new(expected: &[ExpectedCondition], resource: &Value) -> Self {
         let rows = expected.iter().map(|expected| Row {
             held_before: expected.holds(resource),
             expected: expected.clone(),
@@ -71,7 +71,7 @@ impl Watch {
     }
 
     /// Records the resource's state at `at` after the start of the fault.
-    pub fn look(&mut self, at: Duration, resource: &Value) {
+    pub fn observe(&mut self, at: Duration, resource: &Value) {
         for row in &mut self.rows {
             if row.expected.holds(resource) != row.held_before {
                 row.changed.get_or_insert(at);
@@ -103,7 +103,10 @@ impl Watch {
                 (false, None) => "no",
                 (false, Some(_)) => "yes",
             };
-            let name = format!("{}={}", row.expected.condition, row.expected.word);
+            let name = format!(
+                "{}={}",
+                row.expected.condition, row.expected.status_or_reason
+            );
             let after = row.changed.map(seconds).unwrap_or_default();
             vec![name, seen.to_owned(), after]
         }));
@@ -135,15 +138,15 @@ mod tests {
     }
 
     /// The result for a resource that was Ready, became unready for `reason` after 1 s, and recovered after 3 s.
-    fn judged(expected: &str, reason: &str) -> (bool, String) {
-        let mut watch = Watch::begin(
-            &Expected::read(expected).unwrap(),
+    fn outcome(expected: &str, reason: &str) -> (bool, String) {
+        let mut watch = ConditionTracker::new(
+            &ExpectedCondition::parse_list(expected).unwrap(),
             &resource("True", "Healthy"),
         );
-        watch.look(Duration::from_secs(1), &resource("False", reason));
+        watch.observe(Duration::from_secs(1), &resource("False", reason));
         assert!(!watch.is_complete());
-        watch.look(Duration::from_secs(3), &resource("True", "Healthy"));
-        watch.look(Duration::from_secs(4), &resource("True", "Healthy"));
+        watch.observe(Duration::from_secs(3), &resource("True", "Healthy"));
+        watch.observe(Duration::from_secs(4), &resource("True", "Healthy"));
         let table = watch.table(Duration::from_secs(2));
         let lines = table.iter().map(|row| row.join("|"));
         (
@@ -153,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_hold_before_is_to_come_and_what_did_is_to_stay() {
+    fn new_conditions_must_appear_and_existing_ones_must_hold() {
         let again = "Ready again|yes|3.0 s, 1.0 s after the fault was over";
         for (expected, reason, is_good, seen) in [
             ("Degraded=NoLeader", "NoLeader", true, "yes|1.0 s"),
@@ -161,18 +164,21 @@ mod tests {
             ("Degraded=NoLeader", "DiskSlow", false, "no|"),
             ("Ready=True", "NoLeader", false, "lost|1.0 s"),
         ] {
-            let told = format!("{expected}|{seen}\n{again}");
-            assert_eq!(judged(expected, reason), (is_good, told));
+            let reported = format!("{expected}|{seen}\n{again}");
+            assert_eq!(outcome(expected, reason), (is_good, reported));
         }
-        assert_eq!(judged("", "NoLeader"), (true, again.to_owned()));
-        assert!(Expected::read("Ready").is_err());
+        assert_eq!(outcome("", "NoLeader"), (true, again.to_owned()));
+        assert!(ExpectedCondition::parse_list("Ready").is_err());
     }
 
     #[test]
-    fn what_nobody_noticed_held_throughout() {
+    fn an_unchanged_condition_is_reported_as_held_throughout() {
         let healthy = resource("True", "Healthy");
-        let mut watch = Watch::begin(&Expected::read("Ready=True").unwrap(), &healthy);
-        watch.look(Duration::from_secs(1), &healthy);
+        let mut watch = ConditionTracker::new(
+            &ExpectedCondition::parse_list("Ready=True").unwrap(),
+            &healthy,
+        );
+        watch.observe(Duration::from_secs(1), &healthy);
         assert!(watch.is_as_expected());
         let table = watch.table(Duration::from_secs(1));
         assert_eq!(table[1], ["Ready=True", "throughout", ""]);

@@ -9,7 +9,7 @@ use quorate_faults::FaultEffect;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::expected::Expected;
+use super::expected::ExpectedCondition;
 
 const API_VERSION: &str = "chaos-mesh.org/v1alpha1";
 const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
@@ -17,27 +17,27 @@ const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 /// A fault, its victims and the expected outcome.
 #[derive(Debug)]
 pub(super) struct Experiment {
-    pub victims: Choice,
-    pub act: Act,
+    pub victims: PodSelection,
+    pub action: FaultAction,
     /// Zero for a kill.
-    pub lasts: Duration,
+    pub duration: Duration,
     /// The conditions expected on the resource.
-    pub expected: Vec<Expected>,
+    pub expected: Vec<ExpectedCondition>,
     /// The alerts expected if the fault lasts for the file's duration, separated by commas.
     pub alerts: String,
 }
 
 /// The fault that is injected into the victims.
 #[derive(Debug)]
-pub(super) enum Act {
+pub(super) enum FaultAction {
     /// Sends SIGKILL.
     Kill,
     /// Sends SIGSTOP.
-    Stop,
+    Pause,
     /// Drops traffic between the victims and these pods, in this direction.
-    Part(Choice, Direction),
+    Partition(PodSelection, Direction),
     /// Delays or fails these file system methods on the volume mounted at this path.
-    Ail {
+    DiskFault {
         mounted: String,
         methods: Vec<String>,
         symptom: FaultEffect,
@@ -57,7 +57,7 @@ pub(super) enum Direction {
 /// Which pods, and how many of them.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Choice {
+pub(super) struct PodSelection {
     mode: Mode,
     value: Option<String>,
     selector: Selector,
@@ -85,12 +85,12 @@ struct Selector {
 /// The fields of the spec other than the pod selection.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Details {
+struct FaultSpec {
     action: String,
     duration: Option<String>,
     #[serde(default)]
     direction: Direction,
-    target: Option<Choice>,
+    target: Option<PodSelection>,
     volume_path: Option<String>,
     #[serde(default)]
     methods: Vec<String>,
@@ -107,7 +107,7 @@ impl Experiment {
             "{kind} is not a Chaos Mesh experiment: expected apiVersion {API_VERSION}"
         );
         let action = document["spec"]["action"].as_str().unwrap_or_default();
-        if let Some(why) = lacking(kind, action) {
+        if let Some(why) = unsupported_reason(kind, action) {
             let what = format!("{kind} {action}");
             let what = what.trim_end();
             bail!("{what} is not supported on this machine: {why}. Use Chaos Mesh on Kubernetes");
@@ -128,7 +128,7 @@ impl Experiment {
         // A pod is one process here.
         spec.remove("containerNames");
         let mut victims = victims(&mut spec).context("spec")?;
-        let Details {
+        let FaultSpec {
             action,
             duration,
             direction,
@@ -146,45 +146,47 @@ impl Experiment {
             }
         }
         let act = match action.as_str() {
-            "partition" => Act::Part(
+            "partition" => FaultAction::Partition(
                 target.context("spec.target is required for a partition")?,
                 direction,
             ),
-            "pod-failure" => Act::Stop,
+            "pod-failure" => FaultAction::Pause,
             "latency" | "fault" => {
                 let symptom = match (delay, errno) {
-                    (Some(delay), None) => FaultEffect::Slow(time(&delay).context("spec.delay")?),
+                    (Some(delay), None) => {
+                        FaultEffect::Slow(parse_duration(&delay).context("spec.delay")?)
+                    }
                     (None, Some(errno)) => FaultEffect::Fails(errno),
                     _ => bail!("set exactly one of spec.delay and spec.errno"),
                 };
                 let mounted =
                     volume_path.context("spec.volumePath is required for a disk fault")?;
-                Act::Ail {
+                FaultAction::DiskFault {
                     mounted,
                     methods,
                     symptom,
                 }
             }
-            _ => Act::Kill,
+            _ => FaultAction::Kill,
         };
         let lasts = match (&act, seconds, duration) {
-            (Act::Kill, ..) => Duration::ZERO,
+            (FaultAction::Kill, ..) => Duration::ZERO,
             (_, Some(seconds), _) => Duration::from_secs(seconds),
-            (_, None, Some(text)) => time(&text).context("spec.duration")?,
+            (_, None, Some(text)) => parse_duration(&text).context("spec.duration")?,
             (_, None, None) => bail!("spec.duration is missing: set it or pass --seconds"),
         };
         Ok(Self {
             victims,
-            act,
-            lasts,
-            expected: Expected::read(annotation("conditions"))?,
+            action: act,
+            duration: lasts,
+            expected: ExpectedCondition::parse_list(annotation("conditions"))?,
             alerts: annotation("alerts").to_owned(),
         })
     }
 }
 
 /// Why an experiment cannot run locally, or `None` if it can.
-fn lacking(kind: &str, action: &str) -> Option<&'static str> {
+fn unsupported_reason(kind: &str, action: &str) -> Option<&'static str> {
     Some(match (kind, action) {
         ("PodChaos", "pod-kill" | "container-kill" | "pod-failure")
         | ("NetworkChaos", "partition")
@@ -202,7 +204,7 @@ fn lacking(kind: &str, action: &str) -> Option<&'static str> {
 }
 
 /// Removes the pod selection fields from the spec and parses them.
-fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<Choice> {
+fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<PodSelection> {
     let fields = ["mode", "value", "selector"].into_iter();
     let fields = fields.filter_map(|name| spec.remove_entry(name));
     Ok(serde_path_to_error::deserialize(Value::Object(
@@ -210,15 +212,15 @@ fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<Choice> {
     ))?)
 }
 
-fn time(text: &str) -> anyhow::Result<Duration> {
+fn parse_duration(text: &str) -> anyhow::Result<Duration> {
     let time = text.parse::<SignedDuration>().ok();
     time.and_then(|time| time.try_into().ok())
         .with_context(|| format!("`{text}` is not a duration; write it as 300ms, 20s or 1h30m"))
 }
 
-impl Choice {
+impl PodSelection {
     /// All pods that match the selector.
-    pub fn fitting<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
+    pub fn matching<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
         let Selector {
             namespaces,
             label_selectors,
@@ -243,9 +245,9 @@ impl Choice {
     }
 
     /// Picks the victims at random from the matching pods.
-    pub fn among<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
-        let mut found = self.fitting(pods)?;
-        let number = self.number(found.len())?;
+    pub fn pick<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
+        let mut found = self.matching(pods)?;
+        let number = self.victim_count(found.len())?;
         fastrand::shuffle(&mut found);
         found.truncate(number);
         found.sort_by_key(|pod| pod["metadata"]["name"].as_str());
@@ -253,7 +255,7 @@ impl Choice {
     }
 
     /// The number of victims, computed as Chaos Mesh does.
-    fn number(&self, of: usize) -> anyhow::Result<usize> {
+    fn victim_count(&self, of: usize) -> anyhow::Result<usize> {
         let value = || {
             let text = self.value.as_deref().unwrap_or_default();
             let value = text.parse().ok().filter(|value: &usize| *value > 0);
@@ -290,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_are_hit_as_chaos_mesh_would_hit() {
+    fn victims_are_counted_as_in_chaos_mesh() {
         for (mode, value, of, hit) in [
             ("one", "", 3, 1),
             ("all", "", 3, 3),
@@ -304,13 +306,13 @@ mod tests {
             let spec = json!({ "action": "pod-kill", "mode": mode, "value": value, "selector": { "labelSelectors": { "a/b": "c" } } });
             let experiment = Experiment::read(&document(&spec), None).unwrap();
             let pods = pods(of);
-            let names = experiment.victims.among(&pods).unwrap();
+            let names = experiment.victims.pick(&pods).unwrap();
             assert_eq!(names.len(), hit, "{mode} {value} of {of}");
         }
     }
 
     #[test]
-    fn nobody_is_hit_whom_the_file_does_not_mean() {
+    fn only_matching_pods_are_selected() {
         let read = |selector: Value| {
             let spec = json!({ "action": "pod-kill", "mode": "all", "selector": selector });
             Experiment::read(&document(&spec), None)
@@ -320,18 +322,18 @@ mod tests {
             json!({ "labelSelectors": { "a/b": "d" } }),
         ] {
             let experiment = read(selector).unwrap();
-            assert!(experiment.victims.among(&pods(3)).is_err());
+            assert!(experiment.victims.pick(&pods(3)).is_err());
         }
-        let said = format!("{:#}", read(json!({ "nodes": ["one"] })).unwrap_err());
-        assert!(said.contains("unknown field `nodes`"), "{said}");
+        let printed = format!("{:#}", read(json!({ "nodes": ["one"] })).unwrap_err());
+        assert!(printed.contains("unknown field `nodes`"), "{printed}");
     }
 
     #[test]
-    fn a_time_is_the_files_unless_another_is_said() {
+    fn the_seconds_flag_overrides_the_duration() {
         let spec = |duration: &str| json!({ "action": "pod-failure", "mode": "one", "selector": {}, "duration": duration });
         let lasts = |duration: &str, seconds: Option<u64>| {
             let read = Experiment::read(&document(&spec(duration)), seconds);
-            read.map(|experiment| experiment.lasts.as_millis()).ok()
+            read.map(|experiment| experiment.duration.as_millis()).ok()
         };
         assert_eq!(lasts("1h2m", None), Some(3_720_000));
         assert_eq!(lasts("300ms", None), Some(300));
@@ -341,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn each_file_can_be_run_or_is_refused_in_words() {
+    fn every_shipped_experiment_runs_or_is_rejected_with_a_reason() {
         let (mut run, mut refused) = (0, 0);
         for folder in std::fs::read_dir(FILES).unwrap() {
             for file in std::fs::read_dir(folder.unwrap().path()).unwrap() {
@@ -350,11 +352,11 @@ mod tests {
                 match Experiment::read(&manifest.documents[0], None) {
                     Ok(_) => run += 1,
                     Err(error) => {
-                        let said = format!("{error:#}");
-                        let is_told = said.contains("is not supported on this machine: ");
+                        let printed = format!("{error:#}");
+                        let is_told = printed.contains("is not supported on this machine: ");
                         assert!(
-                            is_told && !said.contains("unknown kind"),
-                            "{}: {said}",
+                            is_told && !printed.contains("unknown kind"),
+                            "{}: {printed}",
                             file.display()
                         );
                         refused += 1;

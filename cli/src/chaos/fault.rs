@@ -10,64 +10,64 @@ use quorate_local::{PID_ANNOTATION, StateDir};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::experiment::{Act, Direction};
-use crate::undo::{Done, Note};
+use super::experiment::{Direction, FaultAction};
+use crate::fault_journal::{FaultJournal, JournalEntry};
 
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct ActiveFault {
     /// PIDs of the paused processes, by pod UID.
     stopped: BTreeMap<String, i32>,
-    cut: Option<NetworkPartition>,
+    partition: Option<NetworkPartition>,
     /// Ends with this process, even after `kill -9`.
-    ailing: Option<DiskFaultGuard>,
+    disk_fault: Option<DiskFaultGuard>,
     /// Lets the next command clean up if this process is killed.
-    note: Note,
+    journal: FaultJournal,
 }
 
-impl Fault {
+impl ActiveFault {
     /// Injects the fault into `victims`, a subset of `pods`.
-    pub fn begin(
-        act: &Act,
+    pub fn inject(
+        act: &FaultAction,
         victims: &[&Value],
         pods: &[Value],
         dir: &StateDir,
     ) -> anyhow::Result<Self> {
         let mut fault = Self {
             stopped: BTreeMap::new(),
-            cut: None,
-            ailing: None,
-            note: Note::begin(&dir.faults())?,
+            partition: None,
+            disk_fault: None,
+            journal: FaultJournal::create(&dir.faults())?,
         };
         match act {
-            Act::Kill => {
+            FaultAction::Kill => {
                 for pod in victims {
                     signal(process(pod)?, Signal::KILL)?;
                 }
             }
-            Act::Stop => {
+            FaultAction::Pause => {
                 for pod in victims {
                     fault.stop(pod)?;
                 }
             }
-            Act::Part(others, direction) => {
-                let ways = ways(victims, &others.among(pods)?, *direction)?;
-                let cut = ways.iter().map(|(from, to)| Done::Cut(*from, *to));
-                fault.note.add(&cut.collect::<Vec<_>>())?;
-                fault.cut = Some(NetworkPartition::of(ways)?);
+            FaultAction::Partition(others, direction) => {
+                let ways = blocked_links(victims, &others.pick(pods)?, *direction)?;
+                let cut = ways.iter().map(|(from, to)| JournalEntry::Cut(*from, *to));
+                fault.journal.add(&cut.collect::<Vec<_>>())?;
+                fault.partition = Some(NetworkPartition::of(ways)?);
             }
-            Act::Ail {
+            FaultAction::DiskFault {
                 mounted,
                 methods,
                 symptom,
             } => {
                 let folders = victims.iter().map(|pod| volume(pod, mounted));
-                let ail = DiskFault {
+                let disk_fault = DiskFault {
                     folders: folders.collect::<anyhow::Result<_>>()?,
                     methods: methods.clone(),
                     symptom: *symptom,
                 };
-                let ailing = DiskFaultGuard::inject(&dir.volumes(), &ail);
-                fault.ailing = Some(ailing.context(
+                let guard = DiskFaultGuard::inject(&dir.volumes(), &disk_fault);
+                fault.disk_fault = Some(guard.context(
                     "disk faults need `quorate up --chaos`: restart it with that flag and the same files",
                 )?);
             }
@@ -76,7 +76,7 @@ impl Fault {
     }
 
     /// Pauses replacement processes too, because a paused member is eventually considered dead and restarted.
-    pub fn hold(&mut self, pods: &[Value]) {
+    pub fn pause_replacements(&mut self, pods: &[Value]) {
         for pod in pods {
             let stopped = uid(pod).and_then(|uid| self.stopped.get(uid));
             if stopped.is_some_and(|old| process(pod).is_ok_and(|new| new != *old)) {
@@ -88,22 +88,22 @@ impl Fault {
 
     fn stop(&mut self, pod: &Value) -> anyhow::Result<()> {
         let (uid, process) = (uid(pod).context("a pod has a UID")?, process(pod)?);
-        self.note.add(&[Done::Stopped(process)])?;
+        self.journal.add(&[JournalEntry::Stopped(process)])?;
         signal(process, Signal::STOP)?;
         self.stopped.insert(uid.to_owned(), process);
         Ok(())
     }
 }
 
-impl Drop for Fault {
+impl Drop for ActiveFault {
     fn drop(&mut self) {
         for process in self.stopped.values() {
             // The process may have exited.
             let _ = signal(*process, Signal::CONT);
         }
-        self.ailing.take();
-        if self.cut.take().is_none_or(|cut| cut.heal().is_ok()) {
-            self.note.end();
+        self.disk_fault.take();
+        if self.partition.take().is_none_or(|cut| cut.heal().is_ok()) {
+            self.journal.remove();
         }
     }
 }
@@ -135,7 +135,7 @@ fn volume(pod: &Value, mounted: &str) -> anyhow::Result<PathBuf> {
 }
 
 /// The (source, destination) address pairs to block.
-fn ways(
+fn blocked_links(
     victims: &[&Value],
     others: &[&Value],
     direction: Direction,
@@ -168,7 +168,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_disk_is_the_one_that_is_mounted_there() {
+    fn a_volume_is_found_by_its_mount_path() {
         let pod = json!({
             "metadata": { "namespace": "n" },
             "spec": {
@@ -188,12 +188,12 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_parted_from_itself() {
+    fn a_pod_is_not_partitioned_from_itself() {
         let pod = |address: &str| json!({ "status": { "podIP": address } });
         let pods = ["127.0.0.2", "127.0.0.3", "127.0.0.4"].map(pod);
         let all: Vec<_> = pods.iter().collect();
         let cut = |direction| {
-            let ways = ways(&all[..1], &all, direction).unwrap();
+            let ways = blocked_links(&all[..1], &all, direction).unwrap();
             let ways = ways.into_iter().map(|(from, to)| format!("{from} {to}"));
             ways.collect::<Vec<_>>()
         };
@@ -202,6 +202,6 @@ mod tests {
         assert_eq!(cut(Direction::To), to);
         assert_eq!(cut(Direction::From), from);
         assert_eq!(cut(Direction::Both), [to, from].concat());
-        assert!(ways(&[&json!({})], &all, Direction::To).is_err());
+        assert!(blocked_links(&[&json!({})], &all, Direction::To).is_err());
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use quorate_local::{Control, ControlError, ResourceType, sorts, told};
+use quorate_local::{Control, ControlError, ResourceType, fired_alerts, resource_types};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -21,16 +21,16 @@ use crate::observe;
 use crate::tally::{shorten, summary};
 use crate::up::is_ready;
 
-use expected::Watch;
-use experiment::{Act, Experiment};
-use fault::Fault;
+use expected::ConditionTracker;
+use experiment::{Experiment, FaultAction};
+use fault::ActiveFault;
 pub(crate) use fault::process;
 
-const REFRESH: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the resource may take to become Ready, before and after the fault.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long conditions may take to reflect a fault.
-const SETTLED: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) async fn chaos(control: &Control, args: ChaosArgs) -> anyhow::Result<()> {
     let ChaosCommand::Run(args) = args.command;
@@ -60,39 +60,43 @@ pub(crate) async fn chaos(control: &Control, args: ChaosArgs) -> anyhow::Result<
 
 async fn run(control: &Control, experiment: &Experiment) -> anyhow::Result<()> {
     let before = pods(control).await?;
-    let target = Target::of(&experiment.victims.fitting(&before)?)?;
+    let target = Target::of(&experiment.victims.matching(&before)?)?;
     let resource = target.wait_ready(control).await?;
-    let mut watch = Watch::begin(&experiment.expected, &resource);
+    let mut watch = ConditionTracker::new(&experiment.expected, &resource);
 
     // A member may have restarted with a new PID during the wait.
     let pods_now = pods(control).await?;
-    let victims = experiment.victims.among(&pods_now)?;
-    let begun = Instant::now();
-    let mut fault = Fault::begin(&experiment.act, &victims, &pods_now, control.dir())?;
-    println!("{}: {}", target.label(), words(experiment, &victims));
-    while begun.elapsed() < experiment.lasts {
-        fault.hold(&pods(control).await?);
-        watch.look(begun.elapsed(), &target.get(control).await?);
-        sleep(REFRESH).await;
+    let victims = experiment.victims.pick(&pods_now)?;
+    let started = Instant::now();
+    let mut fault = ActiveFault::inject(&experiment.action, &victims, &pods_now, control.dir())?;
+    println!(
+        "{}: {}",
+        target.label(),
+        describe_fault(experiment, &victims)
+    );
+    while started.elapsed() < experiment.duration {
+        fault.pause_replacements(&pods(control).await?);
+        watch.observe(started.elapsed(), &target.get(control).await?);
+        sleep(POLL_INTERVAL).await;
     }
     drop(fault);
-    let over = begun.elapsed();
-    while begun.elapsed() < over + PATIENCE {
-        watch.look(begun.elapsed(), &target.get(control).await?);
-        if watch.is_complete() && begun.elapsed() > over + SETTLED {
+    let over = started.elapsed();
+    while started.elapsed() < over + READY_TIMEOUT {
+        watch.observe(started.elapsed(), &target.get(control).await?);
+        if watch.is_complete() && started.elapsed() > over + SETTLE_TIME {
             break;
         }
-        sleep(REFRESH).await;
+        sleep(POLL_INTERVAL).await;
     }
 
     let mut table = watch.table(over);
-    let told = target.told(control, begun.elapsed()).await;
-    if let Some(told) = &told {
-        table.extend(alerts::rows(&experiment.alerts, told, begun.elapsed()));
+    let fired = target.fired_alerts(control, started.elapsed()).await;
+    if let Some(fired) = &fired {
+        table.extend(alerts::rows(&experiment.alerts, fired, started.elapsed()));
     }
     print(&lines(&table))?;
     if !experiment.alerts.is_empty() {
-        let who = match told {
+        let who = match fired {
             Some(_) => "Alerts expected",
             None => "Alerts expected with `quorate up --observe`",
         };
@@ -110,23 +114,27 @@ async fn run(control: &Control, experiment: &Experiment) -> anyhow::Result<()> {
 }
 
 /// A one-line description of the fault.
-fn words(experiment: &Experiment, victims: &[&Value]) -> String {
+fn describe_fault(experiment: &Experiment, victims: &[&Value]) -> String {
     let names = victims
         .iter()
         .filter_map(|pod| pod["metadata"]["name"].as_str());
     let names = names.collect::<Vec<_>>().join(", ");
-    let seconds = experiment.lasts.as_secs();
-    match experiment.act {
-        Act::Kill => format!("{names} killed"),
-        Act::Stop => format!("{names} stopped for {seconds} s (Ctrl-C ends it)"),
-        Act::Part(..) => format!("{names} partitioned for {seconds} s (Ctrl-C ends it)"),
-        Act::Ail { .. } => format!("disk fault on {names} for {seconds} s (Ctrl-C ends it)"),
+    let seconds = experiment.duration.as_secs();
+    match experiment.action {
+        FaultAction::Kill => format!("{names} killed"),
+        FaultAction::Pause => format!("{names} stopped for {seconds} s (Ctrl-C ends it)"),
+        FaultAction::Partition(..) => {
+            format!("{names} partitioned for {seconds} s (Ctrl-C ends it)")
+        }
+        FaultAction::DiskFault { .. } => {
+            format!("disk fault on {names} for {seconds} s (Ctrl-C ends it)")
+        }
     }
 }
 
 async fn pods(control: &Control) -> anyhow::Result<Vec<Value>> {
-    let sort = sorts().named("pods").context("pods are known")?;
-    let mut list = control.get(sort, None, None).await?;
+    let resource_type = resource_types().named("pods").context("pods are known")?;
+    let mut list = control.get(resource_type, None, None).await?;
     match list["items"].take() {
         Value::Array(pods) => Ok(pods),
         _ => bail!("`quorate up` did not return a list of pods"),
@@ -135,7 +143,7 @@ async fn pods(control: &Control) -> anyhow::Result<Vec<Value>> {
 
 /// The resource that owns the victims.
 struct Target<'p> {
-    sort: &'static ResourceType,
+    resource_type: &'static ResourceType,
     namespace: &'p str,
     name: &'p str,
 }
@@ -146,10 +154,13 @@ impl<'p> Target<'p> {
         let mut owners = pods.iter().map(|pod| {
             let labels = &pod["metadata"]["labels"];
             let app = &labels["app.kubernetes.io/name"];
-            let mut kinds = sorts().iter();
+            let mut kinds = resource_types().iter();
             let found = Self {
-                sort: kinds
-                    .find(|sort| sort.custom.is_some_and(|kind| *app == kind.marks().app))?,
+                resource_type: kinds.find(|resource_type| {
+                    resource_type
+                        .custom
+                        .is_some_and(|kind| *app == kind.kind_names().app)
+                })?,
                 namespace: pod["metadata"]["namespace"].as_str()?,
                 name: labels["app.kubernetes.io/instance"].as_str()?,
             };
@@ -169,39 +180,41 @@ impl<'p> Target<'p> {
     }
 
     fn label(&self) -> String {
-        format!("{}/{}", self.sort.singular, self.name)
+        format!("{}/{}", self.resource_type.singular, self.name)
     }
 
     async fn get(&self, control: &Control) -> Result<Value, ControlError> {
         control
-            .get(self.sort, Some(self.namespace), Some(self.name))
+            .get(self.resource_type, Some(self.namespace), Some(self.name))
             .await
     }
 
     /// The alerts that fired within this time, each with how long ago it first fired. `None` without Prometheus.
-    async fn told(
+    async fn fired_alerts(
         &self,
         control: &Control,
         within: Duration,
     ) -> Option<BTreeMap<String, Duration>> {
         let prometheus = observe::address(control.dir())?;
-        let (kind, namespace, name) = (&self.sort.kind, self.namespace, self.name);
-        told(prometheus, kind, namespace, name, within).await.ok()
+        let (kind, namespace, name) = (&self.resource_type.kind, self.namespace, self.name);
+        fired_alerts(prometheus, kind, namespace, name, within)
+            .await
+            .ok()
     }
 
     async fn wait_ready(&self, control: &Control) -> anyhow::Result<Value> {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let resource = self.get(control).await?;
             if is_ready(&resource) {
                 return Ok(resource);
             }
             ensure!(
-                begun.elapsed() < PATIENCE,
+                started.elapsed() < READY_TIMEOUT,
                 "{} is not Ready, so no fault was injected",
                 self.label()
             );
-            sleep(REFRESH).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -212,9 +225,12 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn one_resource_is_hit_at_a_time() {
-        let sort = sorts().iter().find(|sort| sort.custom.is_some()).unwrap();
-        let app = sort.custom.unwrap().marks().app;
+    fn an_experiment_targets_exactly_one_resource() {
+        let resource_type = resource_types()
+            .iter()
+            .find(|resource_type| resource_type.custom.is_some())
+            .unwrap();
+        let app = resource_type.custom.unwrap().kind_names().app;
         let pod = |app: &str, name: &str, namespace: &str| {
             let labels =
                 json!({ "app.kubernetes.io/name": app, "app.kubernetes.io/instance": name });
@@ -222,7 +238,7 @@ mod tests {
         };
         let ours = pod(app, "a", "n");
         let target = Target::of(&[&ours, &ours]).unwrap();
-        assert_eq!(target.label(), format!("{}/a", sort.singular));
+        assert_eq!(target.label(), format!("{}/a", resource_type.singular));
         for other in [pod(app, "b", "n"), pod(app, "a", "m"), pod("web", "a", "n")] {
             assert!(Target::of(&[&ours, &other]).is_err());
         }

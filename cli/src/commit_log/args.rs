@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 #[derive(Debug, Args)]
-pub(crate) struct TopicsArgs {
+pub(crate) struct KafkaArgs {
     #[command(subcommand)]
-    pub command: TopicsCommand,
+    pub command: KafkaCommand,
     /// The CommitLog to connect to, if the running `up` has several.
     #[arg(long, global = true, value_name = "NAME")]
     pub of: Option<String>,
@@ -29,7 +29,7 @@ pub(crate) struct TopicsArgs {
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum TopicsCommand {
+pub(crate) enum KafkaCommand {
     /// Lists topics, or the leader, replicas and ISR of each partition of one topic.
     Topics {
         /// The topic whose partitions to show.

@@ -9,13 +9,13 @@ use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, Reader, Request, encode_request, read_response};
 
-use super::tls::Trust;
+use super::tls::TlsConfig;
 
 /// The default connect and read timeout.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Bounds the allocation for a response from an untrusted peer.
-const MOST_BYTES: u32 = 256 << 20;
-const MOST_ELEMENTS: usize = 10_000_000;
+const MAX_RESPONSE_BYTES: u32 = 256 << 20;
+const MAX_ELEMENTS: usize = 10_000_000;
 
 /// A partition of a topic.
 pub type Partition = (String, i32);
@@ -23,37 +23,37 @@ pub type Partition = (String, i32);
 /// A client with one connection per broker.
 pub struct Client {
     /// The bootstrap servers.
-    seeds: Vec<String>,
+    bootstrap_servers: Vec<String>,
     /// `None` for plaintext.
-    trust: Option<Trust>,
-    patience: Duration,
+    trust: Option<TlsConfig>,
+    timeout: Duration,
     brokers: BTreeMap<i32, String>,
-    lines: BTreeMap<String, Line>,
+    connections: BTreeMap<String, Connection>,
 }
 
 /// A plaintext or TLS stream.
 trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}
 
-struct Line {
+struct Connection {
     stream: Box<dyn Stream>,
-    asked: i32,
+    correlation_id: i32,
 }
 
 impl Client {
-    pub fn new(seeds: Vec<String>, trust: Option<Trust>) -> Self {
+    pub fn new(seeds: Vec<String>, trust: Option<TlsConfig>) -> Self {
         Self {
-            seeds,
+            bootstrap_servers: seeds,
             trust,
-            patience: PATIENCE,
+            timeout: REQUEST_TIMEOUT,
             brokers: BTreeMap::new(),
-            lines: BTreeMap::new(),
+            connections: BTreeMap::new(),
         }
     }
 
     /// Sets the connect and read timeout.
-    pub fn waiting(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Fetches the metadata of these topics, or of all, and refreshes the broker addresses.
@@ -68,15 +68,15 @@ impl Client {
             allow_auto_topic_creation: creates,
             ..MetadataRequest::default()
         };
-        let answer = self.ask_any(9, &request)?;
-        let brokers = answer.brokers.into_iter();
+        let response = self.request_any(9, &request)?;
+        let brokers = response.brokers.into_iter();
         let brokers = brokers.map(|one| (one.id, format!("{}:{}", one.host, one.port)));
         self.brokers = brokers.collect();
-        let mut topics = answer.topics.iter();
+        let mut topics = response.topics.iter();
         if let Some(bad) = topics.find(|topic| topic.error != ErrorCode::NONE) {
             bail!("topic {}: {}", bad.name, bad.error);
         }
-        Ok(answer.topics)
+        Ok(response.topics)
     }
 
     /// The broker IDs in the last metadata response.
@@ -111,7 +111,7 @@ impl Client {
                 topics,
                 ..ListOffsetsRequest::default()
             };
-            for topic in self.ask(leader, 6, &request)?.topics {
+            for topic in self.request(leader, 6, &request)?.topics {
                 let known = topic
                     .partitions
                     .iter()
@@ -123,13 +123,13 @@ impl Client {
     }
 
     /// Sends a request to the first broker that responds.
-    pub fn ask_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
-        let mut addresses = self.seeds.clone();
+    pub fn request_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
+        let mut addresses = self.bootstrap_servers.clone();
         addresses.extend(self.brokers.values().cloned());
         let mut last = None;
         for address in addresses {
-            match self.ask_at(&address, version, request) {
-                Ok(answer) => return Ok(answer),
+            match self.request_at(&address, version, request) {
+                Ok(response) => return Ok(response),
                 Err(error) => last = Some(error),
             }
         }
@@ -137,7 +137,7 @@ impl Client {
     }
 
     /// Sends a request to one broker.
-    pub fn ask<R: Request>(
+    pub fn request<R: Request>(
         &mut self,
         broker: i32,
         version: i16,
@@ -145,61 +145,65 @@ impl Client {
     ) -> Result<R::Response> {
         let address = self.brokers.get(&broker).cloned();
         let address = address.with_context(|| format!("broker {broker} is unavailable"))?;
-        self.ask_at(&address, version, request)
+        self.request_at(&address, version, request)
     }
 
-    fn ask_at<R: Request>(
+    fn request_at<R: Request>(
         &mut self,
         address: &str,
         version: i16,
         request: &R,
     ) -> Result<R::Response> {
-        let asked = match self.lines.remove(address) {
-            Some(line) => Ok(line),
-            None => Line::open(address, self.trust.as_ref(), self.patience),
+        let asked = match self.connections.remove(address) {
+            Some(connection) => Ok(connection),
+            None => Connection::open(address, self.trust.as_ref(), self.timeout),
         };
-        let asked = asked.and_then(|mut line| Ok((line.ask(version, request)?, line)));
-        let (answer, line) = asked.with_context(|| format!("the broker at {address}"))?;
+        let asked = asked
+            .and_then(|mut connection| Ok((connection.request(version, request)?, connection)));
+        let (response, connection) = asked.with_context(|| format!("the broker at {address}"))?;
         // A connection is reused only after a successful request.
-        self.lines.insert(address.to_owned(), line);
-        Ok(answer)
+        self.connections.insert(address.to_owned(), connection);
+        Ok(response)
     }
 }
 
-impl Line {
-    fn open(address: &str, trust: Option<&Trust>, patience: Duration) -> Result<Self> {
+impl Connection {
+    fn open(address: &str, trust: Option<&TlsConfig>, timeout: Duration) -> Result<Self> {
         let found = address.to_socket_addrs()?.next();
         let found = found.context("the host name does not resolve")?;
-        let stream = TcpStream::connect_timeout(&found, patience)?;
+        let stream = TcpStream::connect_timeout(&found, timeout)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         let stream: Box<dyn Stream> = match trust {
-            Some(trust) => Box::new(trust.speak(stream, address)?),
+            Some(trust) => Box::new(trust.connect(stream, address)?),
             None => Box::new(stream),
         };
-        Ok(Self { stream, asked: 0 })
+        Ok(Self {
+            stream,
+            correlation_id: 0,
+        })
     }
 
-    fn ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
-        self.asked += 1;
-        let frame = encode_request(self.asked, version, "quorate", request).concat();
+    fn request<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
+        self.correlation_id += 1;
+        let frame = encode_request(self.correlation_id, version, "quorate", request).concat();
         self.stream.write_all(&frame)?;
         self.stream.flush()?;
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
         let length = u32::from_be_bytes(length);
         ensure!(
-            length <= MOST_BYTES,
+            length <= MAX_RESPONSE_BYTES,
             "the response is not in the Kafka protocol"
         );
         let mut frame = vec![0; length as usize];
         self.stream.read_exact(&mut frame)?;
-        let mut reader = Reader::new(frame.into(), MOST_ELEMENTS);
-        let (number, answer) = read_response::<R>(&mut reader, version)?;
+        let mut reader = Reader::new(frame.into(), MAX_ELEMENTS);
+        let (number, response) = read_response::<R>(&mut reader, version)?;
         ensure!(
-            number == self.asked,
+            number == self.correlation_id,
             "the response has an unexpected correlation ID"
         );
-        Ok(answer)
+        Ok(response)
     }
 }

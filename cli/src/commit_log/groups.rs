@@ -14,7 +14,7 @@ pub fn groups(client: &mut Client) -> Result<Vec<Vec<String>>> {
     client.topics(None, false)?;
     let mut rows = vec![row(["GROUP", "STATE", "MEMBERS", "LAG"])];
     for broker in client.brokers() {
-        let listed = client.ask(broker, 4, &ListGroupsRequest::default())?;
+        let listed = client.request(broker, 4, &ListGroupsRequest::default())?;
         ensure!(
             listed.error == ErrorCode::NONE,
             "broker {broker}: {}",
@@ -22,8 +22,8 @@ pub fn groups(client: &mut Client) -> Result<Vec<Vec<String>>> {
         );
         for group in listed.groups {
             let described = describe(client, broker, &group.group)?;
-            let places = places(client, broker, &group.group)?;
-            let lag = places.iter().filter_map(|place| place.lag).sum::<i64>();
+            let lags = partition_lags(client, broker, &group.group)?;
+            let lag = lags.iter().filter_map(|place| place.lag).sum::<i64>();
             rows.push(vec![
                 group.group,
                 described.state,
@@ -43,23 +43,27 @@ pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
         key: group.to_owned(),
         ..FindCoordinatorRequest::default()
     };
-    let found = client.ask_any(3, &request)?;
+    let found = client.request_any(3, &request)?;
     ensure!(
         found.error == ErrorCode::NONE,
         "group {group}: {}",
         found.error
     );
     let described = describe(client, found.broker, group)?;
-    let places = places(client, found.broker, group)?;
+    let lags = partition_lags(client, found.broker, group)?;
     let owners = owners(&described);
     ensure!(
-        !places.is_empty() || !owners.is_empty(),
+        !lags.is_empty() || !owners.is_empty(),
         "there is no group {group}"
     );
     let mut rows = BTreeMap::new();
-    for place in places {
-        let told = |number: Option<i64>| number.map_or_else(String::new, |one| one.to_string());
-        let cells = [told(Some(place.next)), told(place.end), told(place.lag)];
+    for place in lags {
+        let cell = |number: Option<i64>| number.map_or_else(String::new, |one| one.to_string());
+        let cells = [
+            cell(Some(place.committed)),
+            cell(place.end),
+            cell(place.lag),
+        ];
         rows.insert(place.partition, cells);
     }
     for partition in owners.keys() {
@@ -75,21 +79,21 @@ pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
     Ok([row(heads)].into_iter().chain(rows).collect())
 }
 
-struct Place {
+struct PartitionLag {
     partition: Partition,
-    next: i64,
+    committed: i64,
     /// The log end offset. `None` if the partition has no leader.
     end: Option<i64>,
     lag: Option<i64>,
 }
 
 /// The committed offsets of a group.
-fn places(client: &mut Client, coordinator: i32, group: &str) -> Result<Vec<Place>> {
+fn partition_lags(client: &mut Client, coordinator: i32, group: &str) -> Result<Vec<PartitionLag>> {
     let request = OffsetFetchRequest {
         group: group.to_owned(),
         ..OffsetFetchRequest::default()
     };
-    let found = client.ask(coordinator, 7, &request)?;
+    let found = client.request(coordinator, 7, &request)?;
     ensure!(
         found.error == ErrorCode::NONE,
         "group {group}: {}",
@@ -103,16 +107,16 @@ fn places(client: &mut Client, coordinator: i32, group: &str) -> Result<Vec<Plac
         let partitions = topic.partitions.into_iter();
         partitions.map(move |one| ((topic.name.clone(), one.index), one.offset))
     });
-    let places = partitions.map(|(partition, next)| {
+    let lags = partitions.map(|(partition, next)| {
         let end = ends.get(&partition).copied();
-        Place {
+        PartitionLag {
             lag: end.map(|end| (end - next).max(0)),
             partition,
-            next,
+            committed: next,
             end,
         }
     });
-    Ok(places.collect())
+    Ok(lags.collect())
 }
 
 fn describe(client: &mut Client, coordinator: i32, group: &str) -> Result<DescribedGroup> {
@@ -120,8 +124,8 @@ fn describe(client: &mut Client, coordinator: i32, group: &str) -> Result<Descri
         groups: vec![group.to_owned()],
         ..DescribeGroupsRequest::default()
     };
-    let answer = client.ask(coordinator, 5, &request)?;
-    let described = answer.groups.into_iter().next().unwrap_or_default();
+    let response = client.request(coordinator, 5, &request)?;
+    let described = response.groups.into_iter().next().unwrap_or_default();
     let error = described.error;
     ensure!(error == ErrorCode::NONE, "group {group}: {error}");
     Ok(described)

@@ -2,37 +2,37 @@
 
 mod args;
 pub(crate) mod client;
+pub(crate) mod fetch;
 mod groups;
-pub(crate) mod read;
+pub(crate) mod produce;
 mod show;
 mod tls;
-pub(crate) mod write;
 
 use std::io::{self, BufWriter, ErrorKind, stdout};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
-use quorate_local::{Control, sorts};
+use quorate_local::{Control, resource_types};
 use serde_json::Value;
 
 use crate::get::{lines, print};
 use client::Client;
-use show::Shown;
-use tls::Trust;
+use show::TailOptions;
+use tls::TlsConfig;
 
-pub(crate) use args::{TopicsArgs, TopicsCommand};
+pub(crate) use args::{KafkaArgs, KafkaCommand};
 
 const KIND: &str = "commitlogs";
 
 /// Runs a subcommand. `control` connects to the running `up`, and is needed only without `--at`.
-pub(crate) async fn log(control: Result<Control>, args: TopicsArgs) -> Result<()> {
+pub(crate) async fn kafka(control: Result<Control>, args: KafkaArgs) -> Result<()> {
     let (addresses, trust) = match args.at.is_empty() {
-        true => place(&control?, &args.namespace, args.of.as_deref()).await?,
+        true => discover_brokers(&control?, &args.namespace, args.of.as_deref()).await?,
         false => {
             let read = |file: PathBuf| {
                 let pem = std::fs::read(&file);
                 let pem = pem.with_context(|| format!("{} cannot be read", file.display()))?;
-                Trust::new(&pem, None)
+                TlsConfig::new(&pem, None)
             };
             (args.at, args.ca.map(read).transpose()?)
         }
@@ -41,26 +41,26 @@ pub(crate) async fn log(control: Result<Control>, args: TopicsArgs) -> Result<()
     tokio::task::spawn_blocking(move || run(Client::new(addresses, trust), args.command)).await?
 }
 
-fn run(mut client: Client, command: TopicsCommand) -> Result<()> {
+fn run(mut client: Client, command: KafkaCommand) -> Result<()> {
     let client = &mut client;
     let rows = match command {
-        TopicsCommand::Topics { topic: None } => show::topics(client)?,
-        TopicsCommand::Topics { topic: Some(topic) } => show::partitions(client, &topic)?,
-        TopicsCommand::Groups => groups::groups(client)?,
-        TopicsCommand::Lag { group } => groups::lag(client, &group)?,
-        TopicsCommand::Produce { topic, keys } => {
-            let written = write::produce(client, &topic, keys.as_deref())?;
+        KafkaCommand::Topics { topic: None } => show::topics(client)?,
+        KafkaCommand::Topics { topic: Some(topic) } => show::partitions(client, &topic)?,
+        KafkaCommand::Groups => groups::groups(client)?,
+        KafkaCommand::Lag { group } => groups::lag(client, &group)?,
+        KafkaCommand::Produce { topic, keys } => {
+            let written = produce::produce(client, &topic, keys.as_deref())?;
             eprintln!("{written} records written.");
             return Ok(());
         }
-        TopicsCommand::Tail {
+        KafkaCommand::Tail {
             topic,
             tail,
             all,
             follow,
             keys,
         } => {
-            let shown = Shown {
+            let shown = TailOptions {
                 last: (!all).then_some(tail),
                 follows: follow,
                 with_keys: keys,
@@ -72,7 +72,7 @@ fn run(mut client: Client, command: TopicsCommand) -> Result<()> {
                 _ => Err(error),
             });
         }
-        TopicsCommand::Verify { topics } => {
+        KafkaCommand::Verify { topics } => {
             let (rows, is_whole) = show::verify(client, &topics)?;
             print(&lines(&rows))?;
             ensure!(
@@ -86,21 +86,23 @@ fn run(mut client: Client, command: TopicsCommand) -> Result<()> {
 }
 
 /// The broker addresses and TLS configuration of the selected CommitLog.
-async fn place(
+async fn discover_brokers(
     control: &Control,
     namespace: &str,
     name: Option<&str>,
-) -> Result<(Vec<String>, Option<Trust>)> {
-    let sort = sorts().named(KIND).context("this build has no such kind")?;
-    let answer = control.get(sort, Some(namespace), name).await?;
-    let resource = match (name, answer["items"].as_array().map(Vec::as_slice)) {
-        (Some(_), _) => &answer,
+) -> Result<(Vec<String>, Option<TlsConfig>)> {
+    let resource_type = resource_types()
+        .named(KIND)
+        .context("this build has no such kind")?;
+    let response = control.get(resource_type, Some(namespace), name).await?;
+    let resource = match (name, response["items"].as_array().map(Vec::as_slice)) {
+        (Some(_), _) => &response,
         (None, Some([only])) => only,
         (None, Some([])) => bail!("no CommitLog runs in namespace {namespace}"),
         (None, _) => bail!("there are several CommitLogs: select one with --of"),
     };
-    let authority = control.authority(sort, resource).await?;
-    let trust = authority.map(|one| Trust::new(&one.pem, Some(one.name)));
+    let authority = control.trust_anchor(resource_type, resource).await?;
+    let trust = authority.map(|one| TlsConfig::new(&one.pem, Some(one.name)));
     Ok((endpoints(resource)?, trust.transpose()?))
 }
 
@@ -123,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brokers_are_found_where_clients_find_them() {
+    fn broker_addresses_come_from_the_client_endpoints() {
         let of = |urls: &[&str]| {
             let resource = json!({ "status": { "endpoints": { "client": urls } } });
             endpoints(&resource).map_err(|why| why.to_string())

@@ -7,7 +7,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, Record};
 
 use super::client::Client;
-use super::read::{MOST_UNPACKED, Place, places, read};
+use super::fetch::{Cursor, MAX_DECOMPRESSED_BYTES, fetch, start_cursors};
 
 /// `max_wait_ms` of a fetch.
 const WAIT_MS: i32 = 500;
@@ -69,15 +69,15 @@ pub fn partitions(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> 
     let mut rows = vec![row(heads)];
     for partition in topics.iter().flat_map(|topic| &topic.partitions) {
         let id = (topic.to_owned(), partition.index);
-        let told = |offset: Option<&i64>| offset.map_or_else(String::new, ToString::to_string);
+        let cell = |offset: Option<&i64>| offset.map_or_else(String::new, ToString::to_string);
         let leader = Some(partition.leader).filter(|leader| *leader >= 0);
         rows.push(vec![
             partition.index.to_string(),
             leader.map_or_else(String::new, |leader| leader.to_string()),
             listed(&partition.replicas),
             listed(&partition.isr),
-            told(starts.get(&id)),
-            told(ends.get(&id)),
+            cell(starts.get(&id)),
+            cell(ends.get(&id)),
         ]);
     }
     Ok(rows)
@@ -85,7 +85,7 @@ pub fn partitions(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> 
 
 /// The options of `tail`.
 #[derive(Clone, Copy, Debug)]
-pub struct Shown {
+pub struct TailOptions {
     /// The number of records per partition. `None` prints all.
     pub last: Option<u64>,
     pub follows: bool,
@@ -93,27 +93,32 @@ pub struct Shown {
 }
 
 /// Prints records.
-pub fn tail(client: &mut Client, topic: &str, shown: Shown, out: &mut impl Write) -> Result<()> {
+pub fn tail(
+    client: &mut Client,
+    topic: &str,
+    shown: TailOptions,
+    out: &mut impl Write,
+) -> Result<()> {
     let topics = client.topics(Some(&[topic.to_owned()]), false)?;
-    let mut places = places(client, &topics)?;
-    for place in &mut places {
+    let mut cursors = start_cursors(client, &topics)?;
+    for cursor in &mut cursors {
         let last = shown
             .last
-            .map(|last| place.end.saturating_sub_unsigned(last));
-        place.next = last.map_or(place.start, |last| last.max(place.start));
+            .map(|last| cursor.end.saturating_sub_unsigned(last));
+        cursor.next = last.map_or(cursor.start, |last| last.max(cursor.start));
     }
-    let are_left = |places: &[Place]| places.iter().any(|place| place.next < place.end);
-    while shown.follows || are_left(&places) {
-        read(client, &mut places, WAIT_MS, |place, batch| {
-            each(batch, |record| {
+    let are_left = |cursors: &[Cursor]| cursors.iter().any(|cursor| cursor.next < cursor.end);
+    while shown.follows || are_left(&cursors) {
+        fetch(client, &mut cursors, WAIT_MS, |cursor, batch| {
+            for_each_record(batch, |record| {
                 // Batches arrive whole, so one may start before the requested offset.
-                if record.offset < place.next {
+                if record.offset < cursor.next {
                     return Ok(());
                 }
                 if shown.with_keys {
                     let key = record.key.map(String::from_utf8_lossy);
                     let key = key.as_deref().unwrap_or("-");
-                    write!(out, "{}/{}\t{key}\t", place.index, record.offset)?;
+                    write!(out, "{}/{}\t{key}\t", cursor.index, record.offset)?;
                 }
                 out.write_all(record.value.unwrap_or_default())?;
                 Ok(out.write_all(b"\n")?)
@@ -129,32 +134,32 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
     let names = Some(names).filter(|names| !names.is_empty());
     let topics = client.topics(names, false)?;
     let heads = ["TOPIC", "PARTITION", "FIRST", "NEXT", "RECORDS", "FOUND"];
-    let (mut rows, mut is_whole) = (vec![row(heads)], true);
+    let (mut rows, mut is_intact) = (vec![row(heads)], true);
     for topic in topics {
-        let compacts = compacts(client, &topic.name)?;
-        for mut place in places(client, std::slice::from_ref(&topic))? {
-            let (end, mut records, mut missing) = (place.end, 0_i64, 0);
+        let compacts = is_compacted(client, &topic.name)?;
+        for mut cursor in start_cursors(client, std::slice::from_ref(&topic))? {
+            let (end, mut records, mut missing) = (cursor.end, 0_i64, 0);
             let mut found = Ok(());
-            while found.is_ok() && place.next < end {
-                let before = place.next;
-                let one = std::slice::from_mut(&mut place);
-                found = read(client, one, WAIT_MS, |place, batch| {
-                    missing += (batch.header.base_offset - place.next).max(0);
-                    each(batch, |record| {
-                        records += i64::from(record.offset >= place.next);
+            while found.is_ok() && cursor.next < end {
+                let before = cursor.next;
+                let one = std::slice::from_mut(&mut cursor);
+                found = fetch(client, one, WAIT_MS, |cursor, batch| {
+                    missing += (batch.header.base_offset - cursor.next).max(0);
+                    for_each_record(batch, |record| {
+                        records += i64::from(record.offset >= cursor.next);
                         Ok(())
                     })
                 });
-                if found.is_ok() && place.next == before {
+                if found.is_ok() && cursor.next == before {
                     found = Err(anyhow::anyhow!("no records after offset {before}"));
                 }
             }
             let is_good = found.is_ok() && (missing == 0 || compacts);
-            is_whole &= is_good;
+            is_intact &= is_good;
             rows.push(vec![
-                place.topic,
-                place.index.to_string(),
-                place.start.to_string(),
+                cursor.topic,
+                cursor.index.to_string(),
+                cursor.start.to_string(),
                 end.to_string(),
                 records.to_string(),
                 match found {
@@ -165,11 +170,11 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
             ]);
         }
     }
-    Ok((rows, is_whole))
+    Ok((rows, is_intact))
 }
 
 /// Whether the topic is compacted, so that offsets may be missing.
-fn compacts(client: &mut Client, topic: &str) -> Result<bool> {
+fn is_compacted(client: &mut Client, topic: &str) -> Result<bool> {
     let resource = DescribeConfigsResource {
         kind: ResourceKind::TOPIC,
         name: topic.to_owned(),
@@ -179,8 +184,8 @@ fn compacts(client: &mut Client, topic: &str) -> Result<bool> {
         resources: vec![resource],
         ..DescribeConfigsRequest::default()
     };
-    let answer = client.ask_any(4, &request)?;
-    let resources = answer.resources.iter();
+    let response = client.request_any(4, &request)?;
+    let resources = response.resources.iter();
     if let Some(bad) = resources.clone().find(|one| one.error != ErrorCode::NONE) {
         bail!("topic {topic}: {}", bad.error);
     }
@@ -192,12 +197,15 @@ fn compacts(client: &mut Client, topic: &str) -> Result<bool> {
     }))
 }
 
-fn each(batch: &Batch<'_>, mut visit: impl FnMut(&Record<'_>) -> Result<()>) -> Result<()> {
+fn for_each_record(
+    batch: &Batch<'_>,
+    mut visit: impl FnMut(&Record<'_>) -> Result<()>,
+) -> Result<()> {
     if batch.header.is_control() {
         return Ok(());
     }
     let mut visited = Ok(());
-    let is_readable = batch.for_each_record(MOST_UNPACKED, |record, _| {
+    let is_readable = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
         if visited.is_ok() {
             visited = visit(record);
         }

@@ -11,12 +11,12 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 /// The trusted CA and the expected server name.
 #[derive(Clone, Debug)]
-pub struct Trust {
+pub struct TlsConfig {
     config: Arc<ClientConfig>,
     name: Option<String>,
 }
 
-impl Trust {
+impl TlsConfig {
     /// Trusts certificates that this CA issued for `name`, or for the dialed host if `name` is `None`.
     pub fn new(authority: &[u8], name: Option<String>) -> Result<Self> {
         let mut trusted = RootCertStore::empty();
@@ -37,7 +37,7 @@ impl Trust {
     }
 
     /// Wraps a connection to the broker at `address` in TLS.
-    pub fn speak(
+    pub fn connect(
         &self,
         stream: TcpStream,
         address: &str,
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     /// Reads a greeting from a server with this certificate, as a client that trusts `authority` and expects `name`.
-    fn said(server: &serde_json::Value, authority: &str, name: &str) -> Result<String> {
+    fn read_greeting(server: &serde_json::Value, authority: &str, name: &str) -> Result<String> {
         let part = |name: &str| server["stringData"][name].as_str().unwrap().as_bytes();
         let chain = CertificateDer::pem_slice_iter(part("tls.crt"));
         let chain = chain.collect::<Result<Vec<_>, _>>()?;
@@ -81,8 +81,8 @@ mod tests {
             // A client that rejects the certificate disconnects.
             let _ = stream.write_all(b"hello").and_then(|()| stream.flush());
         });
-        let trust = Trust::new(authority.as_bytes(), Some(name.to_owned()))?;
-        let mut stream = trust.speak(TcpStream::connect(&address)?, &address)?;
+        let trust = TlsConfig::new(authority.as_bytes(), Some(name.to_owned()))?;
+        let mut stream = trust.connect(TcpStream::connect(&address)?, &address)?;
         let mut word = [0; 5];
         let heard = stream.read_exact(&mut word);
         drop(stream);
@@ -92,17 +92,17 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_believed_by_its_authority_and_a_name() {
+    fn a_broker_is_verified_by_ca_and_name() {
         let ours = certificates("s", "a-clg").unwrap();
         let authority = ours["stringData"]["ca.crt"].as_str().unwrap();
         let name = "a-clg-0.a-clg-peers.default.svc.cluster.local";
-        assert_eq!(said(&ours, authority, name).unwrap(), "hello");
-        assert!(said(&ours, authority, "a-clg-0.other").is_err());
+        assert_eq!(read_greeting(&ours, authority, name).unwrap(), "hello");
+        assert!(read_greeting(&ours, authority, "a-clg-0.other").is_err());
         let itself = ours["stringData"]["tls.crt"].as_str().unwrap();
         assert!(
-            said(&ours, itself, name).is_err(),
+            read_greeting(&ours, itself, name).is_err(),
             "a leaf certificate is not a CA"
         );
-        assert!(Trust::new(b"nothing", None).is_err());
+        assert!(TlsConfig::new(b"nothing", None).is_err());
     }
 }

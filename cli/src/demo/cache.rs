@@ -9,33 +9,33 @@ mod stampede;
 
 use serde_json::{Value, json};
 
-use super::scene::{Demonstration, Kind};
+use super::harness::{Demo, Kind};
 
 pub(super) const KIND: Kind = Kind {
     name: "cache",
-    demonstrations: &[
-        Demonstration {
+    demos: &[
+        Demo {
             name: "failover",
             about: "primaries are killed, paused and terminated: replicas take over, and no acknowledged write is lost",
             resource: cluster,
             show: |scene| Box::pin(failover::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "ring",
             about: "shards are added and removed under load: slots stay balanced, and few of them move",
             resource: cluster,
             show: |scene| Box::pin(ring::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "stampede",
             about: "100 clients miss the same key: without a lease all recompute it, with a lease only one does",
-            resource: alone,
+            resource: standalone,
             show: |scene| Box::pin(stampede::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "hot-key",
             about: "one of 10,000 keys suddenly gets hot, and HOTKEYS finds it",
-            resource: alone,
+            resource: standalone,
             show: |scene| Box::pin(hot_key::show(scene)),
         },
     ],
@@ -49,7 +49,7 @@ fn cluster() -> Value {
     }))
 }
 
-fn alone() -> Value {
+fn standalone() -> Value {
     resource(json!({ "memory": "64Mi" }))
 }
 

@@ -1,32 +1,32 @@
 //! The CommitLog demos.
 
 mod compaction;
+mod consumer;
 mod failover;
 mod groups;
 mod load;
-mod member;
 mod topic;
 
 use serde_json::{Value, json};
 
-use super::scene::{Demonstration, Kind};
+use super::harness::{Demo, Kind};
 
 pub(super) const KIND: Kind = Kind {
     name: "commitlog",
-    demonstrations: &[
-        Demonstration {
+    demos: &[
+        Demo {
             name: "failover",
             about: "leaders are killed, paused and terminated: followers take over, and no record is lost or duplicated",
             resource,
             show: |scene| Box::pin(failover::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "groups",
             about: "consumers join, leave and crash under load: the group rebalances, and no record is skipped",
             resource,
             show: |scene| Box::pin(groups::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "compaction",
             about: "keys are updated repeatedly: compaction shrinks the log, and each broker still yields the same table",
             resource,

@@ -2,11 +2,11 @@
 
 mod cache;
 mod commit_log;
+mod harness;
 mod rate_limiter;
-mod scene;
 
 use anyhow::{Context, anyhow, ensure};
-use quorate_local::sorts;
+use quorate_local::resource_types;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::DemoArgs;
@@ -15,8 +15,8 @@ use crate::up::images;
 
 use cache::KIND as CACHES;
 use commit_log::KIND as LOGS;
+use harness::{Demo, Harness, Kind};
 use rate_limiter::KIND as RATE_LIMITERS;
-use scene::{Demonstration, Kind, Scene};
 
 const KINDS: [&Kind; 3] = [&CACHES, &LOGS, &RATE_LIMITERS];
 
@@ -29,9 +29,9 @@ pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
         return print(&lines(&table(&kinds)));
     };
     let kind = kinds.first().context("a name follows its kind")?;
-    let mut all = kind.demonstrations.iter();
+    let mut all = kind.demos.iter();
     let demonstration = all.find(|one| one.name == name).with_context(|| {
-        let names: Vec<_> = kind.demonstrations.iter().map(|one| one.name).collect();
+        let names: Vec<_> = kind.demos.iter().map(|one| one.name).collect();
         format!(
             "{} has no demo {name}; choose one of {}",
             kind.name,
@@ -42,9 +42,11 @@ pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
 }
 
 fn kind(name: &str) -> anyhow::Result<&'static Kind> {
-    let sort = sorts().named(name);
+    let resource_type = resource_types().named(name);
     let mut kinds = KINDS.into_iter();
-    let found = kinds.find(|kind| sort.is_some_and(|sort| sort.singular == kind.name));
+    let found = kinds.find(|kind| {
+        resource_type.is_some_and(|resource_type| resource_type.singular == kind.name)
+    });
     found.with_context(|| {
         let names = KINDS.map(|kind| kind.name).join(", ");
         format!("there are no demos of {name}; choose one of {names}")
@@ -53,19 +55,19 @@ fn kind(name: &str) -> anyhow::Result<&'static Kind> {
 
 fn table(kinds: &[&Kind]) -> Vec<Vec<String>> {
     let rows = kinds.iter().flat_map(|kind| {
-        let of_kind = kind.demonstrations.iter();
+        let of_kind = kind.demos.iter();
         of_kind.map(|one| [kind.name, one.name, one.about].map(str::to_owned).to_vec())
     });
     let head = ["KIND", "NAME", "DESCRIPTION"].map(str::to_owned).to_vec();
     std::iter::once(head).chain(rows).collect()
 }
 
-async fn run(kind: &Kind, demonstration: &Demonstration, brief: bool) -> anyhow::Result<()> {
+async fn run(kind: &Kind, demonstration: &Demo, brief: bool) -> anyhow::Result<()> {
     // Install the handlers first: the default action of a signal would leave the members running.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let scene = Scene::open((demonstration.resource)(), images(Vec::new())?, brief)?;
+    let scene = Harness::open((demonstration.resource)(), images(Vec::new())?, brief)?;
     scene.say(format!(
         "{} {}: {}",
         kind.name, demonstration.name, demonstration.about
@@ -81,11 +83,11 @@ async fn run(kind: &Kind, demonstration: &Demonstration, brief: bool) -> anyhow:
         _ = interrupt.recv() => interrupted(),
         _ = terminate.recv() => interrupted(),
     };
-    let holds = |claims: &Vec<_>| claims.iter().all(|claim: &scene::Claim| claim.holds);
+    let holds = |claims: &Vec<_>| claims.iter().all(|claim: &harness::Claim| claim.holds);
     for claim in claims.iter().flatten() {
         scene.say(claim.to_string());
     }
-    scene.end(!claims.as_ref().is_ok_and(holds)).await?;
+    scene.shutdown(!claims.as_ref().is_ok_and(holds)).await?;
     ensure!(holds(&claims?), "the demo failed: a claim does not hold");
     Ok(())
 }
@@ -97,17 +99,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_demonstration_runs_on_its_kind_and_is_found_by_its_name() {
+    fn every_demo_has_a_unique_name_and_a_resource_of_its_kind() {
         for listed in KINDS {
             assert_eq!(kind(listed.name).unwrap().name, listed.name);
-            let names = listed.demonstrations.iter().map(|one| one.name);
-            assert_eq!(
-                names.collect::<BTreeSet<_>>().len(),
-                listed.demonstrations.len()
-            );
-            for one in listed.demonstrations {
-                let sort = sorts().of_object(&(one.resource)()).unwrap();
-                assert_eq!(sort.singular, listed.name, "{}", one.name);
+            let names = listed.demos.iter().map(|one| one.name);
+            assert_eq!(names.collect::<BTreeSet<_>>().len(), listed.demos.len());
+            for one in listed.demos {
+                let resource_type = resource_types().of_object(&(one.resource)()).unwrap();
+                assert_eq!(resource_type.singular, listed.name, "{}", one.name);
             }
         }
         assert!(kind("pods").is_err());

@@ -8,36 +8,36 @@ mod shaping;
 mod spec;
 mod tenants;
 
-use super::scene::{Demonstration, Kind};
+use super::harness::{Demo, Kind};
 
 pub(super) const KIND: Kind = Kind {
     name: "ratelimiter",
-    demonstrations: &[
-        Demonstration {
+    demos: &[
+        Demo {
             name: "global",
             about: "three members enforce one limit, in each of the three sharing modes",
             resource: global::resource,
             show: |scene| Box::pin(global::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "tenants",
             about: "a noisy tenant exceeds its limit without affecting the others",
             resource: tenants::resource,
             show: |scene| Box::pin(tenants::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "partition",
             about: "a member is partitioned from the others (needs root), and follows each rule's onPartition policy",
             resource: partition::resource,
             show: |scene| Box::pin(partition::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "shaping",
             about: "a leaky bucket delays a burst of requests, so that they proceed at an even rate",
             resource: shaping::resource,
             show: |scene| Box::pin(shaping::show(scene)),
         },
-        Demonstration {
+        Demo {
             name: "handover",
             about: "members restart one at a time under load, and no counter is reset",
             resource: handover::resource,

@@ -10,11 +10,13 @@ use super::*;
 const SECRET: &str = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\n";
 
 fn kinds() -> impl Iterator<Item = &'static ResourceType> {
-    sorts().iter().filter(|sort| sort.custom.is_some())
+    resource_types()
+        .iter()
+        .filter(|resource_type| resource_type.custom.is_some())
 }
 
-fn example(sort: &ResourceType) -> String {
-    let app = sort.custom.unwrap().marks().app;
+fn example(resource_type: &ResourceType) -> String {
+    let app = resource_type.custom.unwrap().kind_names().app;
     fs::read_to_string(format!("../examples/{app}.yaml")).unwrap()
 }
 
@@ -47,7 +49,12 @@ fn fault(content: impl AsRef<[u8]>) -> String {
 
 #[test]
 fn unknown_fields_are_refused_at_every_level() {
-    let custom = kinds().map(|sort| (sort.api_version.as_str(), sort.kind.as_str()));
+    let custom = kinds().map(|resource_type| {
+        (
+            resource_type.api_version.as_str(),
+            resource_type.kind.as_str(),
+        )
+    });
     let built_in = ["ConfigMap", "Namespace", "Secret"].map(|kind| ("v1", kind));
     for (version, kind) in custom.chain(built_in) {
         for (rest, error) in [
@@ -65,24 +72,27 @@ fn unknown_fields_are_refused_at_every_level() {
             ),
             ("metadata: {name: a}\nspce:", ": spce: unknown field"),
         ] {
-            let said = fault(format!("apiVersion: {version}\nkind: {kind}\n{rest}\n"));
-            assert!(said.contains(error), "{kind}: {said}");
+            let printed = fault(format!("apiVersion: {version}\nkind: {kind}\n{rest}\n"));
+            assert!(printed.contains(error), "{kind}: {printed}");
         }
     }
-    for sort in kinds() {
+    for resource_type in kinds() {
         let spec = "spec: {pods: {tolerations: [{kee: a}]}, slo: {classes: {read: {zone: }}}}";
-        let said = fault(resource(&sort.kind, spec));
+        let printed = fault(resource(&resource_type.kind, spec));
         for path in ["pods.tolerations[0].kee", "slo.classes.read.zone"] {
-            assert!(said.contains(&format!("spec.{path}: unknown")), "{said}");
+            assert!(
+                printed.contains(&format!("spec.{path}: unknown")),
+                "{printed}"
+            );
         }
     }
 }
 
 #[test]
 fn status_and_server_set_metadata_are_accepted() {
-    for sort in kinds() {
+    for resource_type in kinds() {
         let exported = json!({
-            "apiVersion": sort.api_version, "kind": sort.kind,
+            "apiVersion": resource_type.api_version, "kind": resource_type.kind,
             "metadata": {
                 "name": "a", "uid": "u", "resourceVersion": "7", "generation": 2, "selfLink": "/a",
                 "creationTimestamp": "2026-01-01T00:00:00Z", "deletionTimestamp": null,
@@ -100,10 +110,10 @@ fn ordinary_inputs_give_the_documents_of_a_clean_file() {
     let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
         text.encode_utf16().flat_map(bytes).collect()
     };
-    for sort in kinds() {
-        let text = example(sort) + "# größer 🙂\n";
+    for resource_type in kinds() {
+        let text = example(resource_type) + "# größer 🙂\n";
         let clean = documents(&text);
-        assert_eq!(clean[0]["kind"], sort.kind.as_str());
+        assert_eq!(clean[0]["kind"], resource_type.kind.as_str());
         let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let namespace = "apiVersion: v1\nkind: Namespace\nmetadata: {name: prod}\n";
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": clean });
@@ -116,7 +126,7 @@ fn ordinary_inputs_give_the_documents_of_a_clean_file() {
             ("UTF-16BE", utf16(&windows, u16::to_be_bytes)),
             ("UTF-16LE without BOM", utf16(&text, u16::to_le_bytes)),
         ] {
-            assert_eq!(documents(bytes), clean, "{}: {variant}", sort.kind);
+            assert_eq!(documents(bytes), clean, "{}: {variant}", resource_type.kind);
         }
     }
 }
@@ -192,15 +202,19 @@ fn errors_name_the_cause() {
             "must be one of Standalone, Cluster, not \"cluster\"",
         ),
     ] {
-        let said = fault(&text);
-        assert!(said.contains(error) && said.contains("x.yaml"), "{said}");
+        let printed = fault(&text);
+        assert!(
+            printed.contains(error) && printed.contains("x.yaml"),
+            "{printed}"
+        );
     }
-    for sort in kinds() {
-        let said = fault(resource(&sort.kind, "spec: {}").replace("metadata: {name: a}\n", ""));
-        assert!(said.contains("metadata.name: is missing"), "{said}");
+    for resource_type in kinds() {
+        let printed =
+            fault(resource(&resource_type.kind, "spec: {}").replace("metadata: {name: a}\n", ""));
+        assert!(printed.contains("metadata.name: is missing"), "{printed}");
     }
-    let said = fault(b"a: 1\n# gr\xf6\xdfer\n");
-    assert!(said.contains("line 2 is not valid UTF-8"), "{said}");
+    let printed = fault(b"a: 1\n# gr\xf6\xdfer\n");
+    assert!(printed.contains("line 2 is not valid UTF-8"), "{printed}");
 }
 
 #[test]
@@ -226,8 +240,8 @@ fn errors_do_not_quote_a_secret() {
         "stringData: {password: \"271828}",
         "stringData: {password: '271828', password: '271828'}",
     ] {
-        let said = fault(format!("{SECRET}{rest}\n"));
-        assert!(!said.contains("271828"), "{said}");
+        let printed = fault(format!("{SECRET}{rest}\n"));
+        assert!(!printed.contains("271828"), "{printed}");
     }
 }
 
@@ -245,8 +259,8 @@ fn input_over_a_limit_is_refused_as_a_whole() {
     let list = json!({ "kind": "List", "items": vec![0; MAX_DOCUMENTS + 1] });
     let stream = "{}".repeat(MAX_DOCUMENTS + 1);
     for text in [empty(MAX_DOCUMENTS), list.to_string(), stream] {
-        let said = try_read(text).unwrap_err();
-        assert!(said.contains("limit of 5000 documents"), "{said}");
+        let printed = try_read(text).unwrap_err();
+        assert!(printed.contains("limit of 5000 documents"), "{printed}");
     }
 }
 
@@ -258,8 +272,8 @@ fn an_error_is_short_however_long_the_input() {
         json!({ "apiVersion": "v1", "kind": long }).to_string(),
         resource("Cache", &format!("spec: {{shards: {long}}}")),
     ] {
-        let said = fault(text);
-        assert!(said.len() < 1_100, "{said}");
+        let printed = fault(text);
+        assert!(printed.len() < 1_100, "{printed}");
     }
 }
 
@@ -271,10 +285,13 @@ fn a_partial_storage_block_warns_of_each_default_that_it_changes() {
     };
     let retention = "retention: {whenDeleted: Delete, whenScaled: Retain}";
     for kind in ["Cache", "RateLimiter"] {
-        let said = warnings(kind, &format!("{{storage: {{{retention}}}}}"));
+        let printed = warnings(kind, &format!("{{storage: {{{retention}}}}}"));
         let expected =
             "spec.storage.size defaults to 10Gi instead of 1Gi because spec.storage is set";
-        assert!(said.len() == 1 && said[0].contains(expected), "{said:?}");
+        assert!(
+            printed.len() == 1 && printed[0].contains(expected),
+            "{printed:?}"
+        );
         assert_eq!(warnings(kind, "{storage: {size: 2Gi}}").len(), 2);
         assert_eq!(warnings(kind, "{}"), [""; 0]);
         let complete = format!("{{storage: {{size: 2Gi, {retention}}}}}");

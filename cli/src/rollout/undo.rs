@@ -6,7 +6,7 @@ use quorate_local::Control;
 
 use super::unpaused;
 use crate::args::ObjectArgs;
-use crate::change::tell;
+use crate::change::print_difference;
 
 pub(super) async fn undo(control: &Control, args: &ObjectArgs) -> anyhow::Result<()> {
     let (resource, name, object) = unpaused(control, args).await?;
@@ -23,6 +23,6 @@ pub(super) async fn undo(control: &Control, args: &ObjectArgs) -> anyhow::Result
         true => println!("{label} skipped rollback (the spec already matches)"),
         false => println!("{label} rolled back"),
     }
-    tell(&difference);
+    print_difference(&difference);
     Ok(())
 }

@@ -35,8 +35,8 @@ fn get_prints_kubectls_shapes() {
         !narrow.contains("PID") && wide.contains("PID") && wide.contains("127."),
         "{wide}"
     );
-    assert!(host.refused("get", &["pod", "none"]).contains("not found"));
-    assert!(host.refused("get", &["nodes"]).contains("no kind `nodes`"));
+    assert!(host.fails("get", &["pod", "none"]).contains("not found"));
+    assert!(host.fails("get", &["nodes"]).contains("no kind `nodes`"));
     let described = host.ok("describe", &[KIND, "fake"]);
     assert!(
         described.contains("Spec:") && described.contains("fake-rcl-2"),
@@ -45,7 +45,7 @@ fn get_prints_kubectls_shapes() {
 }
 
 #[test]
-fn apply_says_what_became_of_it_and_refuses_what_must_not_change() {
+fn apply_reports_changes_and_rejects_forbidden_ones() {
     let mut host = Host::new();
     host.start_three();
     let manifest = host.manifest(3);
@@ -71,13 +71,13 @@ fn apply_says_what_became_of_it_and_refuses_what_must_not_change() {
         (&7.into(), &2.into())
     );
     let manifest = host.manifest_with("storage: {size: 1Gi}");
-    let said = host.refused("apply", &["-f", manifest.to_str().unwrap()]);
-    assert!(said.contains("storage.size can only grow"), "{said}");
+    let printed = host.fails("apply", &["-f", manifest.to_str().unwrap()]);
+    assert!(printed.contains("storage.size can only grow"), "{printed}");
     assert_eq!(host.json(&[KIND, "fake"])["metadata"]["generation"], 2);
 }
 
 #[test]
-fn scale_writes_the_number_and_nothing_that_is_not_allowed() {
+fn scale_sets_the_size_and_rejects_invalid_ones() {
     let mut host = Host::new();
     host.start_three();
     assert_eq!(
@@ -91,11 +91,11 @@ fn scale_writes_the_number_and_nothing_that_is_not_allowed() {
         ("9", "more would only slow every write"),
         ("-1", "it cannot be negative"),
     ] {
-        let said = host.refused("scale", &[KIND, "fake", "--replicas", replicas]);
-        assert!(said.contains(why), "{replicas}: {said}");
+        let printed = host.fails("scale", &[KIND, "fake", "--replicas", replicas]);
+        assert!(printed.contains(why), "{replicas}: {printed}");
     }
     assert!(
-        host.refused("scale", &["pod", "fake-rcl-0", "--replicas", "2"])
+        host.fails("scale", &["pod", "fake-rcl-0", "--replicas", "2"])
             .contains("cannot be scaled")
     );
 }
@@ -109,14 +109,14 @@ fn scale_says_that_it_changes_the_shards_of_a_cache() {
     host.start_three();
     host.ok("apply", &["-f", file.to_str().unwrap()]);
     let output = host.run("scale", &["cache", "keys", "--replicas", "2"]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(said, "cache/keys scaled\n  shards 1 -> 2\n");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(printed, "cache/keys scaled\n  shards 1 -> 2\n");
     let note = String::from_utf8_lossy(&output.stderr);
     assert!(note.contains("--replicas sets spec.shards"), "{note}");
 }
 
 #[test]
-fn a_file_that_does_not_state_the_members_does_not_own_them() {
+fn a_manifest_without_members_does_not_reset_them() {
     let mut host = Host::new();
     let manifest = host.manifest_with("limits: {maxSessions: 7}");
     let (file, image) = (manifest.to_str().unwrap(), host.image("healthy"));
@@ -136,8 +136,8 @@ fn a_file_that_does_not_state_the_members_does_not_own_them() {
     // A manifest that sets the field takes it over again, and warns.
     let manifest = host.manifest(3);
     let output = host.run("apply", &["-f", manifest.to_str().unwrap()]);
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(said.contains("\n  members 5 -> 3\n"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(printed.contains("\n  members 5 -> 3\n"), "{printed}");
     let warned = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
         warned.contains("Warning: members 5 -> 3: 2 members are removed, their data is kept"),
@@ -147,7 +147,7 @@ fn a_file_that_does_not_state_the_members_does_not_own_them() {
 }
 
 #[test]
-fn a_bad_document_is_named_and_the_others_are_done() {
+fn a_bad_document_is_reported_and_the_others_are_applied() {
     let mut host = Host::new();
     let file = host.folder.path().join("many.yaml");
     let map = |name: &str, value: &str| {
@@ -163,32 +163,32 @@ fn a_bad_document_is_named_and_the_others_are_done() {
     host.start(&["-f", &file, "--image", &image]);
     host.wait_running(3);
     let output = host.run("apply", &["-f", &file]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{printed}");
     for words in ["invalid YAML", "data: too long", "2 of 4 were not applied"] {
-        assert!(said.contains(words), "{words}: {said}");
+        assert!(printed.contains(words), "{words}: {printed}");
     }
     let done = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(
         done,
         format!("configmap/first unchanged\n{KIND}/fake unchanged\n")
     );
-    let said = host.refused("delete", &["-f", &file]);
-    assert!(said.contains("2 of 4 were not deleted"), "{said}");
-    let said = host.refused("get", &["configmap", "first"]);
-    assert!(said.contains("not found"), "{said}");
+    let printed = host.fails("delete", &["-f", &file]);
+    assert!(printed.contains("2 of 4 were not deleted"), "{printed}");
+    let printed = host.fails("get", &["configmap", "first"]);
+    assert!(printed.contains("not found"), "{printed}");
     host.signal_up(rustix::process::Signal::TERM);
     assert_eq!(host.wait_up().code(), Some(1));
     assert!(
-        host.said()
+        host.up_output()
             .contains("refused: ConfigMap large: data: too long"),
         "{}",
-        host.said()
+        host.up_output()
     );
 }
 
 #[test]
-fn a_start_is_told_in_steps_with_times_and_details_only_to_who_asks() {
+fn startup_prints_timed_steps_and_details_only_when_verbose() {
     let details = [
         "without effect on this machine",
         "MemberSilent",
@@ -202,31 +202,31 @@ fn a_start_is_told_in_steps_with_times_and_details_only_to_who_asks() {
         arguments.extend(verbose.then_some("-v"));
         host.start(&arguments);
         host.wait_for("a step of each member", Duration::from_secs(20), |host| {
-            let said = host.said();
-            let told = |member| said.contains(&format!("s  fake-rcl-{member}: Running"));
-            (0..3).all(told).then_some(())
+            let printed = host.up_output();
+            let reported = |member| printed.contains(&format!("s  fake-rcl-{member}: Running"));
+            (0..3).all(reported).then_some(())
         });
-        let said = host.said();
+        let printed = host.up_output();
         let found: Vec<_> = details
             .iter()
-            .filter(|words| said.contains(**words))
+            .filter(|words| printed.contains(**words))
             .collect();
         if verbose {
-            assert!(found.contains(&&details[0]), "{said}");
+            assert!(found.contains(&&details[0]), "{printed}");
         } else {
-            assert_eq!(found, <[&&str; 0]>::default(), "{said}");
+            assert_eq!(found, <[&&str; 0]>::default(), "{printed}");
         }
         let events = host.json(&["events"]).to_string();
-        let told: Vec<_> = details[1..3]
+        let reported: Vec<_> = details[1..3]
             .iter()
             .filter(|words| events.contains(**words))
             .collect();
-        assert_eq!(told, <[&&str; 0]>::default(), "{events}");
+        assert_eq!(reported, <[&&str; 0]>::default(), "{events}");
     }
 }
 
 #[test]
-fn a_deleted_resource_takes_its_pods_with_it_and_leaves_the_data() {
+fn deleting_a_resource_deletes_its_pods_and_keeps_the_data() {
     let mut host = Host::new();
     host.start_three();
     host.ok("delete", &[KIND, "fake"]);
@@ -250,7 +250,7 @@ fn a_deleted_resource_takes_its_pods_with_it_and_leaves_the_data() {
 }
 
 #[test]
-fn an_object_that_another_hand_changed_keeps_its_owner_and_is_put_back() {
+fn an_externally_changed_object_keeps_its_owner_and_is_restored() {
     let mut host = Host::new();
     host.start_three();
     let before = host.json(&["configmap", "fake-rcl-config"]);
@@ -269,7 +269,7 @@ fn an_object_that_another_hand_changed_keeps_its_owner_and_is_put_back() {
 }
 
 #[test]
-fn what_belongs_to_another_is_said_in_the_status() {
+fn a_foreign_object_is_reported_in_the_status() {
     let mut host = Host::new();
     let file = host.folder.path().join("foreign.yaml");
     let foreign =

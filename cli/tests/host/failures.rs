@@ -19,10 +19,10 @@ fn without_an_up_every_command_says_that_nothing_supervises() {
         ("delete", &[KIND, "fake"]),
         ("logs", &["fake-rcl-0"]),
     ] {
-        let said = host.refused(command, arguments);
+        let printed = host.fails(command, arguments);
         assert!(
-            said.contains("no `quorate up` runs") && said.contains("quorate up -f"),
-            "{command}: {said}"
+            printed.contains("no `quorate up` runs") && printed.contains("quorate up -f"),
+            "{command}: {printed}"
         );
     }
     // The same after an `up` was killed.
@@ -31,7 +31,7 @@ fn without_an_up_every_command_says_that_nothing_supervises() {
     host.signal_up(Signal::KILL);
     host.wait_up();
     assert!(
-        host.refused("get", &["pods"])
+        host.fails("get", &["pods"])
             .contains("no `quorate up` runs")
     );
     assert!(members.iter().all(|(_, pid)| is_alive(*pid)));
@@ -42,10 +42,10 @@ fn a_folder_has_one_up_and_two_folders_never_share_an_address() {
     let mut first = Host::new();
     first.start_three();
     let manifest = first.manifest(3);
-    let said = first.refused("up", &["-f", manifest.to_str().unwrap()]);
+    let printed = first.fails("up", &["-f", manifest.to_str().unwrap()]);
     assert!(
-        said.contains("is in use") && said.contains("--state-dir"),
-        "{said}"
+        printed.contains("is in use") && printed.contains("--state-dir"),
+        "{printed}"
     );
     let mut second = Host::new();
     second.start_three();
@@ -65,16 +65,16 @@ fn a_bad_resource_is_refused_before_anything_starts() {
     ] {
         let host = Host::new();
         let manifest = host.manifest_with(spec);
-        let said = host.refused("up", &["-f", manifest.to_str().unwrap()]);
-        assert!(said.contains(named), "{spec}: {said}");
+        let printed = host.fails("up", &["-f", manifest.to_str().unwrap()]);
+        assert!(printed.contains(named), "{spec}: {printed}");
         assert_eq!(host.recorded(), []);
     }
     let host = Host::new();
     assert!(
-        host.refused("up", &["-f", "/none.yaml"])
+        host.fails("up", &["-f", "/none.yaml"])
             .contains("/none.yaml")
     );
-    assert!(host.refused("up", &[]).contains("nothing to run"));
+    assert!(host.fails("up", &[]).contains("nothing to run"));
 }
 
 #[test]
@@ -82,8 +82,8 @@ fn a_missing_binary_is_named() {
     let host = Host::new();
     let manifest = host.manifest(1);
     let file = manifest.to_str().unwrap();
-    let said = host.refused("up", &["-f", file, "--image", "x=/none/such"]);
-    assert!(said.contains("/none/such"), "{said}");
+    let printed = host.fails("up", &["-f", file, "--image", "x=/none/such"]);
+    assert!(printed.contains("/none/such"), "{printed}");
     // A copy of `quorate` in its own folder has no member binaries next to it.
     let alone = host.folder.path().join("quorate");
     std::fs::copy(env!("CARGO_BIN_EXE_quorate"), &alone).unwrap();
@@ -99,11 +99,11 @@ fn a_missing_binary_is_named() {
             output => break output.unwrap(),
         }
     };
-    let said = String::from_utf8(output.stderr).unwrap();
+    let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1));
     assert!(
-        said.contains("no binary for image") && said.contains("--image"),
-        "{said}"
+        printed.contains("no binary for image") && printed.contains("--image"),
+        "{printed}"
     );
 }
 
@@ -118,8 +118,11 @@ fn a_port_in_use_is_named() {
     host.signal_up(Signal::TERM);
     host.wait_up();
     let _taken = TcpListener::bind((address.as_str(), 7071)).unwrap();
-    let said = host.refused("up", &arguments);
-    assert!(said.contains("7071") && said.contains(&address), "{said}");
+    let printed = host.fails("up", &arguments);
+    assert!(
+        printed.contains("7071") && printed.contains(&address),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -131,6 +134,9 @@ fn one_port_of_three_in_use_is_named() {
     host.wait_up();
     let _taken = TcpListener::bind((address.as_str(), 7071)).unwrap();
     // If any member were Ready, `up` would continue without this one.
-    let said = host.refused("up", &["--image", &host.image("unready")]);
-    assert!(said.contains("7071") && said.contains(&address), "{said}");
+    let printed = host.fails("up", &["--image", &host.image("unready")]);
+    assert!(
+        printed.contains("7071") && printed.contains(&address),
+        "{printed}"
+    );
 }

@@ -148,7 +148,7 @@ impl Host {
         self.folder.path().join("up.out")
     }
 
-    pub fn said(&self) -> String {
+    pub fn up_output(&self) -> String {
         fs::read_to_string(self.output()).unwrap_or_default()
     }
 
@@ -185,7 +185,7 @@ impl Host {
     }
 
     /// The standard error of a command that must exit with 1.
-    pub fn refused(&self, command: &str, arguments: &[&str]) -> String {
+    pub fn fails(&self, command: &str, arguments: &[&str]) -> String {
         let output = self.run(command, arguments);
         assert_eq!(output.status.code(), Some(1), "{command} {arguments:?}");
         String::from_utf8(output.stderr).unwrap()
@@ -264,7 +264,7 @@ impl Host {
             assert!(
                 Instant::now() < end,
                 "no {what} within {deadline:?}; up said:\n{}",
-                self.said()
+                self.up_output()
             );
             std::thread::sleep(Duration::from_millis(50));
         }

@@ -15,7 +15,7 @@ fn pids(members: &[(String, i32)]) -> Vec<i32> {
 }
 
 #[test]
-fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
+fn members_of_a_moved_folder_are_restarted_at_the_new_path() {
     let mut host = Host::new();
     let before = host.start_three();
     host.signal_up(Signal::KILL);
@@ -25,11 +25,14 @@ fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
     fs::rename(&first, &second).unwrap();
 
     // The members still use the old path, so no other `up` may.
-    let said = host.refused("up", &["-f", manifest.to_str().unwrap(), "--image", &image]);
+    let printed = host.fails("up", &["-f", manifest.to_str().unwrap(), "--image", &image]);
     let named = before
         .iter()
-        .all(|(_, pid)| said.contains(&pid.to_string()));
-    assert!(named && said.contains(second.to_str().unwrap()), "{said}");
+        .all(|(_, pid)| printed.contains(&pid.to_string()));
+    assert!(
+        named && printed.contains(second.to_str().unwrap()),
+        "{printed}"
+    );
 
     host.use_state("second");
     host.start(&["--image", &image]);
@@ -39,9 +42,9 @@ fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
     let after = host.wait_running(3);
     assert!(pids(&after).iter().all(|pid| !pids(&before).contains(pid)));
     assert!(
-        host.said().contains("killed and restarted"),
+        host.up_output().contains("killed and restarted"),
         "{}",
-        host.said()
+        host.up_output()
     );
     host.wait_for(
         "six starts in the new place",
@@ -64,7 +67,7 @@ fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
 }
 
 #[test]
-fn an_up_whose_folder_moves_away_ends_and_writes_into_no_other() {
+fn up_exits_when_its_folder_is_moved() {
     let mut host = Host::new();
     let members = host.start_three();
     let (first, second) = (host.state(), host.folder.path().join("second"));
@@ -73,7 +76,11 @@ fn an_up_whose_folder_moves_away_ends_and_writes_into_no_other() {
     assert!(!host.wait_up().success());
     assert!(members.iter().all(|(_, pid)| !is_alive(*pid)));
     assert_eq!(fs::read_dir(&first).unwrap().count(), 0);
-    assert!(host.said().contains("was moved"), "{}", host.said());
+    assert!(
+        host.up_output().contains("was moved"),
+        "{}",
+        host.up_output()
+    );
 
     let image = host.image("healthy");
     host.use_state("second");
@@ -82,7 +89,7 @@ fn an_up_whose_folder_moves_away_ends_and_writes_into_no_other() {
 }
 
 #[test]
-fn a_copied_folder_is_refused_with_the_way_out() {
+fn a_copied_folder_is_refused_without_allow_copy() {
     let mut host = Host::new();
     host.start_three();
     host.signal_up(Signal::TERM);
@@ -96,13 +103,13 @@ fn a_copied_folder_is_refused_with_the_way_out() {
     assert!(copied.success());
     let image = host.image("healthy");
     host.use_state("copy");
-    let said = host.refused("up", &["--image", &image]);
+    let printed = host.fails("up", &["--image", &image]);
     assert!(
-        said.contains(&format!("is a copy of {}", original.display())),
-        "{said}"
+        printed.contains(&format!("is a copy of {}", original.display())),
+        "{printed}"
     );
     assert_eq!(host.starts().len(), 3);
-    assert!(said.contains("--allow-copy"), "{said}");
+    assert!(printed.contains("--allow-copy"), "{printed}");
     host.start(&["--image", &image, "--allow-copy"]);
     host.wait_running(3);
     let kept: Vec<Value> = fs::read_dir(original.join("objects/pods/default"))
@@ -130,12 +137,12 @@ fn a_restored_backup_opens_once_the_members_of_the_lost_folder_are_gone() {
     fs::rename(&backup, &state).unwrap();
 
     let image = host.image("healthy");
-    let said = host.refused("up", &["--image", &image]);
+    let printed = host.fails("up", &["--image", &image]);
     for pid in pids(&members) {
         signal(pid, Signal::KILL);
     }
-    let is_named = |pid: &i32| said.contains(&pid.to_string());
-    assert!(pids(&members).iter().all(is_named), "{said}");
+    let is_named = |pid: &i32| printed.contains(&pid.to_string());
+    assert!(pids(&members).iter().all(is_named), "{printed}");
     host.wait_for("their end", Duration::from_secs(10), |_| {
         members.iter().all(|(_, pid)| !is_alive(*pid)).then_some(())
     });
@@ -143,12 +150,14 @@ fn a_restored_backup_opens_once_the_members_of_the_lost_folder_are_gone() {
     host.wait_running(3);
     assert_eq!(uid(&host), before);
     host.wait_for("the notice", Duration::from_secs(10), |host| {
-        host.said().contains("restored from a backup").then_some(())
+        host.up_output()
+            .contains("restored from a backup")
+            .then_some(())
     });
 }
 
 #[test]
-fn a_folder_of_which_any_file_is_torn_runs_and_says_what_is_lost() {
+fn a_folder_with_truncated_files_runs_and_reports_the_losses() {
     let mut host = Host::new();
     let before = host.start_three();
     let uid = |host: &Host| host.json(&[KIND, "fake"])["metadata"]["uid"].clone();
@@ -188,9 +197,9 @@ fn a_folder_of_which_any_file_is_torn_runs_and_says_what_is_lost() {
         "a notice for each truncated file",
         Duration::from_secs(10),
         |host| {
-            let said = host.said();
+            let printed = host.up_output();
             torn.iter()
-                .all(|(sort, _)| said.contains(&format!("{sort} default/")))
+                .all(|(sort, _)| printed.contains(&format!("{sort} default/")))
                 .then_some(())
         },
     );

@@ -43,10 +43,10 @@ fn help_version_and_dry_run_work_without_up() {
         host.ok("apply", &["--dry-run", "-f", &file]),
         "configmap/map created (dry run)\n"
     );
-    let error = host.refused("apply", &["--dry-run=server", "-f", &file]);
+    let error = host.fails("apply", &["--dry-run=server", "-f", &file]);
     assert!(error.contains("no `quorate up` runs"), "{error}");
     let even = host.manifest(4);
-    host.refused("apply", &["--dry-run", "-f", even.to_str().unwrap()]);
+    host.fails("apply", &["--dry-run", "-f", even.to_str().unwrap()]);
     assert!(!host.state().exists());
 }
 
@@ -100,11 +100,11 @@ fn get_and_delete_select_by_category_name_and_label() {
         "fake:fake-rcl-1\nfake:fake-rcl-2\n"
     );
     assert!(
-        host.refused("get", &["po", "fake-rcl-0", "none"])
+        host.fails("get", &["po", "fake-rcl-0", "none"])
             .contains("none not found")
     );
     assert!(
-        host.refused("get", &["po", "fake-rcl-0", "-l", "a"])
+        host.fails("get", &["po", "fake-rcl-0", "-l", "a"])
             .contains("not both")
     );
 
@@ -132,7 +132,7 @@ fn a_dry_run_reports_the_change_and_stores_nothing() {
         );
     }
     let manifest = host.manifest_with("storage: {size: 1Gi}");
-    let error = host.refused("apply", &["--dry-run", "-f", manifest.to_str().unwrap()]);
+    let error = host.fails("apply", &["--dry-run", "-f", manifest.to_str().unwrap()]);
     assert!(error.contains("storage.size can only grow"), "{error}");
     assert_eq!(host.json(&[RESOURCE])["metadata"]["generation"], 1);
 }
@@ -151,7 +151,7 @@ fn watch_and_wait_follow_an_object_from_creation_to_deletion() {
             .unwrap(),
     );
     let step = |goal: &str, change: &dyn Fn() -> String, watched: &str| {
-        let error = host.refused("wait", &["cm/map", goal, "--timeout=0"]);
+        let error = host.fails("wait", &["cm/map", goal, "--timeout=0"]);
         assert!(error.contains("timed out"), "{error}");
         let mut wait = host.command("wait");
         wait.args(["cm/map", goal]).stdout(Stdio::null());
@@ -179,16 +179,16 @@ fn watch_and_wait_follow_an_object_from_creation_to_deletion() {
         3
     );
     // Fake members never elect a leader.
-    let error = host.refused("wait", &[RESOURCE, ready, "--timeout=300ms"]);
+    let error = host.fails("wait", &[RESOURCE, ready, "--timeout=300ms"]);
     assert!(
         error.contains("timed out waiting for raftcluster.quorate.dev/fake"),
         "{error}"
     );
     assert!(
-        host.refused("wait", &[KIND, "none", ready])
+        host.fails("wait", &[KIND, "none", ready])
             .contains("not found")
     );
-    assert!(host.refused("wait", &[KIND, ready]).contains("--all"));
+    assert!(host.fails("wait", &[KIND, ready]).contains("--all"));
 }
 
 /// With a real member, because only a revision that was Ready can be restored.
@@ -208,11 +208,11 @@ fn restart_and_undo_replace_the_pod_through_the_operator() {
     };
     let first = ready_pod();
     assert!(
-        host.refused("rollout", &["undo", RESOURCE])
+        host.fails("rollout", &["undo", RESOURCE])
             .contains("no earlier revision")
     );
     assert!(
-        host.refused("rollout", &["restart", "pod/fake-rcl-0"])
+        host.fails("rollout", &["restart", "pod/fake-rcl-0"])
             .contains("no rollouts")
     );
 
@@ -241,7 +241,7 @@ fn restart_and_undo_replace_the_pod_through_the_operator() {
     host.ok("apply", &["-f", file]);
     for command in ["restart", "undo"] {
         assert!(
-            host.refused("rollout", &[command, RESOURCE])
+            host.fails("rollout", &[command, RESOURCE])
                 .contains("is paused")
         );
     }

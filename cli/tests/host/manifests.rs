@@ -26,11 +26,11 @@ fn resource(kind: &str, metadata: &str, spec: &str) -> String {
 /// The error of each command that rejects a file. `up` gets its own state folder.
 fn refusals(host: &Host, file: &str) -> [String; 5] {
     [
-        Host::new().refused("up", &["-f", file]),
-        host.refused("apply", &["-f", file]),
-        host.refused("plan", &["-f", file]),
-        host.refused("delete", &["-f", file]),
-        host.refused("chaos", &["run", file]),
+        Host::new().fails("up", &["-f", file]),
+        host.fails("apply", &["-f", file]),
+        host.fails("plan", &["-f", file]),
+        host.fails("delete", &["-f", file]),
+        host.fails("chaos", &["run", file]),
     ]
 }
 
@@ -39,14 +39,17 @@ fn a_misspelt_namespace_changes_nothing_in_default() {
     let mut host = Host::new();
     let members = host.start_three();
     let typo = resource("RaftCluster", "name: fake, namepsace: prod", "members: 5");
-    for said in refusals(&host, &write(&host, "typo.yaml", typo)) {
-        assert!(said.contains("metadata.namepsace: unknown field"), "{said}");
+    for printed in refusals(&host, &write(&host, "typo.yaml", typo)) {
+        assert!(
+            printed.contains("metadata.namepsace: unknown field"),
+            "{printed}"
+        );
     }
     let chaos = "apiVersion: chaos-mesh.org/v1alpha1\nkind: PodChaos\nspec: {action: pod-kill, mode: all, selector: {}}\n";
     for rest in ["metadata: {namepsace: prod}", "namespace: prod"] {
         let file = write(&host, "chaos.yaml", format!("{chaos}{rest}\n"));
-        let said = host.refused("chaos", &["run", &file]);
-        assert!(said.contains("ace: unknown field"), "{said}");
+        let printed = host.fails("chaos", &["run", &file]);
+        assert!(printed.contains("ace: unknown field"), "{printed}");
     }
     assert_eq!(host.json(&[KIND, "fake"])["spec"]["members"], 3);
     assert_eq!(host.wait_running(3), members);
@@ -109,11 +112,14 @@ fn every_command_refuses_oversized_input_in_one_line() {
     let json = format!("{{\"a\": \"{}", "x".repeat(9 << 20));
     let tiny = SECRET.to_owned() + &"---\na: 1\n".repeat(5_000);
     for (content, limit) in [(json, "8 MiB"), (tiny, "5000 documents")] {
-        for said in refusals(&host, &write(&host, "large.yaml", content)) {
-            assert!(said.contains(limit) && said.len() < 300, "{said:.300}");
+        for printed in refusals(&host, &write(&host, "large.yaml", content)) {
+            assert!(
+                printed.contains(limit) && printed.len() < 300,
+                "{printed:.300}"
+            );
         }
     }
-    assert!(host.refused("get", &["secret", "s"]).contains("not found"));
+    assert!(host.fails("get", &["secret", "s"]).contains("not found"));
 }
 
 #[test]

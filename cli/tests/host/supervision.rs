@@ -15,7 +15,7 @@ fn sigterm_ends_every_member_and_exits_with_zero() {
         let members = host.start_three();
         assert_eq!(addresses(&host.pods()).len(), 3);
         host.signal_up(sent);
-        assert_eq!(host.wait_up().code(), Some(0), "{}", host.said());
+        assert_eq!(host.wait_up().code(), Some(0), "{}", host.up_output());
         assert!(members.iter().all(|(_, pid)| !is_alive(*pid)));
     }
 }
@@ -76,7 +76,7 @@ fn members_outlive_a_killed_up_and_the_next_one_adopts_them() {
 }
 
 #[test]
-fn an_up_killed_at_any_moment_of_its_start_leaves_no_double() {
+fn killing_up_during_startup_never_duplicates_a_member() {
     let mut host = Host::new();
     let (manifest, image) = (host.manifest(3), host.image("healthy"));
     for pause in [0, 20, 40, 60, 80, 100, 150, 200, 300, 500] {
@@ -128,7 +128,7 @@ fn a_member_that_crashed_while_no_up_ran_is_started_again() {
 }
 
 #[test]
-fn who_lived_long_restarts_at_once_and_keeps_pod_and_address() {
+fn a_long_running_member_restarts_at_once_with_the_same_pod_and_address() {
     let mut host = Host::new();
     let before = host.start_three();
     let pods = host.pods();
@@ -149,7 +149,7 @@ fn who_lived_long_restarts_at_once_and_keeps_pod_and_address() {
 }
 
 #[test]
-fn who_ends_at_its_start_is_tried_again_ever_more_seldom() {
+fn a_crash_looping_member_is_restarted_with_backoff() {
     let mut host = Host::new();
     let (manifest, image) = (host.manifest(1), host.image("crash"));
     host.start(&["-f", manifest.to_str().unwrap(), "--image", &image]);
@@ -192,7 +192,7 @@ fn a_member_that_is_not_ready_runs_and_says_so() {
 }
 
 #[test]
-fn a_pod_that_is_deleted_comes_back_as_another() {
+fn a_deleted_pod_is_recreated_with_a_new_uid() {
     let mut host = Host::new();
     let before = host.start_three();
     let uid = |host: &Host| {

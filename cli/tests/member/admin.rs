@@ -6,26 +6,26 @@ use crate::client::send;
 use crate::cluster::Cluster;
 
 #[tokio::test]
-async fn who_is_alone_has_nobody_to_hand_over_to() {
+async fn a_single_member_cannot_transfer_leadership() {
     let cluster = Cluster::group(1, &[]).await;
-    let answer = cluster.members[0]
+    let response = cluster.members[0]
         .admin("/admin/leader", &serde_json::json!({}))
         .await;
     assert_eq!(
-        (answer.status.as_u16(), answer.problem().as_str()),
+        (response.status.as_u16(), response.problem().as_str()),
         (409, "no-successor")
     );
     assert!(
-        answer
-            .told()
+        response
+            .status_and_body()
             .1
             .contains("no target for the leadership transfer"),
-        "{answer:?}"
+        "{response:?}"
     );
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_a_change_is_named() {
+async fn an_invalid_admin_request_names_the_bad_field() {
     let cluster = Cluster::group(1, &[]).await;
     let member = &cluster.members[0];
     let add = |address: &str| json!({"configurationIndex": 1, "id": "00000000000000ff", "name": "m-9", "address": address});
@@ -65,13 +65,17 @@ async fn what_is_wrong_with_a_change_is_named() {
         ("members/%FF/remove", json!({"configurationIndex": 1}), "id"),
     ];
     for (path, body, field) in table {
-        let answer = member.admin(&format!("/admin/{path}"), &body).await;
+        let response = member.admin(&format!("/admin/{path}"), &body).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.problem().as_str()),
+            (response.status.as_u16(), response.problem().as_str()),
             (400, "bad-request"),
-            "{path} {body}: {answer:?}"
+            "{path} {body}: {response:?}"
         );
-        assert_eq!(answer.json()["field"], field, "{path} {body}: {answer:?}");
+        assert_eq!(
+            response.json()["field"],
+            field,
+            "{path} {body}: {response:?}"
+        );
     }
     let ask = async |method: &str, path: &str, headers: &[(&str, &str)], body: &str| {
         send(member.at(7072), method, path, headers, body.to_owned())
@@ -97,7 +101,10 @@ async fn what_is_wrong_with_a_change_is_named() {
     );
     let nowhere = ask("GET", "/kv/a", &[], "").await;
     assert_eq!(nowhere.problem(), "no-such-path");
-    assert!(nowhere.told().1.contains("/admin/members"), "{nowhere:?}");
+    assert!(
+        nowhere.status_and_body().1.contains("/admin/members"),
+        "{nowhere:?}"
+    );
     let how = ask("PUT", "/admin/members", &[], "").await;
     assert_eq!(how.problem(), "no-such-method");
     assert_eq!(how.header("allow"), "GET,HEAD,POST");

@@ -43,20 +43,22 @@ async fn one_key() {
 
     let read = get("/kv/a", &[]).await;
     assert_eq!(
-        (read.told(), read.header("etag"), read.revision()),
+        (read.status_and_body(), read.header("etag"), read.revision()),
         ((200, "one"), "\"2\"", 3)
     );
     let head = member.client("HEAD", "/kv/a", &[], "").await;
     assert_eq!(
         (
-            head.told(),
+            head.status_and_body(),
             head.header("etag"),
             head.header("content-length")
         ),
         ((200, ""), "\"2\"", "3")
     );
     assert_eq!(
-        get("/kv/a", &[("if-none-match", "\"2\"")]).await.told(),
+        get("/kv/a", &[("if-none-match", "\"2\"")])
+            .await
+            .status_and_body(),
         (304, "")
     );
     assert_eq!(
@@ -65,7 +67,10 @@ async fn one_key() {
     );
     assert_eq!(get("/kv/none", &[]).await.problem(), "no-such-key");
     assert_eq!(
-        member.client("HEAD", "/kv/none", &[], "").await.told(),
+        member
+            .client("HEAD", "/kv/none", &[], "")
+            .await
+            .status_and_body(),
         (404, "")
     );
 
@@ -117,7 +122,10 @@ async fn one_key() {
         201
     );
     let deleted = delete("/kv/a", &[("if-match", "\"4\"")]).await;
-    assert_eq!((deleted.told(), deleted.revision()), ((204, ""), 6));
+    assert_eq!(
+        (deleted.status_and_body(), deleted.revision()),
+        ((204, ""), 6)
+    );
     assert_eq!(put("/kv/a", &[], "again").await.status, 201);
 }
 
@@ -151,7 +159,10 @@ async fn keys_are_bytes() {
         (414, "key-too-long")
     );
     assert!(
-        too_long.told().1.contains("max-key-bytes allows 4096"),
+        too_long
+            .status_and_body()
+            .1
+            .contains("max-key-bytes allows 4096"),
         "{too_long:?}"
     );
     let largest = "x".repeat(1 << 20);
@@ -170,7 +181,7 @@ async fn keys_are_bytes() {
         .client("PUT", "/kv/large", &[], &(largest + "x"))
         .await;
     assert!(
-        too_large.status == 413 && too_large.told().1.contains("max-value-bytes"),
+        too_large.status == 413 && too_large.status_and_body().1.contains("max-value-bytes"),
         "{too_large:?}"
     );
 }
@@ -236,7 +247,7 @@ async fn batches() {
         both.json()["results"],
         serde_json::json!([{"existed": false}, {"existed": false}])
     );
-    let tag = |answer: crate::client::Answer| answer.header("etag").to_owned();
+    let tag = |answer: crate::client::HttpResponse| answer.header("etag").to_owned();
     assert_eq!(
         tag(member.client("GET", "/kv/a", &[], "").await),
         tag(member.client("GET", "/kv/b", &[], "").await)
@@ -283,7 +294,7 @@ async fn batches() {
 }
 
 #[tokio::test]
-async fn more_than_may_wait_is_told_when_to_come_back() {
+async fn too_many_pending_requests_get_429_with_retry_after() {
     let cluster = Cluster::group(1, &["--max-pending-requests=1"]).await;
     let member = &cluster.members[0];
     let head = "PUT /kv/slow HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length: 2\r\n\r\n";
@@ -303,19 +314,25 @@ async fn more_than_may_wait_is_told_when_to_come_back() {
         (busy.problem().as_str(), busy.header("retry-after")),
         ("busy", "1")
     );
-    assert!(busy.told().1.contains("max-pending-requests"), "{busy:?}");
+    assert!(
+        busy.status_and_body().1.contains("max-pending-requests"),
+        "{busy:?}"
+    );
     slow.write_all(b"ok").await.unwrap();
     let mut answer = String::new();
     slow.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 201"), "{answer}");
     assert_eq!(
-        member.client("GET", "/kv/slow", &[], "").await.told(),
+        member
+            .client("GET", "/kv/slow", &[], "")
+            .await
+            .status_and_body(),
         (200, "ok")
     );
 }
 
 #[tokio::test]
-async fn whoever_sends_too_much_still_gets_the_answer() {
+async fn an_oversized_request_still_gets_a_response() {
     let cluster = Cluster::group(1, &[]).await;
     let member = &cluster.members[0];
     let length = 4 << 20;
@@ -345,7 +362,7 @@ async fn whoever_sends_too_much_still_gets_the_answer() {
 }
 
 #[tokio::test]
-async fn no_more_connections_than_may_be() {
+async fn connections_over_the_limit_are_refused() {
     let cluster = Cluster::group(1, &["--max-connections=1"]).await;
     let member = &cluster.members[0];
     let only = TcpStream::connect(member.at(7070)).await.unwrap();
@@ -358,7 +375,10 @@ async fn no_more_connections_than_may_be() {
         assert!(begun.elapsed() < Duration::from_secs(3), "{answer:?}");
     };
     assert_eq!(refused.problem(), "too-many-connections");
-    assert!(refused.told().1.contains("max-connections"), "{refused:?}");
+    assert!(
+        refused.status_and_body().1.contains("max-connections"),
+        "{refused:?}"
+    );
     assert!(member.health("/livez").await.is_some(), "its own listener");
     drop(only);
     while member.client("GET", "/kv/a", &[], "").await.status != 404 {

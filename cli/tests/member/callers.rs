@@ -26,13 +26,16 @@ async fn a_web_page_cannot_write() {
             ("origin", "null"),
             ("sec-fetch-site", "cross-site"),
         ] {
-            let answer = member.client(method, path, &[form, page], "{}").await;
-            assert_eq!(answer.status, 403, "{method} {path} {page:?}: {answer:?}");
-            assert_eq!(answer.problem(), "foreign-origin");
+            let response = member.client(method, path, &[form, page], "{}").await;
+            assert_eq!(
+                response.status, 403,
+                "{method} {path} {page:?}: {response:?}"
+            );
+            assert_eq!(response.problem(), "foreign-origin");
         }
         let rebound = ("host", "evil.example:7070");
-        let answer = member.client(method, path, &[rebound], "{}").await;
-        assert_eq!(answer.problem(), "foreign-host", "{method} {path}");
+        let response = member.client(method, path, &[rebound], "{}").await;
+        assert_eq!(response.problem(), "foreign-host", "{method} {path}");
     }
     let read = member.client("GET", "/kv/a", &[("host", "evil.example")], "");
     assert_eq!(read.await.problem(), "foreign-host");
@@ -62,7 +65,7 @@ async fn a_web_page_cannot_write() {
         ("host", "M-0.peers.test:7070"),
         ("origin", "https://panel.example"),
     ] {
-        let answer = member.client("PUT", "/kv/a", &[allowed], "v").await;
-        assert!(answer.status.is_success(), "{allowed:?}: {answer:?}");
+        let response = member.client("PUT", "/kv/a", &[allowed], "v").await;
+        assert!(response.status.is_success(), "{allowed:?}: {response:?}");
     }
 }

@@ -59,7 +59,7 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
         .flags
         .push(format!("--tls-dir={}", root.join("member").display()));
     member.start();
-    let status = member.until("it can be asked", |_| true).await;
+    let status = member.wait_until("it can be asked", |_| true).await;
     assert!(!status.insecure);
 
     let body = serde_json::to_vec(&Bootstrap {
@@ -85,10 +85,10 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
     );
     // The log names the fix.
     member
-        .says(&["must show a certificate of the authority"])
+        .wait_logged(&["must show a certificate of the authority"])
         .await;
     assert_eq!(bootstrap(&operator).await.unwrap().status, 200);
-    member.until("it leads", leads).await;
+    member.wait_until("it leads", leads).await;
 
     let put = async |tls| send_over(member.at(7070), tls, "PUT", "/kv/a", &[], "v").await;
     assert_eq!(
@@ -103,7 +103,7 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
 }
 
 #[tokio::test]
-async fn members_with_certificates_form_a_group_and_take_new_ones_without_restart() {
+async fn tls_members_form_a_group_and_reload_certificates() {
     let mut cluster = Cluster::prepare(2, &[]);
     let (old, new) = (authority(), authority());
     let root = cluster.root.path().to_owned();
@@ -118,15 +118,24 @@ async fn members_with_certificates_form_a_group_and_take_new_ones_without_restar
     let operator = Arc::new(Tls::load(root.join("operator")).unwrap());
     let mut ids = vec![];
     for member in &cluster.members {
-        ids.push(member.until("it can be asked", |_| true).await.incarnation);
+        ids.push(
+            member
+                .wait_until("it can be asked", |_| true)
+                .await
+                .incarnation,
+        );
     }
     let first = &cluster.members[0];
     let json = [("content-type", "application/json")];
     let admin = async |path: &str, body: serde_json::Value| {
         let tls = Some((&operator, "m-0.peers.test"));
         let body = serde_json::to_vec(&body).unwrap();
-        let answer = send_over(first.at(7072), tls, "POST", path, &json, body).await;
-        assert_eq!(answer.as_ref().unwrap().status, 200, "{path}: {answer:?}");
+        let response = send_over(first.at(7072), tls, "POST", path, &json, body).await;
+        assert_eq!(
+            response.as_ref().unwrap().status,
+            200,
+            "{path}: {response:?}"
+        );
     };
     let bootstrap = Bootstrap {
         group: 1,
@@ -134,7 +143,7 @@ async fn members_with_certificates_form_a_group_and_take_new_ones_without_restar
     };
     let bootstrap = serde_json::to_value(&bootstrap).unwrap();
     admin("/admin/bootstrap", bootstrap).await;
-    let status = first.until("it leads", leads).await;
+    let status = first.wait_until("it leads", leads).await;
     let index = status.groups[0].configuration.index;
     let add = serde_json::json!({"configurationIndex": index, "id": ids[1], "name": "m-1", "address": "m-1.peers.test:7071"});
     admin("/admin/members", add).await;
@@ -144,7 +153,7 @@ async fn members_with_certificates_form_a_group_and_take_new_ones_without_restar
     };
     let second = &cluster.members[1];
     second
-        .until("the peers talk with their certificates", heard)
+        .wait_until("the peers talk with their certificates", heard)
         .await;
 
     for at in 0..2 {
@@ -154,12 +163,12 @@ async fn members_with_certificates_form_a_group_and_take_new_ones_without_restar
     let client = Arc::new(Tls::load(root.join("client")).unwrap());
     // The client trusts only the new CA, so a write through each member shows that both reloaded their files.
     for (at, member) in cluster.members.iter().enumerate() {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let tls = Some((&client, &*host(at)));
             match send_over(member.at(7070), tls, "PUT", "/kv/a", &[], "v").await {
-                Ok(answer) if answer.status.is_success() => break,
-                other => assert!(begun.elapsed() < DEADLINE, "{other:?}"),
+                Ok(response) if response.status.is_success() => break,
+                other => assert!(started.elapsed() < DEADLINE, "{other:?}"),
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

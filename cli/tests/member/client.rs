@@ -15,17 +15,17 @@ use quorate_wire::Problem;
 use tokio::net::TcpStream;
 
 /// Longer than any response takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An HTTP response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Bytes,
 }
 
-impl Answer {
+impl HttpResponse {
     pub fn header(&self, name: &str) -> &str {
         self.headers
             .get(name)
@@ -59,7 +59,7 @@ impl Answer {
     }
 
     /// Status and body, for a short comparison.
-    pub fn told(&self) -> (u16, &str) {
+    pub fn status_and_body(&self) -> (u16, &str) {
         (
             self.status.as_u16(),
             std::str::from_utf8(&self.body).unwrap(),
@@ -74,7 +74,7 @@ pub async fn send(
     path: &str,
     headers: &[(&str, &str)],
     body: impl Into<Bytes>,
-) -> std::io::Result<Answer> {
+) -> std::io::Result<HttpResponse> {
     send_over(to, None, method, path, headers, body).await
 }
 
@@ -86,7 +86,7 @@ pub async fn send_over(
     path: &str,
     headers: &[(&str, &str)],
     body: impl Into<Bytes>,
-) -> std::io::Result<Answer> {
+) -> std::io::Result<HttpResponse> {
     let mut request = Request::builder().method(method).uri(path);
     if !headers.iter().any(|(name, _)| *name == "host") {
         request = request.header("host", to.to_string());
@@ -118,11 +118,11 @@ pub async fn send_over(
             .map_err(std::io::Error::other)?
             .to_bytes();
         connection.abort();
-        Ok(Answer {
+        Ok(HttpResponse {
             status: head.status,
             headers: head.headers,
             body,
         })
     };
-    tokio::time::timeout(PATIENCE, exchange).await?
+    tokio::time::timeout(REQUEST_TIMEOUT, exchange).await?
 }

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 use tempfile::TempDir;
 
-use crate::client::{Answer, send};
+use crate::client::{HttpResponse, send};
 
 /// Guards against hangs. The tested operations take a fraction of it.
 pub const DEADLINE: Duration = Duration::from_secs(60);
@@ -74,7 +74,7 @@ impl Cluster {
             member.start();
         }
         for member in &cluster.members {
-            member.until("it can be asked", |_| true).await;
+            member.wait_until("it can be asked", |_| true).await;
         }
         cluster
     }
@@ -87,7 +87,9 @@ impl Cluster {
             cluster.join(member).await;
         }
         for member in &cluster.members {
-            member.until("it is ready", |status| status.ready).await;
+            member
+                .wait_until("it is ready", |status| status.ready)
+                .await;
         }
         cluster
     }
@@ -144,7 +146,7 @@ impl Cluster {
     pub async fn bootstrap(&self) {
         let first = &self.members[0];
         let incarnation = first.status().await.unwrap().incarnation;
-        let answer = first
+        let response = first
             .admin(
                 "/admin/bootstrap",
                 &Bootstrap {
@@ -153,8 +155,8 @@ impl Cluster {
                 },
             )
             .await;
-        assert_eq!(answer.status, 200, "{answer:?}");
-        first.until("it leads", leads).await;
+        assert_eq!(response.status, 200, "{response:?}");
+        first.wait_until("it leads", leads).await;
     }
 
     /// Adds a member as learner, waits until it has caught up, and promotes it.
@@ -169,7 +171,7 @@ impl Cluster {
         };
         self.change("/admin/members", add).await;
         member
-            .until("it has caught up", |status| {
+            .wait_until("it has caught up", |status| {
                 status.groups.first().is_some_and(|group| group.caught_up)
             })
             .await;
@@ -188,29 +190,29 @@ impl Cluster {
         path: &str,
         body: impl Fn(u64) -> T,
     ) -> ConfigurationStatus {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let leader = self.leader().await;
             let index = leader.status().await.unwrap().groups[0].configuration.index;
-            let answer = leader.admin(path, &body(index)).await;
-            if answer.status == 200 {
-                return serde_json::from_slice(&answer.body).unwrap();
+            let response = leader.admin(path, &body(index)).await;
+            if response.status == 200 {
+                return serde_json::from_slice(&response.body).unwrap();
             }
-            assert!(begun.elapsed() < DEADLINE, "{path}: {answer:?}");
+            assert!(started.elapsed() < DEADLINE, "{path}: {response:?}");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 
     /// Waits for a leader.
     pub async fn leader(&self) -> &Member {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             for member in &self.members {
                 if member.status().await.is_some_and(|status| leads(&status)) {
                     return member;
                 }
             }
-            assert!(begun.elapsed() < DEADLINE, "no leader was elected");
+            assert!(started.elapsed() < DEADLINE, "no leader was elected");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -272,11 +274,11 @@ impl Member {
     /// Sends a signal, and waits for the process to exit.
     pub async fn stop(&mut self, signal: Signal) -> ExitStatus {
         self.signal(signal);
-        self.end().await
+        self.wait_exit().await
     }
 
     /// Waits for the process to exit.
-    pub async fn end(&mut self) -> ExitStatus {
+    pub async fn wait_exit(&mut self) -> ExitStatus {
         let mut child = self.child.take().unwrap();
         let ended = tokio::task::spawn_blocking(move || child.wait().unwrap());
         tokio::time::timeout(DEADLINE, ended)
@@ -296,13 +298,13 @@ impl Member {
         path: &str,
         headers: &[(&str, &str)],
         body: &str,
-    ) -> Answer {
+    ) -> HttpResponse {
         send(self.at(7070), method, path, headers, body.to_owned())
             .await
             .unwrap_or_else(|error| panic!("{method} {path}: {error}"))
     }
 
-    pub async fn admin<T: Serialize>(&self, path: &str, body: &T) -> Answer {
+    pub async fn admin<T: Serialize>(&self, path: &str, body: &T) -> HttpResponse {
         let json = [("content-type", "application/json")];
         send(
             self.at(7072),
@@ -315,7 +317,7 @@ impl Member {
         .unwrap()
     }
 
-    pub async fn health(&self, path: &str) -> Option<Answer> {
+    pub async fn health(&self, path: &str) -> Option<HttpResponse> {
         send(self.at(7073), "GET", path, &[], "").await.ok()
     }
 
@@ -324,10 +326,14 @@ impl Member {
     }
 
     /// Waits until its status satisfies `wanted`.
-    pub async fn until(&self, what: &str, wanted: impl Fn(&MemberStatus) -> bool) -> MemberStatus {
-        let begun = Instant::now();
+    pub async fn wait_until(
+        &self,
+        what: &str,
+        wanted: impl Fn(&MemberStatus) -> bool,
+    ) -> MemberStatus {
+        let started = Instant::now();
         let mut latest = None;
-        while begun.elapsed() < DEADLINE {
+        while started.elapsed() < DEADLINE {
             latest = self.status().await;
             if let Some(status) = latest.take_if(|status| wanted(status)) {
                 return status;
@@ -341,14 +347,14 @@ impl Member {
     }
 
     /// Waits until its log contains all of these texts.
-    pub async fn says(&self, words: &[&str]) {
-        let begun = Instant::now();
+    pub async fn wait_logged(&self, words: &[&str]) {
+        let started = Instant::now();
         loop {
             let log = self.logged();
             if words.iter().all(|words| log.contains(words)) {
                 return;
             }
-            assert!(begun.elapsed() < DEADLINE, "not logged: {words:?}");
+            assert!(started.elapsed() < DEADLINE, "not logged: {words:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

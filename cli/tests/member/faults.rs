@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, DEADLINE, Member, files};
 
 async fn until_damaged(member: &Member) -> MemberStatus {
     let is_damaged = |status: &MemberStatus| status.state == MemberState::Damaged;
-    member.until("it is damaged", is_damaged).await
+    member.wait_until("it is damaged", is_damaged).await
 }
 
 /// Flushes the state to SST files, stops the member, and returns those files.
@@ -27,7 +27,7 @@ async fn stop_with_tables(member: &mut Member) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn an_empty_member_says_what_it_waits_for() {
+async fn an_empty_member_reports_what_it_waits_for() {
     let cluster = Cluster::start(1, &[]).await;
     let member = &cluster.members[0];
     let status = member.status().await.unwrap();
@@ -35,10 +35,10 @@ async fn an_empty_member_says_what_it_waits_for() {
         (status.state, status.ready, status.insecure),
         (MemberState::Empty, false, true)
     );
-    member.says(&["insecure"]).await;
+    member.wait_logged(&["insecure"]).await;
     let ready = member.health("/readyz").await.unwrap();
     assert!(
-        ready.status == 503 && ready.told().1.contains("bootstrapped"),
+        ready.status == 503 && ready.status_and_body().1.contains("bootstrapped"),
         "{ready:?}"
     );
     assert_eq!(member.health("/livez").await.unwrap().status, 200);
@@ -50,7 +50,7 @@ async fn an_empty_member_says_what_it_waits_for() {
 }
 
 #[tokio::test]
-async fn a_damaged_log_is_said_and_not_served() {
+async fn a_damaged_log_is_reported_and_not_served() {
     let mut cluster = Cluster::group(1, &[]).await;
     let member = &mut cluster.members[0];
     for at in 0..200 {
@@ -80,30 +80,35 @@ async fn a_damaged_log_is_said_and_not_served() {
         reason.contains("remove") || reason.contains("replace"),
         "{reason}"
     );
-    assert_eq!(member.health("/readyz").await.unwrap().told().0, 503);
+    assert_eq!(
+        member.health("/readyz").await.unwrap().status_and_body().0,
+        503
+    );
     let read = member
         .client("GET", "/kv/1?consistency=stale", &[], "")
         .await;
     assert_eq!(read.status, 503, "{read:?}");
 
-    assert!(status.can_set_aside);
+    assert!(status.can_quarantine);
     let ask = serde_json::json!({"incarnation": identity});
-    let answer = member.admin("/admin/set-aside", &ask).await;
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let response = member.admin("/admin/set-aside", &ask).await;
+    assert_eq!(response.status, 200, "{response:?}");
     let says = |state| move |status: &MemberStatus| status.state == state;
     member
-        .until("it is quarantined", says(MemberState::Removed))
+        .wait_until("it is quarantined", says(MemberState::Removed))
         .await;
     member.stop(Signal::KILL).await;
     member.start();
-    let anew = member.until("it is empty", says(MemberState::Empty)).await;
+    let anew = member
+        .wait_until("it is empty", says(MemberState::Empty))
+        .await;
     assert_ne!(anew.incarnation, identity);
     let kept = member.dir.join(format!("removed-{identity}"));
     assert!(kept.join("log").is_dir() && kept.join("state").is_dir());
 }
 
 #[tokio::test]
-async fn a_damaged_state_is_said_and_not_served() {
+async fn a_damaged_state_is_reported_and_not_served() {
     let mut cluster = Cluster::group(1, &[]).await;
     let member = &mut cluster.members[0];
     member.client("PUT", "/kv/a", &[], "v").await;
@@ -119,7 +124,7 @@ async fn a_damaged_state_is_said_and_not_served() {
 }
 
 #[tokio::test]
-async fn a_damaged_table_of_the_state_is_said_and_not_served() {
+async fn a_damaged_sst_file_is_reported_and_not_served() {
     let mut cluster = Cluster::group(1, &[]).await;
     let member = &mut cluster.members[0];
     member.client("PUT", "/kv/a", &[], "v").await;
@@ -143,7 +148,7 @@ async fn a_damaged_table_of_the_state_is_said_and_not_served() {
 }
 
 #[tokio::test]
-async fn a_damaged_block_is_said_as_soon_as_it_is_read() {
+async fn a_damaged_block_is_reported_when_first_read() {
     let mut cluster = Cluster::group(1, &[]).await;
     let member = &mut cluster.members[0];
     let keys: Vec<String> = (0..32).map(|n| format!("/kv/{n}")).collect();
@@ -166,7 +171,7 @@ async fn a_damaged_block_is_said_as_soon_as_it_is_read() {
 
     member.start();
     member
-        .until("nothing has read the block yet", |status| status.ready)
+        .wait_until("nothing has read the block yet", |status| status.ready)
         .await;
     let mut unread = 0;
     for key in &keys {
@@ -179,7 +184,7 @@ async fn a_damaged_block_is_said_as_soon_as_it_is_read() {
 }
 
 #[tokio::test]
-async fn a_damaged_identity_is_said_and_takes_part_in_nothing() {
+async fn a_damaged_identity_takes_the_member_out_of_service() {
     let mut cluster = Cluster::group(1, &[]).await;
     let member = &mut cluster.members[0];
     member.stop(Signal::TERM).await;
@@ -202,7 +207,7 @@ async fn a_damaged_identity_is_said_and_takes_part_in_nothing() {
 }
 
 #[tokio::test]
-async fn a_lost_identity_is_said_and_no_other_is_drawn_over_the_data() {
+async fn a_lost_identity_is_reported_and_not_regenerated() {
     for kept in [&["log", "state"][..], &["state"]] {
         let mut cluster = Cluster::group(1, &[]).await;
         let member = &mut cluster.members[0];
@@ -230,16 +235,17 @@ async fn a_lost_identity_is_said_and_no_other_is_drawn_over_the_data() {
 }
 
 #[tokio::test]
-async fn a_disk_without_room_for_the_log_is_told_at_the_start() {
+async fn a_disk_too_small_for_the_log_fails_at_startup() {
     let mut cluster = Cluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
     member.start_with_small_files();
-    let ended = member.end().await;
-    let told = member.logged();
-    assert_eq!(ended.code(), Some(78), "{told}");
+    let ended = member.wait_exit().await;
+    let reported = member.logged();
+    assert_eq!(ended.code(), Some(78), "{reported}");
     assert!(
-        told.contains("File too large") && told.contains("check the disk and its free space"),
-        "{told}"
+        reported.contains("File too large")
+            && reported.contains("check the disk and its free space"),
+        "{reported}"
     );
 }
 
@@ -252,8 +258,8 @@ async fn a_log_that_cannot_be_written_ends_the_process() {
     let value = "v".repeat(8 << 20);
     let mut answers = vec![];
     for _ in 0..10 {
-        let answer = send(member.at(7070), "PUT", "/kv/a", &[], value.clone()).await;
-        answers.push(answer.map_or(0, |answer| answer.status.as_u16()));
+        let response = send(member.at(7070), "PUT", "/kv/a", &[], value.clone()).await;
+        answers.push(response.map_or(0, |response| response.status.as_u16()));
         if !matches!(answers.last(), Some(200 | 201)) {
             break;
         }
@@ -262,12 +268,12 @@ async fn a_log_that_cannot_be_written_ends_the_process() {
         matches!(answers.last(), Some(0 | 504)),
         "expected a closed connection or 504: {answers:?}"
     );
-    let ended = member.end().await;
-    let told = member.logged();
-    assert_eq!(ended.code(), Some(70), "{told}");
+    let ended = member.wait_exit().await;
+    let reported = member.logged();
+    assert_eq!(ended.code(), Some(70), "{reported}");
     assert!(
-        told.contains("the log cannot be written") && told.contains("check the disk"),
-        "{told}"
+        reported.contains("the log cannot be written") && reported.contains("check the disk"),
+        "{reported}"
     );
 }
 
@@ -284,14 +290,16 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
         .flags
         .push(format!("--free-space-reserve-bytes={}", u64::MAX / 2));
     member.start();
-    member.until("it is ready", |status| status.ready).await;
-    let begun = Instant::now();
+    member
+        .wait_until("it is ready", |status| status.ready)
+        .await;
+    let started = Instant::now();
     let refused = loop {
-        let answer = member.client("PUT", "/kv/b", &[], "v").await;
-        if !answer.status.is_success() {
-            break answer;
+        let response = member.client("PUT", "/kv/b", &[], "v").await;
+        if !response.status.is_success() {
+            break response;
         }
-        assert!(begun.elapsed() < DEADLINE, "writes are still taken");
+        assert!(started.elapsed() < DEADLINE, "writes are still taken");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     assert_eq!(
@@ -299,7 +307,10 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
         (503, "disk-full")
     );
     assert!(
-        refused.told().1.contains("free-space-reserve-bytes")
+        refused
+            .status_and_body()
+            .1
+            .contains("free-space-reserve-bytes")
             && !refused.header("retry-after").is_empty(),
         "{refused:?}"
     );
@@ -309,18 +320,21 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
         format!("http://{}", member.at(7070))
     );
     let status = member
-        .until("it says so", |status| !status.problems.is_empty())
+        .wait_until("it says so", |status| !status.problems.is_empty())
         .await;
     assert_eq!(status.problems[0].code, DISK_FULL);
     assert_eq!(
-        member.client("GET", "/kv/a", &[], "").await.told(),
+        member
+            .client("GET", "/kv/a", &[], "")
+            .await
+            .status_and_body(),
         (200, "v")
     );
-    member.says(&["free space is below"]).await;
+    member.wait_logged(&["free space is below"]).await;
 }
 
 #[tokio::test]
-async fn a_member_of_another_cluster_stays_outside() {
+async fn a_member_of_another_cluster_cannot_join() {
     let mut cluster = Cluster::start(1, &[]).await;
     cluster.bootstrap().await;
     let stranger = cluster.add(&[]);
@@ -329,7 +343,7 @@ async fn a_member_of_another_cluster_stays_outside() {
     stranger.start();
     let (leader, stranger) = (&cluster.members[0], &cluster.members[1]);
     let id = stranger
-        .until("it can be asked", |_| true)
+        .wait_until("it can be asked", |_| true)
         .await
         .incarnation;
     let address = "m-1.peers.test:7071".to_owned();
@@ -341,13 +355,13 @@ async fn a_member_of_another_cluster_stays_outside() {
     };
     cluster.change("/admin/members", add).await;
     leader
-        .says(&["this member belongs to cluster c-2, not c-1"])
+        .wait_logged(&["this member belongs to cluster c-2, not c-1"])
         .await;
     assert_eq!(stranger.status().await.unwrap().state, MemberState::Empty);
 }
 
 #[tokio::test]
-async fn a_copied_volume_is_told_and_takes_no_part() {
+async fn a_member_with_a_copied_volume_does_not_participate() {
     let mut cluster = Cluster::group(3, &[]).await;
     for at in [0, 1] {
         cluster.members[at].stop(Signal::TERM).await;
@@ -366,7 +380,7 @@ async fn a_copied_volume_is_told_and_takes_no_part() {
     cluster.members[1].start();
     until_damaged(&cluster.members[1]).await;
     let why = cluster.members[1].health("/readyz").await.unwrap();
-    let why = why.told().1;
+    let why = why.status_and_body().1;
     assert!(why.contains("of m-0, and this is m-1"), "{why}");
     let leader = cluster.leader().await;
     for key in 0..50 {

@@ -29,7 +29,7 @@ async fn any_member_serves_any_request() {
         for reader in &cluster.members {
             let read = reader.client("GET", &format!("/kv/{at}"), &[], "").await;
             assert_eq!(
-                read.told(),
+                read.status_and_body(),
                 (200, member.name.as_str()),
                 "linearizable on {}",
                 reader.name
@@ -43,7 +43,7 @@ async fn any_member_serves_any_request() {
     }
     let leader = cluster.leader().await;
     let metrics = leader.health("/metrics").await.unwrap();
-    let text = metrics.told().1;
+    let text = metrics.status_and_body().1;
     // After the writes, each of these metrics must be positive on the leader.
     for name in [
         "quorate_http_requests_total{listener=\"client\",method=\"PUT\",route=\"/kv/{*key}\",status=\"2xx\"}",
@@ -114,16 +114,19 @@ async fn the_group_outlives_its_leader() {
         );
         let leader = cluster.leader().await;
         assert!(leader.status().await.unwrap().groups[0].term > term);
-        assert_eq!(leader.client("GET", &key, &[], "").await.told(), (200, "v"));
+        assert_eq!(
+            leader.client("GET", &key, &[], "").await.status_and_body(),
+            (200, "v")
+        );
         cluster.members[at].start();
         cluster.members[at]
-            .until("it is back", |status| status.ready)
+            .wait_until("it is back", |status| status.ready)
             .await;
         assert_eq!(
             cluster.members[at]
                 .client("GET", &key, &[], "")
                 .await
-                .told(),
+                .status_and_body(),
             (200, "v")
         );
     }
@@ -135,7 +138,7 @@ async fn the_group_outlives_its_leader() {
 }
 
 #[tokio::test]
-async fn without_a_quorum_nothing_is_promised() {
+async fn without_a_quorum_only_stale_reads_succeed() {
     let mut cluster = Cluster::group(3, &["--request-timeout-ms=2000"]).await;
     cluster
         .leader()
@@ -143,14 +146,18 @@ async fn without_a_quorum_nothing_is_promised() {
         .client("PUT", "/kv/a", &[], "v")
         .await;
     let asked = cluster.members[0].client("GET", "/kv/a", &[], "").await;
-    assert_eq!(asked.told(), (200, "v"), "so that there is a bound");
+    assert_eq!(
+        asked.status_and_body(),
+        (200, "v"),
+        "so that there is a bound"
+    );
     for at in [1, 2] {
         cluster.members[at].stop(Signal::KILL).await;
     }
     let left = &cluster.members[0];
     let age = async || {
         let stale = left.client("GET", "/kv/a?consistency=stale", &[], "").await;
-        assert_eq!(stale.told(), (200, "v"));
+        assert_eq!(stale.status_and_body(), (200, "v"));
         stale.header("quorate-max-age-ms").parse::<u64>().unwrap()
     };
     let killed = Instant::now();
@@ -167,7 +174,8 @@ async fn without_a_quorum_nothing_is_promised() {
     assert!(older >= since, "{older} ms after {since} ms");
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(age().await >= older + 300);
-    left.until("it is not ready", |status| !status.ready).await;
+    left.wait_until("it is not ready", |status| !status.ready)
+        .await;
     assert_eq!(
         left.health("/livez").await.unwrap().status,
         200,
@@ -179,7 +187,7 @@ async fn without_a_quorum_nothing_is_promised() {
     cluster.members[0].stop(Signal::TERM).await;
     cluster.members[0].start();
     let left = &cluster.members[0];
-    left.until("it can be asked", |_| true).await;
+    left.wait_until("it can be asked", |_| true).await;
     let stale = left.client("GET", "/kv/a?consistency=stale", &[], "").await;
     assert!(
         stale.status == 200 && stale.headers.get("quorate-max-age-ms").is_none(),
@@ -191,7 +199,7 @@ async fn without_a_quorum_nothing_is_promised() {
     let now = cluster.leader().await.client("GET", "/kv/a", &[], "").await;
     if written.status == 503 {
         assert_eq!(
-            now.told(),
+            now.status_and_body(),
             (200, "v"),
             "a write that got 503 must never be applied"
         );
@@ -237,7 +245,7 @@ async fn all_keys(member: &Member) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_there_and_what_was_refused_is_not() {
+async fn acknowledged_writes_are_applied_and_rejected_ones_are_not() {
     let mut cluster = Cluster::group(3, &["--request-timeout-ms=3000"]).await;
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..9)
@@ -254,7 +262,7 @@ async fn what_was_acknowledged_is_there_and_what_was_refused_is_not() {
         cluster.leader().await;
         cluster.members[at].start();
         cluster.members[at]
-            .until("it is back", |status| status.ready)
+            .wait_until("it is back", |status| status.ready)
             .await;
     }
     stop.store(true, Ordering::Relaxed);
@@ -283,7 +291,7 @@ async fn what_was_acknowledged_is_there_and_what_was_refused_is_not() {
 }
 
 #[tokio::test]
-async fn a_member_that_was_away_too_long_takes_a_snapshot() {
+async fn a_lagging_member_catches_up_from_a_snapshot() {
     let flags = ["--compact-after-entries=100", "--keep-entries=10"];
     let mut cluster = Cluster::group(3, &flags).await;
     let away = (cluster.leader_at().await + 1) % 3;
@@ -300,7 +308,7 @@ async fn a_member_that_was_away_too_long_takes_a_snapshot() {
     }
     cluster.members[away].start();
     let back = &cluster.members[away];
-    back.until("it is back", |status| status.ready).await;
+    back.wait_until("it is back", |status| status.ready).await;
     for (key, status) in [("/kv/0", 200), ("/kv/299", 200), ("/kv/old", 404)] {
         let read = back.client("GET", key, &[], "").await;
         assert_eq!(read.status, status, "{key}: {read:?}");
@@ -308,7 +316,7 @@ async fn a_member_that_was_away_too_long_takes_a_snapshot() {
     let metrics = back.health("/metrics").await.unwrap();
     assert!(
         metrics
-            .told()
+            .status_and_body()
             .1
             .contains("quorate_group_snapshots_received_total 1"),
         "{metrics:?}"
@@ -330,7 +338,7 @@ async fn one_trace_leads_from_the_client_to_the_commit() {
     assert_eq!(written.status, 201, "{written:?}");
     // The follower logs the request span, and the leader logs the commit span.
     for (member, span) in [(follower, "request"), (leader, "commit")] {
-        let begun = Instant::now();
+        let started = Instant::now();
         let found = loop {
             let log = member.logged();
             let lines = log.lines().map(|line| {
@@ -349,7 +357,7 @@ async fn one_trace_leads_from_the_client_to_the_commit() {
             if lines.into_iter().any(|line| in_span(&line)) {
                 break true;
             }
-            if begun.elapsed() > DEADLINE {
+            if started.elapsed() > DEADLINE {
                 break false;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -364,7 +372,7 @@ async fn one_trace_leads_from_the_client_to_the_commit() {
 }
 
 #[tokio::test]
-async fn the_leader_refuses_what_would_harm_the_group() {
+async fn the_leader_rejects_unsafe_membership_changes() {
     let mut cluster = Cluster::group(3, &[]).await;
     let index = async |member: &Member| {
         let status = member.status().await.unwrap();
@@ -407,11 +415,11 @@ async fn the_leader_refuses_what_would_harm_the_group() {
         let mut members = status.groups[0].configuration.members.iter();
         members.any(|member| member.name == gone && member.caught_up == Some(true))
     };
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let leader = cluster.leader().await;
         leader
-            .until("it notices who is gone", |status| !counted_on(status))
+            .wait_until("it notices who is gone", |status| !counted_on(status))
             .await;
         let leader = cluster.leader().await;
         let decided = ChangeMember {
@@ -426,7 +434,7 @@ async fn the_leader_refuses_what_would_harm_the_group() {
             "no-leader" => {}
             other => panic!("{other}: {removed:?}"),
         }
-        assert!(begun.elapsed() < DEADLINE);
+        assert!(started.elapsed() < DEADLINE);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -484,7 +492,7 @@ async fn the_admin_api_changes_the_group() {
         .admin("/admin/leader", &serde_json::json!({ "to": id }))
         .await;
     assert_eq!(moved.status, 200, "{moved:?}");
-    follower.until("it leads", leads).await;
+    follower.wait_until("it leads", leads).await;
     let again = serde_json::json!({ "group": 1, "incarnation": follower.status().await.unwrap().incarnation });
     assert_eq!(
         follower.admin("/admin/bootstrap", &again).await.status,
@@ -507,14 +515,14 @@ async fn the_admin_api_changes_the_group() {
         !left.members.iter().any(|member| member.id == old) || left.joint,
         "{left:?}"
     );
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     while follower.status().await.unwrap().groups[0]
         .configuration
         .members
         .len()
         != 2
     {
-        assert!(begun.elapsed() < DEADLINE);
+        assert!(started.elapsed() < DEADLINE);
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     let listed = send(follower.at(7072), "GET", "/admin/members", &[], "")

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::client::Answer;
+use crate::client::HttpResponse;
 use crate::cluster::{Cluster, Member};
 
 async fn open(member: &Member, body: &str) -> String {
@@ -19,14 +19,14 @@ async fn put(
     path: &str,
     more: &[(&str, &str)],
     body: &str,
-) -> Answer {
+) -> HttpResponse {
     let mut headers = vec![("quorate-session", session), ("quorate-seq", number)];
     headers.extend(more);
     member.client("PUT", path, &headers, body).await
 }
 
 #[tokio::test]
-async fn a_retry_gets_the_first_answer() {
+async fn a_retry_gets_the_original_response() {
     let cluster = Cluster::group(1, &[]).await;
     let member = &cluster.members[0];
     let session = open(member, "").await;
@@ -92,7 +92,7 @@ async fn a_retry_gets_the_first_answer() {
 }
 
 #[tokio::test]
-async fn a_session_ends() {
+async fn sessions_can_be_closed_and_expire() {
     let cluster = Cluster::group(1, &["--max-sessions=2"]).await;
     let member = &cluster.members[0];
     let gone = put(member, "999999", "1", "/kv/a", &[], "x").await;
@@ -104,7 +104,7 @@ async fn a_session_ends() {
     let closed = member
         .client("DELETE", &format!("/sessions/{session}"), &[], "")
         .await;
-    assert_eq!(closed.told(), (204, ""));
+    assert_eq!(closed.status_and_body(), (204, ""));
     assert_eq!(
         put(member, &session, "1", "/kv/a", &[], "x").await.status,
         410

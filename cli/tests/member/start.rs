@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Member, binary};
 async fn refused(member: &mut Member) -> (Option<i32>, String) {
     std::fs::remove_file(&member.log).ok();
     member.start();
-    let ended = member.end().await;
+    let ended = member.wait_exit().await;
     (ended.code(), member.logged())
 }
 
@@ -44,14 +44,14 @@ fn version_and_help_and_configuration_are_printed() {
 }
 
 #[test]
-fn all_wrong_settings_are_told_at_once() {
+fn all_invalid_settings_are_reported_at_once() {
     let output = binary()
         .args(["--client-port=no", "--colour"])
         .env("QUORATE_BIND_ADDRESS", "here")
         .output()
         .unwrap();
-    let told = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(64), "{told}");
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(64), "{message}");
     for words in [
         "--client-port (QUORATE_CLIENT_PORT, file key clientPort)",
         "'--colour'",
@@ -60,7 +60,7 @@ fn all_wrong_settings_are_told_at_once() {
         "--data-dir",
         "--peer-address",
     ] {
-        assert!(told.contains(words), "{words} is not in\n{told}");
+        assert!(message.contains(words), "{words} is not in\n{message}");
     }
 }
 
@@ -69,13 +69,13 @@ async fn a_port_in_use() {
     let mut cluster = Cluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
     let _taken = TcpListener::bind(member.at(7072)).unwrap();
-    let (code, told) = refused(member).await;
-    assert_eq!(code, Some(78), "{told}");
+    let (code, message) = refused(member).await;
+    assert_eq!(code, Some(78), "{message}");
     assert!(
-        told.contains("the admin listener")
-            && told.contains("the port is in use")
-            && told.contains("--admin-port"),
-        "{told}"
+        message.contains("the admin listener")
+            && message.contains("the port is in use")
+            && message.contains("--admin-port"),
+        "{message}"
     );
 }
 
@@ -87,12 +87,12 @@ async fn an_address_of_another_machine() {
         .flags
         .retain(|flag| !flag.starts_with("--bind-address"));
     member.flags.push("--bind-address=192.0.2.1".into());
-    let (code, told) = refused(member).await;
+    let (code, message) = refused(member).await;
     assert!(
         code == Some(78)
-            && told.contains("no address of this machine")
-            && told.contains("--bind-address"),
-        "{told}"
+            && message.contains("no address of this machine")
+            && message.contains("--bind-address"),
+        "{message}"
     );
 }
 
@@ -104,22 +104,22 @@ async fn a_folder_of_another_cluster_or_process() {
     second.stop(rustix::process::Signal::TERM).await;
     second.flags.retain(|flag| !flag.starts_with("--data-dir"));
     second.flags.push(format!("--data-dir={first}"));
-    let (code, told) = refused(second).await;
+    let (code, message) = refused(second).await;
     assert!(
-        code == Some(78) && told.contains("another process uses"),
-        "{told}"
+        code == Some(78) && message.contains("another process uses"),
+        "{message}"
     );
 
     cluster.members[0].stop(rustix::process::Signal::TERM).await;
     let second = &mut cluster.members[1];
     second.flags.retain(|flag| !flag.starts_with("--cluster"));
     second.flags.push("--cluster=c-2".into());
-    let (code, told) = refused(second).await;
+    let (code, message) = refused(second).await;
     assert!(
         code == Some(78)
-            && told.contains("belongs to cluster c-1")
-            && told.contains("use an empty folder"),
-        "{told}"
+            && message.contains("belongs to cluster c-1")
+            && message.contains("use an empty folder"),
+        "{message}"
     );
 }
 
@@ -128,21 +128,21 @@ async fn a_folder_that_cannot_be_used() {
     let mut cluster = Cluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
     std::fs::write(&member.dir, "a file").unwrap();
-    let (code, told) = refused(member).await;
+    let (code, message) = refused(member).await;
     assert!(
-        code == Some(78) && told.contains("data-dir") && told.contains("cannot be used"),
-        "{told}"
+        code == Some(78) && message.contains("data-dir") && message.contains("cannot be used"),
+        "{message}"
     );
 }
 
 #[tokio::test]
 async fn certificates_that_are_not_there() {
     let mut cluster = Cluster::prepare(1, &["--tls-dir=/nowhere"]);
-    let (code, told) = refused(&mut cluster.members[0]).await;
+    let (code, message) = refused(&mut cluster.members[0]).await;
     assert!(
         code == Some(78)
-            && told.contains("/nowhere/tls.crt cannot be read")
-            && told.contains("ca.crt"),
-        "{told}"
+            && message.contains("/nowhere/tls.crt cannot be read")
+            && message.contains("ca.crt"),
+        "{message}"
     );
 }

@@ -23,9 +23,11 @@ async fn a_second_signal_ends_the_process_at_once() {
     assert_eq!(&go_on, b"HTTP/1.1 100", "the request is under way");
     member.signal(Signal::TERM);
     member
-        .says(&["a second signal ends the process at once"])
+        .wait_logged(&["a second signal ends the process at once"])
         .await;
     let ended = member.stop(Signal::INT).await;
     assert_eq!(ended.code(), Some(1));
-    member.says(&["ending at once, without draining"]).await;
+    member
+        .wait_logged(&["ending at once, without draining"])
+        .await;
 }

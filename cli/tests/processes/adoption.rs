@@ -10,14 +10,14 @@ use quorate_world::{Up, condition};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const DEADLINE: Duration = Duration::from_secs(180);
 
 /// The first release's RaftClusters have claims without the kind's tag.
 #[test]
 fn claims_of_the_first_release_are_adopted_and_survive_a_restore() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let (release, state) = (release(1)?, folder.path().join("state"));
     let mut up = adopt(&release, &state)?;
     up.stop(Signal::TERM, DEADLINE)?;
@@ -36,7 +36,7 @@ fn claims_of_the_first_release_are_adopted_and_survive_a_restore() -> Result<()>
 #[test]
 #[ignore = "starts every kind: make soak PART=upgrades"]
 fn claims_of_every_kind_are_adopted_and_later_edits_take_effect() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let up = adopt(&release(2)?, &folder.path().join("state"))?;
 
     // The stored layout is of generation 2, which this edit reaches again.

@@ -4,10 +4,10 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 /// Runs a demo. Its narration becomes the test's output.
-fn hold(arguments: &[&str]) -> Result<()> {
+fn run_demo(arguments: &[&str]) -> Result<()> {
     println!("quorate demo {}", arguments.join(" "));
     let ended = Command::new(quorate())
         .arg("demo")
@@ -19,21 +19,21 @@ fn hold(arguments: &[&str]) -> Result<()> {
 }
 
 #[test]
-fn a_demonstration_holds_in_brief() -> Result<()> {
-    let _turn = turn();
-    hold(&["cache", "failover", "--brief"])
+fn a_brief_demo_passes() -> Result<()> {
+    let _lock = lock_machine();
+    run_demo(&["cache", "failover", "--brief"])
 }
 
 #[test]
 #[ignore = "each takes a minute: make soak PART=demonstrations"]
-fn each_demonstration_holds() -> Result<()> {
-    let _turn = turn();
+fn every_demo_passes() -> Result<()> {
+    let _lock = lock_machine();
     let listed = Command::new(quorate()).arg("demo").output()?;
     let listed = String::from_utf8(listed.stdout)?;
     let rows = listed.lines().skip(1).map(str::split_whitespace);
     let names: Vec<Vec<&str>> = rows.map(|row| row.take(2).collect()).collect();
     ensure!(!names.is_empty(), "{listed}");
-    let shown = names.iter().map(|name| hold(name));
+    let shown = names.iter().map(|name| run_demo(name));
     let failed: Vec<_> = shown.filter_map(Result::err).collect();
     ensure!(failed.is_empty(), "{failed:?}");
     Ok(())

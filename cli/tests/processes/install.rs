@@ -10,12 +10,12 @@ use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 
 use crate::quick_starts::{self, user_path};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 #[test]
 #[ignore = "needs a release build: make soak PART=install"]
 fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let printed = run(&mut shell(&repository()?, &readme_command("make dist")?))?;
     println!("{printed}");
     let tarball = printed
@@ -31,7 +31,7 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
     let version = env!("CARGO_PKG_VERSION");
     let charts = ["quorate", "quorate-crds"].map(|name| format!("charts/{name}-{version}.tgz"));
     let examples = kinds().iter();
-    let examples = examples.map(|kind| format!("examples/{}.yaml", kind.marks().app));
+    let examples = examples.map(|kind| format!("examples/{}.yaml", kind.kind_names().app));
     for file in examples.chain(charts).chain(["LICENSE".to_owned()]) {
         ensure!(top.join(&file).is_file(), "the tarball has no {file}");
     }
@@ -41,7 +41,7 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
 #[test]
 #[ignore = "needs a release build: make soak PART=install"]
 fn cargo_install_serves_every_kind_without_the_checkout() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let root = tempfile::tempdir()?;
     let clone = tempfile::Builder::new()
         .prefix("quorate-install-")

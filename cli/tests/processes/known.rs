@@ -14,15 +14,19 @@ pub const PASS: &str = "They pass.";
 pub type Reason<'a> = (&'a str, BTreeSet<&'a str>);
 
 /// The result of a suite.
-pub struct Told {
+pub struct SuiteResult {
     pub passed: usize,
     pub failed: BTreeSet<String>,
 }
 
-impl Told {
+impl SuiteResult {
     /// Parses a suite's output, in which each test name follows one of these prefixes.
-    pub fn read(said: &str, passed: &str, failed: &str) -> Self {
-        let named = |mark| said.lines().filter_map(move |line| line.strip_prefix(mark));
+    pub fn parse(printed: &str, passed: &str, failed: &str) -> Self {
+        let named = |mark| {
+            printed
+                .lines()
+                .filter_map(move |line| line.strip_prefix(mark))
+        };
         Self {
             passed: named(passed).count(),
             failed: named(failed).map(str::to_owned).collect(),
@@ -32,18 +36,18 @@ impl Told {
 
 /// The server that a suite ran on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum On {
+pub enum Server {
     Ours,
-    Original,
+    Reference,
 }
 
-impl On {
+impl Server {
     /// Whether tests with this reason are expected to fail on this server.
-    fn is_meant(self, reason: &str) -> bool {
-        let whose = whose(reason);
+    fn expects_failure(self, reason: &str) -> bool {
+        let kind = marker(reason);
         match self {
-            Self::Ours => reason != PASS && !matches!(whose, Some("alone:" | "sometimes:")),
-            Self::Original => matches!(whose, Some("too:" | "alone:")),
+            Self::Ours => reason != PASS && !matches!(kind, Some("alone:" | "sometimes:")),
+            Self::Reference => matches!(kind, Some("too:" | "alone:")),
         }
     }
 }
@@ -64,26 +68,31 @@ pub fn reasons(list: &str) -> Result<Vec<Reason<'_>>> {
 }
 
 /// The known failures on a server.
-pub fn known(list: &str, on: On) -> Result<BTreeSet<&str>> {
+pub fn known_failures(list: &str, on: Server) -> Result<BTreeSet<&str>> {
     let reasons = reasons(list)?.into_iter();
-    let meant = reasons.filter(|(reason, _)| on.is_meant(reason));
+    let meant = reasons.filter(|(reason, _)| on.expects_failure(reason));
     Ok(meant.flat_map(|(_, names)| names).collect())
 }
 
 /// [`check_failures`] for a suite that ran on our server and on the named reference server.
-pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told)) -> Result<()> {
-    let on_ours = judge(suite, ours, &known(list, On::Ours)?);
+pub fn check_both(
+    suite: &str,
+    list: &str,
+    ours: &SuiteResult,
+    original: (&str, &SuiteResult),
+) -> Result<()> {
+    let on_ours = check_failures(suite, ours, &known_failures(list, Server::Ours)?);
     let suite = format!("{suite}, on {}", original.0);
-    let mut fail_there = known(list, On::Original)?;
-    let by_luck = reasons(list)?
+    let mut fail_there = known_failures(list, Server::Reference)?;
+    let flaky = reasons(list)?
         .into_iter()
-        .filter(|(reason, _)| whose(reason) == Some("sometimes:"));
+        .filter(|(reason, _)| marker(reason) == Some("sometimes:"));
     fail_there.extend(
-        by_luck
+        flaky
             .flat_map(|(_, names)| names)
             .filter(|name| original.1.failed.contains(*name)),
     );
-    let on_original = judge(&suite, original.1, &fail_there);
+    let on_original = check_failures(&suite, original.1, &fail_there);
     let wrong = [on_ours, on_original].into_iter().filter_map(Result::err);
     let wrong: Vec<_> = wrong.map(|error| error.to_string()).collect();
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -91,20 +100,20 @@ pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told))
 }
 
 /// Checks that exactly the known failures failed.
-pub fn judge(suite: &str, told: &Told, known: &BTreeSet<&str>) -> Result<()> {
-    let failed: BTreeSet<&str> = told.failed.iter().map(String::as_str).collect();
-    let (passed, count) = (told.passed, known.len());
+pub fn check_failures(suite: &str, result: &SuiteResult, known: &BTreeSet<&str>) -> Result<()> {
+    let failed: BTreeSet<&str> = result.failed.iter().map(String::as_str).collect();
+    let (passed, count) = (result.passed, known.len());
     println!("{suite}: {passed} pass, {count} known failures");
     let unknown: Vec<_> = failed.difference(known).collect();
-    let mended: Vec<_> = known.difference(&failed).collect();
+    let fixed: Vec<_> = known.difference(&failed).collect();
     ensure!(
-        passed > 0 && unknown.is_empty() && mended.is_empty(),
-        "{suite}: add to the list {unknown:#?}, take out {mended:#?}"
+        passed > 0 && unknown.is_empty() && fixed.is_empty(),
+        "{suite}: add to the list {unknown:#?}, take out {fixed:#?}"
     );
     Ok(())
 }
 
 /// The marker of a reason: its second word, such as `too:`.
-fn whose(reason: &str) -> Option<&str> {
+fn marker(reason: &str) -> Option<&str> {
     reason.split(' ').nth(1)
 }

@@ -14,12 +14,12 @@ use quorate_world::{CrashFs, Fault, Prometheus, Up, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 /// The address of the Prometheus that `up` starts.
 const OBSERVER: &str = "127.0.0.1:19095";
 /// The address of the accelerated Prometheus, where a minute takes a second.
-const HASTY: &str = "127.0.0.1:19096";
+const FAST_PROMETHEUS: &str = "127.0.0.1:19096";
 const DEADLINE: Duration = Duration::from_secs(120);
 const CAPACITY_BYTES: u64 = 16 << 30;
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
@@ -28,19 +28,19 @@ const MAX_CLIENTS: usize = 50;
 /// Slow enough to violate the latency SLO, and fast enough for the leader to stay.
 const SLOW: Fault = Fault::Slow(Duration::from_millis(70));
 /// Below the free space reserve.
-const LITTLE_ROOM: Fault = Fault::FreeSpace(48 << 20);
+const LOW_SPACE: Fault = Fault::FreeSpace(48 << 20);
 
 /// Clients that repeat the commands that `up` suggested.
 struct Clients(Vec<Child>);
 
 impl Clients {
     fn start(up: &Up, each: usize) -> Result<Self> {
-        let said = std::fs::read_to_string(up.log())?;
-        let told = said.lines().map(str::trim).filter(|line| {
+        let printed = std::fs::read_to_string(up.log())?;
+        let reported = printed.lines().map(str::trim).filter(|line| {
             let begins = ["curl ", "redis-cli ", "echo hello | kcat "];
             begins.iter().any(|begin| line.starts_with(begin))
         });
-        let again = told.flat_map(|line| std::iter::repeat_n(line, each));
+        let again = reported.flat_map(|line| std::iter::repeat_n(line, each));
         let clients = again.map(|line| {
             let line = line.replacen("curl ", "curl -m 5 ", 1);
             let script = format!("while :; do {line}; sleep 0.1; done");
@@ -65,40 +65,40 @@ impl Drop for Clients {
 }
 
 /// An `up` and the accelerated Prometheus that monitors it.
-struct Watched {
+struct Monitored {
     up: Up,
     prometheus: Prometheus,
 }
 
-impl Watched {
+impl Monitored {
     /// Checks that these alerts fire during the fault, and resolve after it is healed.
-    fn wakes(
+    fn expect_alerts(
         &self,
         pages: &[&str],
         fault: impl FnOnce() -> Result<()>,
         heal: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
-        let begun = Instant::now();
-        let told = fault().and_then(|()| {
+        let started = Instant::now();
+        let reported = fault().and_then(|()| {
             pages.iter().try_for_each(|page| {
                 self.up.wait(&format!("{page} fires"), DEADLINE, || {
-                    let told = self.prometheus.pages()?;
-                    ensure!(told.iter().any(|name| name == page), "{told:?}");
-                    let seconds = begun.elapsed().as_secs_f64();
+                    let reported = self.prometheus.pages()?;
+                    ensure!(reported.iter().any(|name| name == page), "{reported:?}");
+                    let seconds = started.elapsed().as_secs_f64();
                     println!("observed: {page} after {seconds:.1} s, where a minute takes one");
                     Ok(true)
                 })
             })
         });
         heal()?;
-        told?;
+        reported?;
         self.wait_quiet()
     }
 
     fn wait_quiet(&self) -> Result<()> {
         self.up.wait("no paging alert fires", DEADLINE, || {
-            let told = self.prometheus.pages()?;
-            ensure!(told.is_empty(), "{told:?}");
+            let reported = self.prometheus.pages()?;
+            ensure!(reported.is_empty(), "{reported:?}");
             Ok(true)
         })
     }
@@ -113,8 +113,8 @@ impl Watched {
 
 #[test]
 #[ignore = "each of its faults must last: make soak PART=processes"]
-fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let state = folder.path().join("state");
     let disk = CrashFs::mount(&state.join("volumes"), CAPACITY_BYTES)?;
     let file = folder.path().join("resources.yaml");
@@ -128,7 +128,7 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
     let clients = Clients::start(&up, 3)?;
     let observed = state.join("observe");
     up.wait("every plot shows something", DEADLINE, || {
-        let empty = empty(&observed)?;
+        let empty = empty_panels(&observed)?;
         ensure!(empty.is_empty(), "{}", empty.join("\n"));
         Ok(true)
     })?;
@@ -150,8 +150,8 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
     let (targets, rules) = (read("scraped.json")?, read("rules.json")?);
     let hasty = folder.path().join("hasty");
     std::fs::create_dir(&hasty)?;
-    let prometheus = Prometheus::start(&hasty, HASTY, &targets, rules)?;
-    let watched = Watched { up, prometheus };
+    let prometheus = Prometheus::start(&hasty, FAST_PROMETHEUS, &targets, rules)?;
+    let watched = Monitored { up, prometheus };
     watched.up.wait("it sees the members", DEADLINE, || {
         let seen = watched
             .prometheus
@@ -159,43 +159,43 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
         Ok(seen["result"].as_array().is_some_and(|all| all.len() > 4))
     })?;
     watched.wait_quiet()?;
-    every_page(&watched, &disk)?;
+    check_paging_alerts(&watched, &disk)?;
     drop(clients);
     Ok(())
 }
 
-fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
+fn check_paging_alerts(watched: &Monitored, disk: &CrashFs) -> Result<()> {
     let volume = |pod: &str| format!("default/data-{pod}");
-    let ail = |pod: &str, fault| Ok(disk.inject(Path::new(&volume(pod)), fault)?);
-    let mend = || {
+    let inject = |pod: &str, fault| Ok(disk.inject(Path::new(&volume(pod)), fault)?);
+    let heal_disk = || {
         disk.heal();
         Ok(())
     };
     let members = ["demo-rcl-0", "demo-rcl-1", "demo-rcl-2"];
     // Clients connect to the first member.
-    watched.wakes(
+    watched.expect_alerts(
         &["QuorateNoLeader", "QuorateRequestsFail"],
         || watched.signal(&members[1..], Signal::STOP),
         || watched.signal(&members[1..], Signal::CONT),
     )?;
-    watched.wakes(
+    watched.expect_alerts(
         &["QuorateUnseen"],
         || watched.signal(&members, Signal::STOP),
         || watched.signal(&members, Signal::CONT),
     )?;
-    watched.wakes(
+    watched.expect_alerts(
         &["QuorateRequestsSlow"],
-        || members.iter().try_for_each(|pod| ail(pod, SLOW)),
-        mend,
+        || members.iter().try_for_each(|pod| inject(pod, SLOW)),
+        heal_disk,
     )?;
-    watched.wakes(
+    watched.expect_alerts(
         &["QuorateDiskFull"],
-        || ail("demo-rcl-0", LITTLE_ROOM),
-        mend,
+        || inject("demo-rcl-0", LOW_SPACE),
+        heal_disk,
     )?;
     // New clients are refused while these connections are open.
     let crowd = RefCell::new(Vec::new());
-    watched.wakes(
+    watched.expect_alerts(
         &["QuorateClientsRefused"],
         || {
             let endpoint = watched.up.endpoints("caches", "demo")?.remove(0);
@@ -210,9 +210,9 @@ fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
             Ok(())
         },
     )?;
-    watched.wakes(
+    watched.expect_alerts(
         &["QuorateDataOffline"],
-        || ail("demo-clg-0", Fault::Broken),
+        || inject("demo-clg-0", Fault::Broken),
         || {
             disk.heal();
             watched.up.run(&["delete", "pod", "demo-clg-0"])?;
@@ -223,7 +223,7 @@ fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
 
 /// One resource of each kind. The Cache has a low connection limit.
 fn resources() -> Result<String> {
-    let examples = kinds().iter().map(|kind| kind.marks().app);
+    let examples = kinds().iter().map(|kind| kind.kind_names().app);
     let texts = examples.map(|app| std::fs::read_to_string(format!("{EXAMPLES}/{app}.yaml")));
     let texts = texts.collect::<std::io::Result<Vec<_>>>()?;
     let all = texts.join("\n---\n");
@@ -239,7 +239,7 @@ fn resources() -> Result<String> {
 }
 
 /// The panel queries that return no data.
-fn empty(observed: &Path) -> Result<Vec<String>> {
+fn empty_panels(observed: &Path) -> Result<Vec<String>> {
     let plots: Value = serde_json::from_slice(&std::fs::read(observed.join("page/plots.json"))?)?;
     let mut plots = plots.as_array().context("resources")?.clone();
     for (name, dashboard) in overviews("") {

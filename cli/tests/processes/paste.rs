@@ -18,7 +18,7 @@ pub fn paste(folder: &Path, lines: &[&str]) -> Result<String> {
         .env("PATH", path)
         .env("QUORATE_STATE_DIR", folder.join("state"))
         .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{lines:?}: {said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{lines:?}: {printed}");
     Ok(String::from_utf8(output.stdout)?)
 }

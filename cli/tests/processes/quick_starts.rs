@@ -14,14 +14,14 @@ use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const EXPECTED_OUTPUT: &str = "# prints: ";
 
 #[test]
 fn every_quick_start_runs_as_written() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     run_all(quorate().parent().context("the folder of quorate")?)
 }
 
@@ -29,7 +29,7 @@ fn every_quick_start_runs_as_written() -> Result<()> {
 pub fn run_all(bin: &Path) -> Result<()> {
     for kind in kinds() {
         // Tests run in the package's folder.
-        let page = format!("../docs/kinds/{}.md", kind.marks().app);
+        let page = format!("../docs/kinds/{}.md", kind.kind_names().app);
         let started = Instant::now();
         run(&fs::read_to_string(&page)?, &user_path(bin)).with_context(|| page.clone())?;
         println!("{page}: {:.1} s", started.elapsed().as_secs_f64());

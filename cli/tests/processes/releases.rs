@@ -10,12 +10,12 @@ use quorate_world::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter}
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const NAME: &str = "demo";
 const DEADLINE: Duration = Duration::from_secs(180);
 /// The clients' pause between operations: these tests take minutes.
-const REST: Duration = Duration::from_millis(20);
+const CLIENT_PAUSE: Duration = Duration::from_millis(20);
 const OLD_IMAGE: &str = "quorate:released";
 const NEW_IMAGE: &str = "quorate:working-tree";
 
@@ -27,8 +27,8 @@ fn releases() -> Result<Vec<Release>> {
 }
 
 #[test]
-fn the_data_of_every_release_opens_whole() -> Result<()> {
-    let _turn = turn();
+fn the_data_of_every_release_opens_intact() -> Result<()> {
+    let _lock = lock_machine();
     for release in releases()? {
         let folder = tempfile::tempdir()?;
         let state = folder.path().join("state");
@@ -42,8 +42,8 @@ fn the_data_of_every_release_opens_whole() -> Result<()> {
 /// The second release could not open the first one's RaftClusters, and started empty members beside them.
 #[test]
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
-fn data_that_the_second_release_failed_to_open_is_whole() -> Result<()> {
-    let (_turn, releases, folder) = (turn(), releases()?, tempfile::tempdir()?);
+fn data_that_the_second_release_failed_to_open_is_intact() -> Result<()> {
+    let (_lock, releases, folder) = (lock_machine(), releases()?, tempfile::tempdir()?);
     let (fixture, state) = (releases[0].fixture(), folder.path().join("state"));
     fixture.restore(&state)?;
     let mut second = Up::start(&releases[1].build()?.binary("quorate"), &state, &[])?;
@@ -60,7 +60,7 @@ fn data_that_the_second_release_failed_to_open_is_whole() -> Result<()> {
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
     let clients = ClientOptions {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         ..ClientOptions::default()
     };
     upgrade(
@@ -78,7 +78,7 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
         "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let clients = cache::Clients {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         ..cache::Clients::default()
     };
     upgrade("Cache", "quorate-cache", &spec, &clients)
@@ -88,7 +88,7 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
     let clients = rate_limiter::RateLimitWorkload {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         faults: 0,
     };
     upgrade(
@@ -103,7 +103,7 @@ fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
     let clients = commit_log::Numbers {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         ..commit_log::Numbers::default()
     };
     for brokers in [3, 1] {
@@ -124,7 +124,7 @@ fn upgrade(
     spec: &Value,
     clients: &(impl Workload + Clone),
 ) -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     for release in releases()? {
         let build = release.build()?;
         if build.binary(binary).is_file() {

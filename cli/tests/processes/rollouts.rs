@@ -13,35 +13,35 @@ use tempfile::TempDir;
 
 use crate::paste::paste;
 use crate::raft_cluster::variant;
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const NAME: &str = "demo";
 const DEADLINE: Duration = Duration::from_secs(180);
 /// The clients' pause between operations: these tests take minutes.
-const REST: Duration = Duration::from_millis(10);
+const CLIENT_PAUSE: Duration = Duration::from_millis(10);
 
 #[test]
-fn builds_that_serve_badly_are_taken_back_and_a_good_one_goes_through() -> Result<()> {
+fn bad_builds_are_rolled_back_and_a_good_one_is_promoted() -> Result<()> {
     // The next test tries every bad build.
-    builds_are_tried(&BAD[..1], KillPoint::Analysed)
+    try_builds(&BAD[..1], KillPoint::Analysed)
 }
 
 #[test]
 #[ignore = "a quarter of an hour: make soak PART=rollouts"]
-fn each_bad_build_is_taken_back_whenever_the_operator_is_killed() -> Result<()> {
+fn each_bad_build_is_rolled_back_whenever_the_operator_is_killed() -> Result<()> {
     let mut moments = KillPoint::ALL.into_iter();
-    moments.try_for_each(|kills| builds_are_tried(&BAD, kills))
+    moments.try_for_each(|kills| try_builds(&BAD, kills))
 }
 
-fn builds_are_tried(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
+fn try_builds(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
     let builds = bad.iter().map(|(build, _)| *build).chain([GOOD]);
-    let mut rolled = Rolled::start("RaftCluster", &json!({ "members": 3 }), builds)?;
-    let load = rolled.load(ClientOptions {
-        pause: 2 * REST,
+    let mut fixture = RolloutFixture::start("RaftCluster", &json!({ "members": 3 }), builds)?;
+    let load = fixture.load(ClientOptions {
+        pause: 2 * CLIENT_PAUSE,
         ..ClientOptions::default()
     })?;
     load.window("all builds", Expect::Service, || {
-        let (site, load) = (&mut rolled, &load);
+        let (site, load) = (&mut fixture, &load);
         for bad in bad {
             Canary {
                 host: site,
@@ -50,7 +50,7 @@ fn builds_are_tried(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
             }
             .expect_rollback(*bad)?;
             ensure!(
-                !site.was_raised()?,
+                !site.is_feature_level_raised()?,
                 "{bad:?} raised the feature level, which prevents a rollback"
             );
         }
@@ -60,39 +60,40 @@ fn builds_are_tried(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
             kill_at: kills,
         }
         .expect_promotion()?;
-        site.up
-            .wait("a higher feature level", DEADLINE, || site.was_raised())
+        site.up.wait("a higher feature level", DEADLINE, || {
+            site.is_feature_level_raised()
+        })
     })?;
-    rolled.judge(load)
+    fixture.verify(load)
 }
 
 /// The first upgraded member is a non-voter here, and returns as a replica, which receives no requests.
 #[test]
 #[ignore = "make soak PART=rollouts"]
-fn a_canary_has_its_share_of_a_cache() -> Result<()> {
+fn a_cache_canary_receives_traffic() -> Result<()> {
     let spec = json!({
         "mode": "Cluster", "shards": 2, "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let clients = cache::Clients {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         ..cache::Clients::default()
     };
-    is_used_and_taken_back(Rolled::start("Cache", &spec, ["broken"])?, clients)
+    promote_then_roll_back(RolloutFixture::start("Cache", &spec, ["broken"])?, clients)
 }
 
 /// The canary restarts without leading any partition.
 #[test]
 #[ignore = "make soak PART=rollouts"]
-fn a_canary_has_its_share_of_a_commit_log() -> Result<()> {
-    let rolled = Rolled::start("CommitLog", &json!({ "brokers": 3 }), ["broken"])?;
+fn a_commit_log_canary_receives_traffic() -> Result<()> {
+    let fixture = RolloutFixture::start("CommitLog", &json!({ "brokers": 3 }), ["broken"])?;
     // After these eight partitions, the last broker is next in turn to lead the load's partition.
-    let broker = rolled.up.members()?.first().context("a broker")?.address;
+    let broker = fixture.up.members()?.first().context("a broker")?.address;
     let others = format!("for topic in a b; do echo x | kcat -b {broker} -P -t $topic; done");
-    paste(rolled.folder.path(), &[&others])?;
-    is_used_and_taken_back(
-        rolled,
+    paste(fixture.folder.path(), &[&others])?;
+    promote_then_roll_back(
+        fixture,
         commit_log::Numbers {
-            pause: REST,
+            pause: CLIENT_PAUSE,
             ..commit_log::Numbers::default()
         },
     )
@@ -100,64 +101,64 @@ fn a_canary_has_its_share_of_a_commit_log() -> Result<()> {
 
 #[test]
 #[ignore = "make soak PART=rollouts"]
-fn a_canary_has_its_share_of_a_rate_limiter() -> Result<()> {
-    let rolled = Rolled::start("RateLimiter", &rate_limiter::spec(), ["broken"])?;
-    is_used_and_taken_back(
-        rolled,
+fn a_rate_limiter_canary_receives_traffic() -> Result<()> {
+    let fixture = RolloutFixture::start("RateLimiter", &rate_limiter::spec(), ["broken"])?;
+    promote_then_roll_back(
+        fixture,
         rate_limiter::RateLimitWorkload {
-            pause: REST,
+            pause: CLIENT_PAUSE,
             faults: 1,
         },
     )
 }
 
 /// A good revision serves enough requests to pass analysis and is promoted. One that does not start is rolled back.
-fn is_used_and_taken_back(mut rolled: Rolled, clients: impl Workload) -> Result<()> {
-    let load = rolled.load(clients)?;
+fn promote_then_roll_back(mut fixture: RolloutFixture, clients: impl Workload) -> Result<()> {
+    let load = fixture.load(clients)?;
     let rollout = json!({ "steps": [{ "members": 1, "analyseSeconds": 15, "pause": true }] });
     load.window("upgraded by steps", Expect::Service, || {
-        rolled.patch(
+        fixture.patch(
             &json!({ "image": image(GOOD), "rollout": rollout, "slo": { "latency": "95%" } }),
         )?;
-        let told = rolled.wait_asks()?;
-        ensure!(told.starts_with("the step is complete"), "{told}");
-        let target = format!("{}/{NAME}", rolled.kind);
-        rolled.up.run(&["rollout", "promote", &target])?;
-        rolled.up.wait_ready(&rolled.kind, NAME, DEADLINE)
+        let message = fixture.wait_halted()?;
+        ensure!(message.starts_with("the step is complete"), "{message}");
+        let target = format!("{}/{NAME}", fixture.kind);
+        fixture.up.run(&["rollout", "promote", &target])?;
+        fixture.up.wait_ready(&fixture.kind, NAME, DEADLINE)
     })?;
     load.window("a broken build, and back", Expect::Service, || {
-        rolled.patch(&json!({ "image": image("broken") }))?;
-        println!("{}", rolled.wait_asks()?);
-        rolled.up.wait("no pod has it", DEADLINE, || {
-            Ok(!rolled.pods()?.to_string().contains(&image("broken")))
+        fixture.patch(&json!({ "image": image("broken") }))?;
+        println!("{}", fixture.wait_halted()?);
+        fixture.up.wait("no pod has it", DEADLINE, || {
+            Ok(!fixture.pods()?.to_string().contains(&image("broken")))
         })?;
-        rolled.patch(&json!({ "image": image(GOOD) }))
+        fixture.patch(&json!({ "image": image(GOOD) }))
     })?;
-    rolled.judge(load)
+    fixture.verify(load)
 }
 
 /// A running resource and its manifest.
-struct Rolled {
+struct RolloutFixture {
     up: Up,
     /// The kind's name on the command line.
     kind: String,
-    asked: Value,
+    manifest: Value,
     file: String,
     folder: TempDir,
-    _turn: MutexGuard<'static, ()>,
+    _lock: MutexGuard<'static, ()>,
 }
 
-impl Rolled {
+impl RolloutFixture {
     /// Starts with an image for each of these builds. Any other image is the shipped build.
     fn start<'b>(
         kind: &str,
         spec: &Value,
         builds: impl IntoIterator<Item = &'b str>,
     ) -> Result<Self> {
-        let (turn, folder) = (turn(), tempfile::tempdir()?);
-        let asked = json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": { "name": NAME }, "spec": spec });
+        let (lock, folder) = (lock_machine(), tempfile::tempdir()?);
+        let manifest = json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": { "name": NAME }, "spec": spec });
         let file = folder.path().join("resource.yaml").display().to_string();
-        std::fs::write(&file, asked.to_string())?;
+        std::fs::write(&file, manifest.to_string())?;
         let entry = |build| format!("--image={}={}", image(build), variant(build).display());
         let images: Vec<_> = builds.into_iter().map(entry).collect();
         let mut arguments = vec!["-f", &file];
@@ -168,10 +169,10 @@ impl Rolled {
         Ok(Self {
             up,
             kind,
-            asked,
+            manifest,
             file,
             folder,
-            _turn: turn,
+            _lock: lock,
         })
     }
 
@@ -179,25 +180,25 @@ impl Rolled {
         Load::start(&self.kind, self.up.endpoints(&self.kind, NAME)?, clients)
     }
 
-    fn judge(&self, load: Load) -> Result<()> {
+    fn verify(&self, load: Load) -> Result<()> {
         self.up.wait_ready(&self.kind, NAME, DEADLINE)?;
         load.finish(&self.up.endpoints(&self.kind, NAME)?)
     }
 
     /// Waits until the rollout is paused or rolled back, and returns its message.
-    fn wait_asks(&self) -> Result<String> {
-        let mut told = None;
+    fn wait_halted(&self) -> Result<String> {
+        let mut message = None;
         self.up.wait("it is paused or rolled back", DEADLINE, || {
             let status = &self.resource()?["status"];
             let words = status["rollout"]["progress"]["message"].as_str();
-            told = Some(words.with_context(|| status.to_string())?.to_owned());
+            message = Some(words.with_context(|| status.to_string())?.to_owned());
             Ok(true)
         })?;
-        told.context("why")
+        message.context("why")
     }
 
     /// Whether a member reports a feature level above that of the shipped build.
-    fn was_raised(&self) -> Result<bool> {
+    fn is_feature_level_raised(&self) -> Result<bool> {
         let address = self.up.members()?.first().context("a member")?.address;
         let ask = format!("curl -fsS http://{address}:7073/status");
         let status: Value = serde_json::from_str(&paste(self.folder.path(), &[&ask])?)?;
@@ -205,7 +206,7 @@ impl Rolled {
     }
 }
 
-impl CanaryHost for Rolled {
+impl CanaryHost for RolloutFixture {
     fn resource(&self) -> Result<Value> {
         self.up.get(&self.kind, NAME)
     }
@@ -218,9 +219,9 @@ impl CanaryHost for Rolled {
 
     fn patch(&mut self, spec: &Value) -> Result<()> {
         for (field, value) in spec.as_object().into_iter().flatten() {
-            self.asked["spec"][field] = value.clone();
+            self.manifest["spec"][field] = value.clone();
         }
-        std::fs::write(&self.file, self.asked.to_string())?;
+        std::fs::write(&self.file, self.manifest.to_string())?;
         self.up.run(&["apply", "-f", &self.file]).map(drop)
     }
 

@@ -12,14 +12,14 @@ pub fn run(folder: &Path, command: &str, environment: &[(&str, &str)]) -> Result
         .current_dir(folder)
         .envs(environment.iter().copied())
         .output()?;
-    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let printed = String::from_utf8_lossy(&ended.stdout).into_owned();
     let why = String::from_utf8_lossy(&ended.stderr);
-    ensure!(ended.status.success(), "{command}: {said}{why}");
-    Ok(said)
+    ensure!(ended.status.success(), "{command}: {printed}{why}");
+    Ok(printed)
 }
 
 /// A cache folder that the script `fill` populates once.
-pub fn kept(name: &str, fill: &str) -> Result<PathBuf> {
+pub fn cached(name: &str, fill: &str) -> Result<PathBuf> {
     let home = std::env::var("HOME").context("HOME is not set")?;
     let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
     let tools = PathBuf::from(cache).join("quorate/tools");

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// The lock that the running test holds.
-pub fn turn() -> MutexGuard<'static, ()> {
+pub fn lock_machine() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME
         .lock()
         .unwrap_or_else(|poisoned| poisoned.into_inner())

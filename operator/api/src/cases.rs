@@ -20,12 +20,12 @@ pub struct Case {
     pub error: Option<String>,
     /// The layer that rejects it.
     #[serde(default)]
-    pub by: By,
+    pub by: RejectedBy,
 }
 
 /// The validation layer that rejects a resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub enum By {
+pub enum RejectedBy {
     /// The CRD's CEL rules, which quorate-plan runs too.
     #[default]
     Rule,

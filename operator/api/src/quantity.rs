@@ -69,20 +69,26 @@ pub fn canonical(quantity: &Quantity) -> Quantity {
             .iter()
             .zip(1..)
             .map(|(name, power)| (*name, 1024_u128.pow(power)));
-        written(nanos / BILLION, powers)
+        format_in_largest_unit(nanos / BILLION, powers)
     });
     let decimal = DECIMAL
         .iter()
         .zip(0..)
         .map(|((name, _), step)| (*name, 1000_u128.pow(step)));
-    let texts = binary.flatten().into_iter().chain(written(nanos, decimal));
+    let texts = binary
+        .flatten()
+        .into_iter()
+        .chain(format_in_largest_unit(nanos, decimal));
     texts
         .min_by_key(String::len)
         .map_or_else(|| quantity.clone(), Quantity)
 }
 
 /// Formats an amount in the largest unit that divides it.
-fn written<'n>(amount: u128, units: impl Iterator<Item = (&'n str, u128)>) -> Option<String> {
+fn format_in_largest_unit<'n>(
+    amount: u128,
+    units: impl Iterator<Item = (&'n str, u128)>,
+) -> Option<String> {
     let fitting = units.filter(|(_, size)| amount.is_multiple_of(*size));
     let (name, size) = fitting.last()?;
     Some(format!("{}{name}", amount / size))
@@ -148,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_equal_is_written_in_one_way() {
+    fn equal_quantities_have_one_canonical_form() {
         for (text, written) in [
             ("0.2", "200m"),
             ("200m", "200m"),
@@ -172,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_quantity_is_refused() {
+    fn invalid_quantities_are_rejected() {
         for text in [
             "",
             ".",

@@ -34,21 +34,21 @@ pub fn attach(schema: &mut Schema, rules: &[Rule]) {
 }
 
 /// Adds a bounds rule for each limit in a block of the spec, for `#[schemars(transform = ...)]`.
-pub fn bound(schema: &mut Schema, block: &str, limits: &[Limit]) {
+pub fn attach_bounds(schema: &mut Schema, block: &str, limits: &[Limit]) {
     let Some(Value::Object(properties)) = schema.get_mut("properties") else {
         return;
     };
     for limit in limits.iter().filter(|limit| limit.block() == block) {
         if let Some(Value::Object(property)) = properties.get_mut(limit.key()) {
-            let rule = match limit.most {
-                i64::MAX => format!("self >= {}", limit.least),
-                most => format!("self >= {} && self <= {most}", limit.least),
+            let rule = match limit.max {
+                i64::MAX => format!("self >= {}", limit.min),
+                most => format!("self >= {} && self <= {most}", limit.min),
             };
-            let default = limit.unit.amount(limit.default);
+            let default = limit.unit.format_amount(limit.default);
             let message = format!(
                 "{} {}; leave it out for {default}",
                 limit.field,
-                limit.demand()
+                limit.requirement()
             );
             add(property, &rule, &message);
         }
@@ -56,9 +56,9 @@ pub fn bound(schema: &mut Schema, block: &str, limits: &[Limit]) {
 }
 
 /// Adds the rules that relate two limits in a block of the spec.
-pub fn relate(schema: &mut Schema, block: &str, relations: &[Relation]) {
+pub fn attach_relations(schema: &mut Schema, block: &str, relations: &[Relation]) {
     for relation in relations.iter().filter(|it| it.larger.block() == block) {
-        let message = format!("{} {}", relation.larger.field, relation.demand());
+        let message = format!("{} {}", relation.larger.field, relation.requirement());
         add(schema.ensure_object(), &relation.rule(), &message);
     }
 }

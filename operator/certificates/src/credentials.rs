@@ -28,7 +28,7 @@ pub struct Pem<'p> {
 
 /// Why certificates are unusable. Each message names the file and the fix.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum Fault {
+pub enum CredentialsError {
     /// A file lacks the expected PEM block.
     #[error("{file} holds no {what} ({detail}): put it there in PEM form")]
     Pem {
@@ -90,9 +90,9 @@ pub struct Credentials {
     /// The names in the certificate.
     pub(crate) names: Vec<String>,
     /// Start of the chain's validity, in Unix seconds.
-    pub(crate) from: i64,
+    pub(crate) not_before: i64,
     /// End of the validity of the chain and the CA, in Unix seconds.
-    pub(crate) until: i64,
+    pub(crate) not_after: i64,
 }
 
 impl Credentials {
@@ -100,39 +100,41 @@ impl Credentials {
     ///
     /// # Errors
     /// If a file is invalid or the key does not match the certificate.
-    pub fn read(pem: Pem<'_>) -> Result<Self, Fault> {
+    pub fn read(pem: Pem<'_>) -> Result<Self, CredentialsError> {
         let chain = certificates("tls.crt", pem.certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(pem.key).map_err(|error| Fault::Pem {
-            file: "tls.key",
-            what: "private key",
-            detail: error.to_string(),
-        })?;
+        let key =
+            PrivateKeyDer::from_pem_slice(pem.key).map_err(|error| CredentialsError::Pem {
+                file: "tls.key",
+                what: "private key",
+                detail: error.to_string(),
+            })?;
         let trusted = certificates("ca.crt", pem.authority)?;
         let provider = Arc::new(crypto::ring::default_provider());
         let own = CertifiedKey::from_der(chain, key, &provider);
-        let own = own.map_err(|error| Fault::Key(error.to_string()))?;
+        let own = own.map_err(|error| CredentialsError::Key(error.to_string()))?;
 
         let mut roots = RootCertStore::empty();
         for authority in &trusted {
             let added = roots.add(authority.clone());
-            added.map_err(|error| Fault::Authority(error.to_string()))?;
+            added.map_err(|error| CredentialsError::Authority(error.to_string()))?;
         }
         let roots = Arc::new(roots);
-        let authority = |error: VerifierBuilderError| Fault::Authority(error.to_string());
+        let authority =
+            |error: VerifierBuilderError| CredentialsError::Authority(error.to_string());
         let clients =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
         let clients = clients.build().map_err(authority)?;
         let servers = WebPkiServerVerifier::builder_with_provider(roots, provider);
         let servers = servers.build().map_err(authority)?;
 
-        let (from, until) = lifetime(&*clients, &own.cert);
+        let (from, until) = validity_period(&*clients, &own.cert);
         // rustls ignores the CA's expiry, but other clients check it.
         let authorities = trusted
             .chunks(1)
-            .map(|authority| lifetime(&*clients, authority).1);
+            .map(|authority| validity_period(&*clients, authority).1);
         Ok(Self {
-            until: until.min(authorities.max().unwrap_or(NEVER)),
-            from,
+            not_after: until.min(authorities.max().unwrap_or(NEVER)),
+            not_before: from,
             names: own.cert.first().map(names).unwrap_or_default(),
             own: Arc::new(own),
             clients,
@@ -141,8 +143,11 @@ impl Credentials {
     }
 }
 
-fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let none = |detail: String| Fault::Pem {
+fn certificates(
+    file: &'static str,
+    pem: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, CredentialsError> {
+    let none = |detail: String| CredentialsError::Pem {
         file,
         what: "certificate",
         detail,
@@ -157,11 +162,11 @@ fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
 
 /// The period in which the whole chain is valid. The verifier checks validity first and reports the violated bound, so this
 /// probes it with the extreme times and then with each bound that it reports.
-fn lifetime(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> (i64, i64) {
-    let Some((end, between)) = chain.split_first() else {
+fn validity_period(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> (i64, i64) {
+    let Some((end, intermediates)) = chain.split_first() else {
         return (0, NEVER);
     };
-    let verify = |at: i64| verifier.verify_client_cert(end, between, time(at));
+    let verify = |at: i64| verifier.verify_client_cert(end, intermediates, time(at));
     let seconds = |time: UnixTime| i64::try_from(time.as_secs()).unwrap_or(NEVER);
     let (mut from, mut until) = (0, NEVER);
     while let Err(InvalidCertificate(NotValidYetContext { not_before, .. })) = verify(from)
@@ -185,14 +190,14 @@ pub(crate) fn time(seconds: i64) -> UnixTime {
 
 /// The certificate's subject alternative names, extracted from the error for a name that never matches.
 fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
-    let (Ok(parsed), Ok(nobody)) = (
+    let (Ok(parsed), Ok(invalid_name)) = (
         ParsedCertificate::try_from(certificate),
         ServerName::try_from("nobody.invalid"),
     ) else {
         return Vec::new();
     };
     let Err(InvalidCertificate(NotValidForNameContext { presented, .. })) =
-        verify_server_name(&parsed, &nobody)
+        verify_server_name(&parsed, &invalid_name)
     else {
         return Vec::new();
     };

@@ -3,9 +3,9 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod credentials;
-mod judge;
 #[cfg(test)]
 mod tests;
+mod validate;
 
-pub use credentials::{Credentials, Fault, Pem};
-pub use judge::judge;
+pub use credentials::{Credentials, CredentialsError, Pem};
+pub use validate::validate_certificates;

@@ -6,7 +6,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
 
-use crate::{Pem, judge};
+use crate::{Pem, validate_certificates};
 
 const PEERS: &str = "*.a-peers.ns.svc.cluster.local";
 const CLIENTS: &str = "a-client.ns.svc";
@@ -40,7 +40,7 @@ fn issue(names: &[&str], issuer: &Authority, trusted: &Authority) -> Files {
     }
 }
 
-fn judged(files: &Files, day: &str) -> Option<CertificateFault> {
+fn validate_on(files: &Files, day: &str) -> Option<CertificateFault> {
     let member = |ordinal| format!("a-{ordinal}.a-peers.ns.svc.cluster.local");
     let names = CertificateNames {
         members: (0..3).map(member).collect(),
@@ -52,25 +52,25 @@ fn judged(files: &Files, day: &str) -> Option<CertificateFault> {
         authority: files.authority.as_bytes(),
     };
     let now: Timestamp = format!("{day}T00:00:00Z").parse().unwrap();
-    judge(pem, &names, now)
+    validate_certificates(pem, &names, now)
 }
 
 fn expect(fault: Option<CertificateFault>, useless: bool, parts: &[&str]) {
     let fault = fault.unwrap();
-    assert_eq!(fault.useless, useless, "{}", fault.message);
+    assert_eq!(fault.is_fatal, useless, "{}", fault.message);
     for part in parts {
         assert!(fault.message.contains(part), "{}", fault.message);
     }
 }
 
 #[test]
-fn certificates_that_will_do_are_told_from_those_that_will_not() {
+fn untrusted_and_misnamed_certificates_are_rejected() {
     let (ours, other) = (authority("ours"), authority("other"));
     let good = issue(&[PEERS, CLIENTS], &ours, &ours);
-    assert_eq!(judged(&good, "2026-06-01"), None);
+    assert_eq!(validate_on(&good, "2026-06-01"), None);
     let of_another = issue(&[PEERS, CLIENTS], &other, &ours);
     expect(
-        judged(&of_another, "2026-06-01"),
+        validate_on(&of_another, "2026-06-01"),
         true,
         &["would be refused by peers", "2027-01-01"],
     );
@@ -80,22 +80,26 @@ fn certificates_that_will_do_are_told_from_those_that_will_not() {
         "lacks a-0.a-peers.ns.svc.cluster.local, a-2.a-peers.ns.svc.cluster.local,",
         "(for a-1.a-peers.ns.svc.cluster.local, a-client.ns.svc, until 2027-01-01 00:00 UTC)",
     ];
-    expect(judged(&nameless, "2026-06-01"), true, &parts);
+    expect(validate_on(&nameless, "2026-06-01"), true, &parts);
 }
 
 #[test]
-fn the_end_is_told_well_before() {
+fn expiry_is_reported_in_advance() {
     let ours = authority("ours");
     let good = issue(&[PEERS, CLIENTS], &ours, &ours);
-    assert_eq!(judged(&good, "2026-12-17"), None);
+    assert_eq!(validate_on(&good, "2026-12-17"), None);
     expect(
-        judged(&good, "2026-12-20"),
+        validate_on(&good, "2026-12-20"),
         false,
         &["expires in 12 days", "without a restart"],
     );
-    expect(judged(&good, "2027-01-04"), true, &["expired 3 days ago"]);
     expect(
-        judged(&good, "2025-12-01"),
+        validate_on(&good, "2027-01-04"),
+        true,
+        &["expired 3 days ago"],
+    );
+    expect(
+        validate_on(&good, "2025-12-01"),
         true,
         &["it becomes valid in 31 days"],
     );
@@ -106,21 +110,21 @@ fn clients_need_a_name_of_their_own() {
     let ours = authority("ours");
     let peers_alone = issue(&[PEERS], &ours, &ours);
     expect(
-        judged(&peers_alone, "2026-06-01"),
+        validate_on(&peers_alone, "2026-06-01"),
         false,
         &["clients", CLIENTS],
     );
     let by_another = issue(&[PEERS, "store.example.com"], &ours, &ours);
-    assert_eq!(judged(&by_another, "2026-06-01"), None);
+    assert_eq!(validate_on(&by_another, "2026-06-01"), None);
 }
 
 #[test]
-fn a_part_that_is_none_is_named() {
+fn an_invalid_file_is_named() {
     let ours = authority("ours");
     let spoiled = |spoil: &dyn Fn(&mut Files)| {
         let mut files = issue(&[PEERS, CLIENTS], &ours, &ours);
         spoil(&mut files);
-        judged(&files, "2026-06-01")
+        validate_on(&files, "2026-06-01")
     };
     let nothing = || "nothing".to_owned();
     let parts = ["tls.crt holds no certificate"];

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::error::chain;
+use crate::error::error_chain;
 use crate::{ClientCertificate, Error, Resolver, TlsError};
 
 /// Maximum response size, far above any valid response.
@@ -110,7 +110,11 @@ impl Client {
     ///
     /// # Errors
     /// See [`Error`]. Each request type documents when it is refused.
-    pub async fn ask(&self, admin: &str, request: &MemberRequest) -> Result<Value, Error> {
+    pub async fn admin_request(
+        &self,
+        admin: &str,
+        request: &MemberRequest,
+    ) -> Result<Value, Error> {
         let url = format!("{}://{admin}/admin/{}", self.admin_scheme, request.path);
         let timeout = self.timeouts.change;
         self.call(Method::POST, url, Some(&request.body), timeout)
@@ -119,20 +123,20 @@ impl Client {
 
     /// Scrapes `/metrics` from each `(name, health address)`. Members that do not respond are omitted.
     pub async fn metrics(&self, members: Vec<(String, String)>) -> BTreeMap<String, String> {
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (name, health) in members {
             let client = self.clone();
-            asked.spawn(async move {
+            requests.spawn(async move {
                 let url = format!("http://{health}/metrics");
                 let timeout = client.timeouts.read;
-                let answer = client.send(Method::GET, &url, None::<&()>, timeout).await;
-                let (status, body) = answer.ok()?;
+                let response = client.send(Method::GET, &url, None::<&()>, timeout).await;
+                let (status, body) = response.ok()?;
                 let text = String::from_utf8(body.into()).ok()?;
                 status.is_success().then_some((name, text))
             });
         }
-        let answers = asked.join_all().await;
-        answers.into_iter().flatten().collect()
+        let responses = requests.join_all().await;
+        responses.into_iter().flatten().collect()
     }
 
     async fn call<T: DeserializeOwned>(
@@ -168,7 +172,7 @@ impl Client {
             .body(Full::new(body))
             .map_err(|_| Error::BadUrl(url.to_owned()))?;
         match tokio::time::timeout(timeout, self.exchange(request, url)).await {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(_) => Err(Error::TimedOut {
                 url: url.to_owned(),
                 after: timeout,
@@ -187,23 +191,23 @@ impl Client {
             .await
             .map_err(|error| Error::Unreachable {
                 url: url.to_owned(),
-                reason: chain(&error),
+                reason: error_chain(&error),
             })?;
         let status = response.status();
         let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
             .collect()
             .await
-            .map_err(|error| Error::Foreign {
+            .map_err(|error| Error::UnexpectedResponse {
                 url: url.to_owned(),
                 status: status.as_u16(),
-                reason: chain(error.as_ref()),
+                reason: error_chain(error.as_ref()),
             })?;
         Ok((status, body.to_bytes()))
     }
 }
 
 fn decode<T: DeserializeOwned>(url: String, status: StatusCode, body: &[u8]) -> Result<T, Error> {
-    let foreign = |reason: String| Error::Foreign {
+    let foreign = |reason: String| Error::UnexpectedResponse {
         url: url.clone(),
         status: status.as_u16(),
         reason,

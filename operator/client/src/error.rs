@@ -40,7 +40,7 @@ pub enum Error {
     #[error(
         "{url} returned {status} with an unexpected body: {reason}; check whether another program uses the port"
     )]
-    Foreign {
+    UnexpectedResponse {
         /// The request URL.
         url: String,
         /// The HTTP status.
@@ -72,7 +72,7 @@ fn field_of(problem: &Problem) -> String {
 }
 
 /// The chain of causes in one line: hyper's own outermost message alone never says "connection refused".
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
+pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {

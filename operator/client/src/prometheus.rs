@@ -15,7 +15,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
 
-use crate::error::chain;
+use crate::error::error_chain;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BODY_BYTES: usize = 16 << 20;
@@ -104,12 +104,12 @@ impl Prometheus {
         let client = self.client()?;
         let exchange = async {
             let response = client.request(request).await;
-            let response = response.map_err(|error| fail(chain(&error)))?;
+            let response = response.map_err(|error| fail(error_chain(&error)))?;
             let status = response.status();
             let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
                 .collect()
                 .await;
-            let body = body.map_err(|error| fail(chain(error.as_ref())))?;
+            let body = body.map_err(|error| fail(error_chain(error.as_ref())))?;
             Ok::<_, PrometheusError>((status, body.to_bytes()))
         };
         let (status, body) = tokio::time::timeout(QUERY_TIMEOUT, exchange)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use quorate_certificates::{Credentials, Fault, Pem, judge};
+use quorate_certificates::{Credentials, CredentialsError, Pem, validate_certificates};
 use quorate_wire::{CertificateFault, CertificateNames};
 use rustls::ClientConfig;
 use rustls::sign::SingleCertAndKey;
@@ -25,7 +25,7 @@ pub struct ClientCertificate {
 pub enum TlsError {
     /// A file is invalid, or the key does not match the certificate.
     #[error(transparent)]
-    Useless(#[from] Fault),
+    Invalid(#[from] CredentialsError),
     /// rustls refused it.
     #[error(transparent)]
     Refused(#[from] rustls::Error),
@@ -36,7 +36,9 @@ impl ClientCertificate {
     ///
     /// # Errors
     /// The key that is missing.
-    pub fn of(mut data: impl FnMut(&str) -> Option<Vec<u8>>) -> Result<Self, &'static str> {
+    pub fn from_secret_data(
+        mut data: impl FnMut(&str) -> Option<Vec<u8>>,
+    ) -> Result<Self, &'static str> {
         let mut part = |key| data(key).ok_or(key);
         Ok(Self {
             certificate: part("tls.crt")?,
@@ -54,13 +56,13 @@ impl ClientCertificate {
     }
 
     /// Validates the certificate for these member names. Members use the same Secret.
-    pub fn fault(
+    pub fn validate(
         &self,
         secret: &str,
         names: &CertificateNames,
         now: Timestamp,
     ) -> Option<CertificateFault> {
-        let fault = judge(self.pem(), names, now)?;
+        let fault = validate_certificates(self.pem(), names, now)?;
         Some(CertificateFault {
             message: format!("Secret `{secret}`: {}", fault.message),
             ..fault

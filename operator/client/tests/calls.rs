@@ -75,7 +75,7 @@ async fn a_change_carries_its_body_to_the_resolved_address() {
         },
     };
     let answered = plain()
-        .ask(&format!("a-0.a-peers:{port}"), &request.into())
+        .admin_request(&format!("a-0.a-peers:{port}"), &request.into())
         .await
         .unwrap();
     assert_eq!(answered["index"], 7);
@@ -99,7 +99,7 @@ async fn problem_details_are_decoded() {
         answer(stream, "503 Service Unavailable", body).await;
     });
     let error = plain()
-        .ask(
+        .admin_request(
             &format!("a-0.a-peers:{port}"),
             &GroupRequest::TransferLeader(TransferLeader { to: None }).into(),
         )
@@ -124,7 +124,7 @@ async fn another_program_on_the_port_is_recognized() {
         .await
         .unwrap_err();
     assert!(
-        matches!(error, Error::Foreign { status: 404, .. }),
+        matches!(error, Error::UnexpectedResponse { status: 404, .. }),
         "{error}"
     );
     assert!(error.to_string().contains("nginx"), "{error}");
@@ -161,13 +161,13 @@ async fn an_endless_answer_is_not_read_to_its_end() {
         answer(stream, "200 OK", &"x".repeat(5 << 20)).await;
     });
     let error = plain()
-        .ask(
+        .admin_request(
             &format!("a-0.a-peers:{port}"),
             &MemberRequest::new("Do", "do", &()),
         )
         .await
         .unwrap_err();
-    assert!(matches!(error, Error::Foreign { .. }), "{error}");
+    assert!(matches!(error, Error::UnexpectedResponse { .. }), "{error}");
 }
 
 #[tokio::test]
@@ -192,7 +192,7 @@ async fn with_an_identity_the_admin_listener_sees_our_certificate() {
         incarnation: "00000000000000aa".into(),
     });
     client
-        .ask(&format!("a-0.a-peers:{port}"), &request.into())
+        .admin_request(&format!("a-0.a-peers:{port}"), &request.into())
         .await
         .unwrap();
     assert!(server.await.unwrap().starts_with("POST /admin/bootstrap "));

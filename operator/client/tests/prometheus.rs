@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_client::{Answers, Prometheus};
+use quorate_client::{Prometheus, QueryCache};
 use rustls_pki_types::PrivateKeyDer;
 use serde_json::json;
 use tempfile::TempDir;
@@ -115,7 +115,7 @@ async fn unusable_files_are_named_before_any_query() {
 #[tokio::test]
 async fn a_warning_makes_the_results_incomplete() {
     let (prometheus, _folder) = serve().await;
-    let answers = Answers::default();
+    let answers = QueryCache::default();
     let read = || answers.read(|results, is_complete| Some((results.concat().len(), is_complete)));
     answers.refresh(&prometheus, &["up", "up"]).await.unwrap();
     assert_eq!(read(), Some((2, true)));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_plan::{AnyDesired, AnyStatus, Decision, Observed};
 
-use crate::memory::steady;
+use crate::expectations::without_volatile;
 
 /// The longest time between two full reconciles of an unchanged resource.
 pub(crate) const RESYNC_INTERVAL: Duration = Duration::from_mins(5);
@@ -49,12 +49,12 @@ impl Backoff {
         let unchanged_for = since.and_then(|since| now.duration_since(since).try_into().ok());
         // An analysis reads counters that are not part of the fingerprint.
         let unchanged_for: Option<Duration> = unchanged_for.filter(|_| {
-            observed.shown.is_empty() && !has_timer(desired, observed, outcome, volatile, now)
+            observed.metrics.is_empty() && !has_timer(desired, observed, outcome, volatile, now)
         });
         match unchanged_for {
             Some(time) => Schedule {
                 requeue_after: delay(time).max(decision.requeue_after),
-                is_settled: decision.actions.is_empty() && observed.behind.is_empty(),
+                is_settled: decision.actions.is_empty() && observed.unobserved_writes.is_empty(),
             },
             None => Schedule {
                 requeue_after: decision.requeue_after,
@@ -116,7 +116,7 @@ fn fingerprint(
         ..
     } = decision;
     format!("{stage:?}{actions:?}{refusals:?}{events:?}").hash(&mut hasher);
-    steady(&decision.status.json(), volatile)
+    without_volatile(&decision.status.json(), volatile)
         .to_string()
         .hash(&mut hasher);
     hasher.finish()

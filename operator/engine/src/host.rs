@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use jiff::Timestamp;
-use quorate_plan::slo::{RuleOptions, RulesAs};
+use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{Action, AnalysisRun, AnyKind, Env, Event, Object, Observed};
 use quorate_wire::Problem;
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub struct Snapshot {
 
 /// A failed host operation. The next reconcile always starts from a new observation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
+pub enum HostError {
     /// The object or the configuration changed since it was observed (a precondition did not hold).
     #[error("{0} changed since it was observed; trying again")]
     Conflict(String),
@@ -46,14 +46,14 @@ pub enum Failure {
     Unavailable(String),
 }
 
-impl Failure {
+impl HostError {
     /// The warning event for this error. `None` for transient errors.
     pub(crate) fn event(&self) -> Option<Event> {
         let reason = match self {
-            Failure::Foreign(_) => "ForeignObject",
-            Failure::Denied(_) => "RequestDenied",
-            Failure::Refused(_) => "MemberRefused",
-            Failure::Conflict(_) | Failure::Unavailable(_) => return None,
+            HostError::Foreign(_) => "ForeignObject",
+            HostError::Denied(_) => "RequestDenied",
+            HostError::Refused(_) => "MemberRefused",
+            HostError::Conflict(_) | HostError::Unavailable(_) => return None,
         };
         Some(Event {
             warning: true,
@@ -65,14 +65,14 @@ impl Failure {
     /// Classifies a failed member request by its problem document. Without one, the error is `Unavailable(otherwise)`.
     pub fn of_member(pod: &str, problem: Option<&Problem>, otherwise: impl ToString) -> Self {
         let Some(problem) = problem else {
-            return Failure::Unavailable(otherwise.to_string());
+            return HostError::Unavailable(otherwise.to_string());
         };
-        let words = format!("{pod}: {}", problem.detail);
+        let message = format!("{pod}: {}", problem.detail);
         match problem.status {
-            409 => Failure::Conflict(words),
+            409 => HostError::Conflict(message),
             // The outcome is unknown.
-            504 => Failure::Unavailable(words),
-            _ => Failure::Refused(words),
+            504 => HostError::Unavailable(message),
+            _ => HostError::Refused(message),
         }
     }
 }
@@ -83,7 +83,7 @@ pub trait Host: Send {
     fn env(&self) -> Env;
 
     /// The object type for Prometheus rules. `None` if no Prometheus reads rule objects.
-    fn rules_as(&self) -> Option<RulesAs> {
+    fn rules_format(&self) -> Option<RulesFormat> {
         None
     }
 
@@ -100,30 +100,34 @@ pub trait Host: Send {
         &mut self,
         kind: &dyn AnyKind,
         key: &Key,
-    ) -> impl Future<Output = Result<Option<Snapshot>, Failure>> + Send;
+    ) -> impl Future<Output = Result<Option<Snapshot>, HostError>> + Send;
 
     /// Creates or updates the object and returns the result. Nothing is written if nothing would change.
     /// An existing object must be owned by the resource. A StatefulSet is updated only at the uid and resourceVersion that
     /// `observe` returned, and created only if `observe` saw none.
-    fn apply(&mut self, object: Object) -> impl Future<Output = Result<Object, Failure>> + Send;
+    fn apply(&mut self, object: Object) -> impl Future<Output = Result<Object, HostError>> + Send;
 
     /// Executes one action.
-    fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Failure>> + Send;
+    fn run_action(&mut self, action: &Action)
+    -> impl Future<Output = Result<(), HostError>> + Send;
 
     /// Creates an AnalysisRun unless it exists. Called only on hosts that observe Argo Rollouts.
-    fn analyse(&mut self, run: &AnalysisRun) -> impl Future<Output = Result<(), Failure>> + Send {
+    fn create_analysis_run(
+        &mut self,
+        run: &AnalysisRun,
+    ) -> impl Future<Output = Result<(), HostError>> + Send {
         let name = run.metadata.name.clone().unwrap_or_default();
-        std::future::ready(Err(Failure::Denied(format!(
+        std::future::ready(Err(HostError::Denied(format!(
             "AnalysisRun {name}: this host does not support Argo Rollouts"
         ))))
     }
 
     /// Emits an event.
-    fn emit(&mut self, event: &Event) -> impl Future<Output = Result<(), Failure>> + Send;
+    fn emit(&mut self, event: &Event) -> impl Future<Output = Result<(), HostError>> + Send;
 
     /// Replaces the resource's status, on the resourceVersion that was observed; returns the new resourceVersion.
     fn write_status(
         &mut self,
         status: Value,
-    ) -> impl Future<Output = Result<String, Failure>> + Send;
+    ) -> impl Future<Output = Result<String, HostError>> + Send;
 }

@@ -3,10 +3,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backoff;
+mod expectations;
 mod host;
-mod memory;
 mod reconcile;
 
+pub use expectations::Expectations;
 pub use host::*;
-pub use memory::Memory;
-pub use reconcile::{Round, reconcile};
+pub use reconcile::{ReconcileOutcome, reconcile};

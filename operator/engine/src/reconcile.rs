@@ -12,11 +12,11 @@ use quorate_plan::{
 };
 use serde_json::Value;
 
-use crate::{Failure, Host, Key, Memory, Snapshot};
+use crate::{Expectations, Host, HostError, Key, Snapshot};
 
 /// The outcome of a reconcile.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Round {
+pub enum ReconcileOutcome {
     /// The resource does not exist.
     Gone,
     /// The resource is invalid. Its status says why, and nothing is done until it changes.
@@ -30,7 +30,7 @@ pub enum Round {
         /// The names of the actions that were carried out, for metrics.
         actions: Vec<&'static str>,
         /// Whether a rollout is waiting for the user's command.
-        asks: bool,
+        awaits_approval: bool,
         /// The name of the refusal that keeps scheduled experiments from beginning.
         chaos_refused_by: Option<String>,
     },
@@ -53,53 +53,63 @@ pub async fn reconcile<H: Host>(
     host: &mut H,
     kind: &dyn AnyKind,
     key: &Key,
-    memory: &mut Memory,
-) -> Result<Round, Failure> {
-    memory.unsettle();
+    expectations: &mut Expectations,
+) -> Result<ReconcileOutcome, HostError> {
+    expectations.unsettle();
     let Some(mut seen) = host.observe(kind, key).await? else {
-        return Ok(Round::Gone);
+        return Ok(ReconcileOutcome::Gone);
     };
-    seen.observed.behind = memory.unseen(&seen);
+    seen.observed.unobserved_writes = expectations.unobserved_writes(&seen);
 
     let desired = match kind.validate(&seen.resource, &host.env()) {
         Ok(desired) => desired,
-        Err(rejected) => return reject(host, kind, memory, &seen, rejected).await,
+        Err(rejected) => return reject(host, kind, expectations, &seen, rejected).await,
     };
     let now = host.now();
     let decision = desired.decide(&seen.observed, now);
-    let schedule = memory.schedule(&*desired, &seen.observed, &decision, kind.volatile(), now);
+    let schedule =
+        expectations.schedule(&*desired, &seen.observed, &decision, kind.volatile(), now);
 
-    let mut lasting: Vec<_> = decision.refusals.iter().map(Refused::event).collect();
-    tell(host, memory, &decision.events).await;
-    tell(host, memory, &lasting).await;
-    let done = carry_out(host, memory, &*desired, &decision, seen.observed).await;
+    let mut ongoing: Vec<_> = decision.refusals.iter().map(Refused::event).collect();
+    emit_new_events(host, expectations, &decision.events).await;
+    emit_new_events(host, expectations, &ongoing).await;
+    let done = execute(host, expectations, &*desired, &decision, seen.observed).await;
     if let Err(failure) = &done {
         let refused: Vec<_> = failure.event().into_iter().collect();
-        tell(host, memory, &refused).await;
+        emit_new_events(host, expectations, &refused).await;
         // Retries repeat these events only if they change.
-        lasting.extend(decision.events.iter().cloned().chain(refused));
+        ongoing.extend(decision.events.iter().cloned().chain(refused));
     }
-    let rules = watch(host, memory, &*desired, &decision).await;
+    let rules = apply_rules(host, expectations, &*desired, &decision).await;
     if let Err(failure) = &rules {
         let refused: Vec<_> = failure.event().into_iter().collect();
-        tell(host, memory, &refused).await;
-        lasting.extend(refused);
+        emit_new_events(host, expectations, &refused).await;
+        ongoing.extend(refused);
     }
-    memory.lasts(lasting);
+    expectations.set_ongoing_events(ongoing);
     let mut status = decision.status;
     match &done {
-        Ok(applied) => desired.finish(applied, status.common()),
-        Err(failure) => blame(status.common(), &seen.resource, failure, host.now()),
+        Ok(applied) => desired.finish_status(applied, status.common()),
+        Err(failure) => {
+            set_failure_conditions(status.common(), &seen.resource, failure, host.now())
+        }
     }
     let rollout = status.common().rollout.as_ref();
     let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
-    let asks = progress.is_some_and(|progress| progress.phase.asks());
-    let is_current = report(host, memory, &seen.resource, &*status, kind.volatile()).await?;
+    let awaits_approval = progress.is_some_and(|progress| progress.phase.needs_user_action());
+    let is_current = write_status_if_due(
+        host,
+        expectations,
+        &seen.resource,
+        &*status,
+        kind.volatile(),
+    )
+    .await?;
     done?;
     if schedule.is_settled && rules.is_ok() {
-        memory.settle(is_current, now);
+        expectations.settle(is_current, now);
     }
-    Ok(Round::Done {
+    Ok(ReconcileOutcome::Done {
         requeue_after: schedule.requeue_after,
         actions: decision
             .actions
@@ -107,33 +117,38 @@ pub async fn reconcile<H: Host>(
             .map(quorate_plan::Action::name)
             .collect(),
         refusals: decision.refusals,
-        asks,
+        awaits_approval,
         chaos_refused_by: status.common().chaos_refused_by.take(),
     })
 }
 
-async fn carry_out<H: Host>(
+async fn execute<H: Host>(
     host: &mut H,
-    memory: &mut Memory,
+    expectations: &mut Expectations,
     desired: &dyn AnyDesired,
     decision: &Decision<Box<dyn AnyStatus>>,
     observed: Observed,
-) -> Result<Objects<Applied>, Failure> {
-    let applied = apply(host, memory, desired, decision, observed).await?;
+) -> Result<Objects<Applied>, HostError> {
+    let applied = apply(host, expectations, desired, decision, observed).await?;
     for action in &decision.actions {
-        memory.acts(action, host.now());
-        host.act(action).await?;
-        memory.acted(action);
+        expectations.before_action(action, host.now());
+        host.run_action(action).await?;
+        expectations.after_action(action);
     }
     if let Some(run) = &decision.analysis {
-        host.analyse(run).await?;
+        host.create_analysis_run(run).await?;
     }
     Ok(applied)
 }
 
 /// Sets the conditions for errors that only the user can fix. Other errors are transient.
-fn blame(status: &mut Status, resource: &Value, failure: &Failure, now: Timestamp) {
-    if matches!(failure, Failure::Refused(_)) {
+fn set_failure_conditions(
+    status: &mut Status,
+    resource: &Value,
+    failure: &HostError,
+    now: Timestamp,
+) {
+    if matches!(failure, HostError::Refused(_)) {
         return;
     }
     let Some(Event {
@@ -146,11 +161,11 @@ fn blame(status: &mut Status, resource: &Value, failure: &Failure, now: Timestam
     let before = resource["status"]["conditions"].clone();
     let mut conditions = serde_json::from_value(before).unwrap_or_default();
     let generation = resource["metadata"]["generation"].as_i64();
-    for told in &mut status.conditions {
+    for current in &mut status.conditions {
         // A serving resource stays Ready. Otherwise this error becomes the reason that `kubectl get` shows.
-        let (type_, holds) = match told.type_.as_str() {
+        let (type_, holds) = match current.type_.as_str() {
             "Degraded" => (ConditionType::Degraded, true),
-            "Ready" if told.status == "False" => (ConditionType::Ready, false),
+            "Ready" if current.status == "False" => (ConditionType::Ready, false),
             _ => continue,
         };
         let now = Time(now);
@@ -164,24 +179,24 @@ fn blame(status: &mut Status, resource: &Value, failure: &Failure, now: Timestam
             now,
         );
         if let Some(blamed) = condition(&conditions, type_) {
-            told.clone_from(blamed);
+            current.clone_from(blamed);
         }
     }
 }
 
 /// Writes the status if that is due. Returns whether the stored status was current already.
-async fn report<H: Host>(
+async fn write_status_if_due<H: Host>(
     host: &mut H,
-    memory: &mut Memory,
+    expectations: &mut Expectations,
     resource: &Value,
     status: &dyn AnyStatus,
     volatile: &[&str],
-) -> Result<bool, Failure> {
+) -> Result<bool, HostError> {
     let status = status.json();
     let is_current = resource["status"] == status;
-    if memory.worth_writing(resource, &status, volatile, host.now()) {
+    if expectations.should_write_status(resource, &status, volatile, host.now()) {
         let version = host.write_status(status).await?;
-        memory.status_written(version, host.now());
+        expectations.status_written(version, host.now());
     }
     Ok(is_current)
 }
@@ -189,11 +204,11 @@ async fn report<H: Host>(
 /// Applies the stage. Without one, returns the observed objects, so that a paused resource still reports status.
 async fn apply<H: Host>(
     host: &mut H,
-    memory: &mut Memory,
+    expectations: &mut Expectations,
     desired: &dyn AnyDesired,
     decision: &Decision<Box<dyn AnyStatus>>,
     observed: Observed,
-) -> Result<Objects<Applied>, Failure> {
+) -> Result<Objects<Applied>, HostError> {
     let Some(stage) = &decision.stage else {
         let sets = observed
             .stateful_sets
@@ -206,35 +221,38 @@ async fn apply<H: Host>(
     let mut applied = Vec::new();
     for object in desired.build(stage) {
         let object = host.apply(object).await?;
-        memory.applied(&object);
+        expectations.record_applied(&object);
         applied.push(object);
     }
     Ok(Objects::applied(applied))
 }
 
 /// Applies the Prometheus rules if they are due. A failure is retried and blocks nothing else.
-async fn watch<H: Host>(
+async fn apply_rules<H: Host>(
     host: &mut H,
-    memory: &mut Memory,
+    expectations: &mut Expectations,
     desired: &dyn AnyDesired,
     decision: &Decision<Box<dyn AnyStatus>>,
-) -> Result<(), Failure> {
+) -> Result<(), HostError> {
     let generation = desired.metadata().generation;
-    let Some(form) = host.rules_as().filter(|_| decision.stage.is_some()) else {
+    let Some(form) = host.rules_format().filter(|_| decision.stage.is_some()) else {
         return Ok(());
     };
-    if memory.is_watched(generation, host.now()) {
+    if expectations.are_rules_current(generation, host.now()) {
         return Ok(());
     }
     let slo = desired.slo().with_options(host.rule_options());
     host.apply(slo.object(form)).await?;
-    memory.watched(generation, host.now());
+    expectations.record_rules_applied(generation, host.now());
     Ok(())
 }
 
 /// Emits the events that are not ongoing. Events are best effort, so errors are ignored.
-async fn tell<H: Host>(host: &mut H, memory: &Memory, events: &[Event]) {
-    for event in events.iter().filter(|event| memory.is_news(event)) {
+async fn emit_new_events<H: Host>(host: &mut H, expectations: &Expectations, events: &[Event]) {
+    for event in events
+        .iter()
+        .filter(|event| expectations.is_new_event(event))
+    {
         let _ = host.emit(event).await;
     }
 }
@@ -242,26 +260,34 @@ async fn tell<H: Host>(host: &mut H, memory: &Memory, events: &[Event]) {
 async fn reject<H: Host>(
     host: &mut H,
     kind: &dyn AnyKind,
-    memory: &mut Memory,
+    expectations: &mut Expectations,
     seen: &Snapshot,
     rejected: Rejected,
-) -> Result<Round, Failure> {
-    let words = rejected.to_string();
+) -> Result<ReconcileOutcome, HostError> {
+    let text = rejected.to_string();
     let event = Event {
         warning: true,
         reason: "InvalidSpec",
-        message: words.clone(),
+        message: text.clone(),
     };
-    tell(host, memory, std::slice::from_ref(&event)).await;
-    memory.lasts(vec![event]);
+    emit_new_events(host, expectations, std::slice::from_ref(&event)).await;
+    expectations.set_ongoing_events(vec![event]);
     let mut is_current = true;
     if let Rejected::Invalid(faults) = rejected
-        && let Some(status) = kind.invalid(&seen.resource, &faults, &seen.observed, host.now())
+        && let Some(status) =
+            kind.invalid_status(&seen.resource, &faults, &seen.observed, host.now())
     {
-        is_current = report(host, memory, &seen.resource, &*status, kind.volatile()).await?;
+        is_current = write_status_if_due(
+            host,
+            expectations,
+            &seen.resource,
+            &*status,
+            kind.volatile(),
+        )
+        .await?;
     }
-    memory.settle(is_current, host.now());
-    Ok(Round::Rejected(words))
+    expectations.settle(is_current, host.now());
+    Ok(ReconcileOutcome::Rejected(text))
 }
 
 #[cfg(test)]
@@ -299,21 +325,21 @@ mod tests {
             Ok(Box::new(self.clone()))
         }
 
-        fn marks(&self) -> KindNames {
-            kinds()[0].marks()
+        fn kind_names(&self) -> KindNames {
+            kinds()[0].kind_names()
         }
 
-        fn sets(&self, _: &str) -> Vec<String> {
+        fn set_names(&self, _: &str) -> Vec<String> {
             Vec::new()
         }
 
-        fn sets_of(&self, _: &Value) -> Vec<String> {
+        fn set_names_of(&self, _: &Value) -> Vec<String> {
             Vec::new()
         }
 
         fn migrate(&self, _: &mut Value, _: quorate_plan::StoredObjects<'_>) {}
 
-        fn invalid(
+        fn invalid_status(
             &self,
             _: &Value,
             _: &[Invalid],
@@ -323,11 +349,11 @@ mod tests {
             None
         }
 
-        fn certificates(&self, _: &Value) -> Option<String> {
+        fn tls_secret_name(&self, _: &Value) -> Option<String> {
             None
         }
 
-        fn unlearned(&self, status: &Value) -> Value {
+        fn without_observed(&self, status: &Value) -> Value {
             status.clone()
         }
 
@@ -339,15 +365,15 @@ mod tests {
             &[]
         }
 
-        fn unchangeable(&self, _: &Value, _: &Value) -> Result<(), Vec<Invalid>> {
+        fn validate_update(&self, _: &Value, _: &Value) -> Result<(), Vec<Invalid>> {
             Ok(())
         }
 
-        fn own(&self, _: Option<(&str, &Value)>) -> Option<Value> {
+        fn fake_kind_status(&self, _: Option<(&str, &Value)>) -> Option<Value> {
             None
         }
 
-        fn try_next(&self, _: &Value, _: &str) -> Vec<String> {
+        fn example_commands(&self, _: &Value, _: &str) -> Vec<String> {
             Vec::new()
         }
 
@@ -403,33 +429,37 @@ mod tests {
             unreachable!("nobody watches it")
         }
 
-        fn finish(&self, _: &Objects<Applied>, _: &mut Status) {}
+        fn finish_status(&self, _: &Objects<Applied>, _: &mut Status) {}
     }
 
     /// A host that records its calls in order, and returns `action_result` for every action.
-    struct Notes {
+    struct RecordingHost {
         done: Vec<&'static str>,
-        comes_to: Result<(), Failure>,
+        action_result: Result<(), HostError>,
         now: Timestamp,
         observed: Observed,
     }
 
-    impl Notes {
+    impl RecordingHost {
         fn new() -> Self {
             Self {
                 done: Vec::new(),
-                comes_to: Ok(()),
+                action_result: Ok(()),
                 now: Timestamp::UNIX_EPOCH,
                 observed: Observed::default(),
             }
         }
 
-        fn reconcile(&mut self, kind: &Deletes, memory: &mut Memory) -> Result<Round, Failure> {
+        fn reconcile(
+            &mut self,
+            kind: &Deletes,
+            expectations: &mut Expectations,
+        ) -> Result<ReconcileOutcome, HostError> {
             let key = Key {
                 namespace: String::new(),
                 name: String::new(),
             };
-            let polled = pin!(reconcile(self, kind, &key, memory))
+            let polled = pin!(reconcile(self, kind, &key, expectations))
                 .poll(&mut Context::from_waker(Waker::noop()));
             match polled {
                 Poll::Ready(round) => round,
@@ -438,8 +468,10 @@ mod tests {
         }
 
         /// Reconciles once, and advances the clock by the requeue delay, which it returns.
-        fn step(&mut self, kind: &Deletes, memory: &mut Memory) -> Duration {
-            let Ok(Round::Done { requeue_after, .. }) = self.reconcile(kind, memory) else {
+        fn step(&mut self, kind: &Deletes, expectations: &mut Expectations) -> Duration {
+            let Ok(ReconcileOutcome::Done { requeue_after, .. }) =
+                self.reconcile(kind, expectations)
+            else {
                 panic!("the reconcile failed");
             };
             self.now += requeue_after;
@@ -447,7 +479,7 @@ mod tests {
         }
     }
 
-    impl Host for Notes {
+    impl Host for RecordingHost {
         fn env(&self) -> Env {
             Env {
                 cluster_domain: String::new(),
@@ -461,39 +493,43 @@ mod tests {
             self.now
         }
 
-        async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, Failure> {
+        async fn observe(
+            &mut self,
+            _: &dyn AnyKind,
+            _: &Key,
+        ) -> Result<Option<Snapshot>, HostError> {
             Ok(Some(Snapshot {
                 resource: json!({ "status": Status::default().json() }),
                 observed: self.observed.clone(),
             }))
         }
 
-        async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
+        async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
             Ok(object)
         }
 
-        async fn act(&mut self, action: &Action) -> Result<(), Failure> {
+        async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
             self.done.push(action.name());
-            self.comes_to.clone()
+            self.action_result.clone()
         }
 
-        async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
+        async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
             self.done.push(event.reason);
             Ok(())
         }
 
-        async fn write_status(&mut self, _: Value) -> Result<String, Failure> {
+        async fn write_status(&mut self, _: Value) -> Result<String, HostError> {
             Ok(String::new())
         }
     }
 
     #[test]
-    fn an_act_is_told_before_it_is_done_and_once_until_it_is() {
-        let refuses = || Err(Failure::Refused("no".into()));
-        let passes = || Err(Failure::Conflict("pod a-0".into()));
-        let mut host = Notes::new();
-        let mut memory = Memory::default();
-        for (comes_to, done) in [
+    fn an_event_precedes_its_action_and_is_not_repeated_on_retry() {
+        let refuses = || Err(HostError::Refused("no".into()));
+        let passes = || Err(HostError::Conflict("pod a-0".into()));
+        let mut host = RecordingHost::new();
+        let mut expectations = Expectations::default();
+        for (action_result, done) in [
             (refuses(), &["Repairing", "DeletePod", "MemberRefused"][..]),
             (refuses(), &["DeletePod"]),
             (passes(), &["DeletePod"]),
@@ -501,9 +537,9 @@ mod tests {
             (Ok(()), &["DeletePod"]),
             (Ok(()), &["Repairing", "DeletePod"]),
         ] {
-            host.comes_to = comes_to;
+            host.action_result = action_result;
             host.done.clear();
-            let _ = host.reconcile(&Deletes::default(), &mut memory);
+            let _ = host.reconcile(&Deletes::default(), &mut expectations);
             assert_eq!(host.done, done);
         }
     }
@@ -517,44 +553,57 @@ mod tests {
 
     #[test]
     fn a_stuck_resource_backs_off_until_an_object_changes() {
-        let (kind, mut host, mut memory) = (due_at(86_400), Notes::new(), Memory::with_backoff());
-        let delays: Vec<_> = (0..20).map(|_| host.step(&kind, &mut memory)).collect();
+        let (kind, mut host, mut expectations) = (
+            due_at(86_400),
+            RecordingHost::new(),
+            Expectations::with_backoff(),
+        );
+        let delays: Vec<_> = (0..20)
+            .map(|_| host.step(&kind, &mut expectations))
+            .collect();
         assert_eq!(delays[..5], [BUSY; 5], "a short wait is not prolonged");
         assert_eq!(delays[19], Duration::from_secs(5));
-        assert!(memory.is_settled(host.now + Duration::from_mins(4)));
-        assert!(!memory.is_settled(host.now + Duration::from_mins(5)));
+        assert!(expectations.is_settled(host.now + Duration::from_mins(4)));
+        assert!(!expectations.is_settled(host.now + Duration::from_mins(5)));
 
         let pod = serde_json::from_value(json!({ "metadata": { "resourceVersion": "2" } }));
         host.observed.pods.insert("a-0".into(), pod.unwrap());
-        assert_eq!(host.step(&kind, &mut memory), BUSY);
-        assert!(!memory.is_settled(host.now));
+        assert_eq!(host.step(&kind, &mut expectations), BUSY);
+        assert!(!expectations.is_settled(host.now));
     }
 
     #[test]
     fn backoff_does_not_delay_a_timeout() {
         for second in [5, 30, 61, 1000] {
-            let (kind, mut host, mut memory) =
-                (due_at(second), Notes::new(), Memory::with_backoff());
+            let (kind, mut host, mut expectations) = (
+                due_at(second),
+                RecordingHost::new(),
+                Expectations::with_backoff(),
+            );
             let mut delay = BUSY;
             while host.now < kind.1 {
-                if memory.is_settled(host.now) {
-                    delay = memory.next_delay(delay, host.now);
+                if expectations.is_settled(host.now) {
+                    delay = expectations.next_delay(delay, host.now);
                     host.now += delay;
                 } else {
-                    delay = host.step(&kind, &mut memory);
+                    delay = host.step(&kind, &mut expectations);
                 }
             }
             assert!(host.now <= kind.1 + BUSY, "{second}: {}", host.now);
-            assert!(!memory.is_settled(host.now), "{second}");
+            assert!(!expectations.is_settled(host.now), "{second}");
         }
     }
 
     #[test]
     fn a_reconcile_that_acts_is_never_skipped() {
-        let (kind, mut host, mut memory) = (due_at(0), Notes::new(), Memory::with_backoff());
+        let (kind, mut host, mut expectations) = (
+            due_at(0),
+            RecordingHost::new(),
+            Expectations::with_backoff(),
+        );
         for _ in 0..20 {
-            host.step(&kind, &mut memory);
-            assert!(!memory.is_settled(host.now));
+            host.step(&kind, &mut expectations);
+            assert!(!expectations.is_settled(host.now));
         }
     }
 }

@@ -6,18 +6,18 @@ use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
-use quorate_engine::Failure;
-use quorate_model::{Change, Rules, adopt, is_terminating, newest_revision, ordinal, sync};
+use quorate_engine::HostError;
+use quorate_model::{Change, FeatureGates, adopt, is_terminating, newest_revision, ordinal, sync};
 use quorate_plan::Object;
 use serde_json::{Value, json};
 
 /// The stored objects of one resource.
 #[derive(Clone, Debug, Default)]
-pub struct Api {
+pub struct FakeApi {
     /// The counter for resourceVersions and UIDs.
     pub serial: u64,
     /// The behaviour of the modelled StatefulSet controller.
-    pub rules: Rules,
+    pub rules: FeatureGates,
     /// The resource, or null after its deletion.
     pub resource: Value,
     /// Every other object that the resource owns, by kind and name.
@@ -37,7 +37,7 @@ pub fn set_of(pod: &str) -> &str {
     pod.rsplit_once('-').map_or(pod, |(set, _)| set)
 }
 
-impl Api {
+impl FakeApi {
     fn serial(&mut self) -> String {
         self.serial += 1;
         self.serial.to_string()
@@ -79,8 +79,8 @@ impl Api {
             let key = (wanted.kind(), wanted.name().to_owned());
             return self.objects.get(&key) == Some(wanted);
         };
-        let living = self.sets.get(wanted.name());
-        living.is_some_and(|living| is_as(living, set))
+        let live = self.sets.get(wanted.name());
+        live.is_some_and(|live| is_up_to_date(live, set))
     }
 
     /// Applies a StatefulSet at the resourceVersion `seen`.
@@ -92,23 +92,23 @@ impl Api {
         wanted: StatefulSet,
         seen: Option<&str>,
         now: Timestamp,
-    ) -> Result<StatefulSet, Failure> {
+    ) -> Result<StatefulSet, HostError> {
         let name = wanted.metadata.name.clone().unwrap_or_default();
         let version = self.serial();
-        let living = self.sets.get(&name);
-        if living.and_then(|set| set.metadata.resource_version.as_deref()) != seen {
-            return Err(Failure::Conflict(name));
+        let live = self.sets.get(&name);
+        if live.and_then(|set| set.metadata.resource_version.as_deref()) != seen {
+            return Err(HostError::Conflict(name));
         }
         let mut made = wanted;
-        let (metadata, generation) = match living {
-            Some(living) => {
-                let changed = living.spec != made.spec;
-                if is_as(living, &made) {
-                    return Ok(living.clone());
+        let (metadata, generation) = match live {
+            Some(live) => {
+                let changed = live.spec != made.spec;
+                if is_up_to_date(live, &made) {
+                    return Ok(live.clone());
                 }
-                made.status.clone_from(&living.status);
-                let generation = living.metadata.generation.unwrap_or(0) + i64::from(changed);
-                (living.metadata.clone(), generation)
+                made.status.clone_from(&live.status);
+                let generation = live.metadata.generation.unwrap_or(0) + i64::from(changed);
+                (live.metadata.clone(), generation)
             }
             None => {
                 let fresh = ObjectMeta {
@@ -141,7 +141,7 @@ impl Api {
     ///
     /// # Errors
     /// If the StatefulSet uses a feature that the model does not support.
-    pub fn control(&mut self, name: &str, now: Timestamp) -> Result<Vec<String>, String> {
+    pub fn run_controller(&mut self, name: &str, now: Timestamp) -> Result<Vec<String>, String> {
         let Some(set) = self.sets.get(name).cloned() else {
             return Ok(Vec::new());
         };
@@ -158,11 +158,11 @@ impl Api {
             .map_err(|error| error.to_string())?;
         *revisions = outcome.revisions;
         let version = self.serial();
-        if let Some(living) = self.sets.get_mut(name)
-            && living.status.as_ref() != Some(&outcome.status)
+        if let Some(live) = self.sets.get_mut(name)
+            && live.status.as_ref() != Some(&outcome.status)
         {
-            living.status = Some(outcome.status);
-            living.metadata.resource_version = Some(version);
+            live.status = Some(outcome.status);
+            live.metadata.resource_version = Some(version);
         }
         let mut deleted = Vec::new();
         for change in outcome.changes {
@@ -247,7 +247,7 @@ impl Api {
 }
 
 /// Whether applying `wanted` would change nothing.
-fn is_as(living: &StatefulSet, wanted: &StatefulSet) -> bool {
-    let (is, shall) = (&living.metadata, &wanted.metadata);
-    living.spec == wanted.spec && is.annotations == shall.annotations && is.labels == shall.labels
+fn is_up_to_date(live: &StatefulSet, wanted: &StatefulSet) -> bool {
+    let (is, shall) = (&live.metadata, &wanted.metadata);
+    live.spec == wanted.spec && is.annotations == shall.annotations && is.labels == shall.labels
 }

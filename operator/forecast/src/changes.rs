@@ -10,7 +10,7 @@ use similar::TextDiff;
 /// An object that is created or changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Changed {
+pub struct ObjectDiff {
     /// Its kind and name, as `StatefulSet a`.
     pub object: String,
     /// Whether it is created.
@@ -23,10 +23,10 @@ pub struct Changed {
 const CONTEXT: usize = 2;
 
 /// YAML by apply order, kind and name.
-pub(crate) type Shown = BTreeMap<(u8, String), String>;
+pub(crate) type RenderedObjects = BTreeMap<(u8, String), String>;
 
 /// Renders objects as YAML, without status and server-managed metadata.
-pub(crate) fn shown(objects: impl Iterator<Item = Object>) -> Shown {
+pub(crate) fn render_objects(objects: impl Iterator<Item = Object>) -> RenderedObjects {
     let shown = objects.map(|object| {
         let key = (
             object.order(),
@@ -55,12 +55,12 @@ fn text(object: &Object) -> String {
 }
 
 /// The objects that are new or changed in `after`.
-pub(crate) fn between(before: &Shown, after: &Shown) -> Vec<Changed> {
+pub(crate) fn diff_objects(before: &RenderedObjects, after: &RenderedObjects) -> Vec<ObjectDiff> {
     let changed = after.iter().filter_map(|(key, new)| {
         let old = before.get(key);
         let diff = TextDiff::from_lines(old.map_or("", String::as_str), new.as_str());
         let lines = diff.unified_diff().context_radius(CONTEXT).to_string();
-        (old != Some(new)).then(|| Changed {
+        (old != Some(new)).then(|| ObjectDiff {
             object: key.1.clone(),
             is_new: old.is_none(),
             lines,

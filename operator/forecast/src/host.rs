@@ -3,38 +3,38 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
-use quorate_engine::{Failure, Host, Key, Snapshot};
+use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_plan::{
-    Action, Answer, AnyKind, Env, Event, Object, Observed, co_owner_reference, is_analysed,
+    Action, AnyKind, Env, Event, Object, Observed, StatusResponse, co_owner_reference, is_analysed,
     owner_reference,
 };
 use quorate_wire::{GroupRequest, MemberRequest};
 use serde_json::Value;
 
-use crate::act::Doing;
+use crate::planned_action::ActionKind;
 use crate::world::World;
 
 /// The host of one reconcile. It keeps the last event's message as the reason for the following actions.
-pub(crate) struct Imagined<'w> {
+pub(crate) struct FakeHost<'w> {
     pub world: &'w mut World,
-    said: String,
+    last_event: String,
 }
 
-impl<'w> Imagined<'w> {
+impl<'w> FakeHost<'w> {
     pub fn new(world: &'w mut World) -> Self {
-        let said = String::new();
-        Self { world, said }
+        let last_event = String::new();
+        Self { world, last_event }
     }
 
     pub fn observed(&self) -> Observed {
         let world = &*self.world;
         let answers = world.api.pods.iter().map(|(name, pod)| {
-            let answer = Answer {
+            let answer = StatusResponse {
                 pod_uid: pod.metadata.uid.clone().unwrap_or_default(),
                 at: world.now,
                 status: world
                     .members
-                    .document(name)
+                    .status(name)
                     .ok_or_else(|| "it does not answer".to_owned()),
             };
             (name.clone(), answer)
@@ -46,31 +46,31 @@ impl<'w> Imagined<'w> {
             .filter(|_| is_analysed(&world.api.resource));
         Observed {
             members: answers.collect(),
-            shown: shown
+            metrics: shown
                 .filter_map(|pod| Some((pod.clone(), world.metrics(pod)?)))
                 .collect(),
             stateful_sets: world.api.sets.clone(),
             pods: world.api.pods.clone(),
             claims: world.api.claims.clone(),
             objects: world.api.objects.values().cloned().collect(),
-            secret: world.secret.clone(),
+            certificate_fault: world.secret.clone(),
             budget: world.budget,
             ..Observed::default()
         }
     }
 
-    fn ask(&mut self, pod: &str, request: &MemberRequest) -> Result<(), Failure> {
+    fn ask(&mut self, pod: &str, request: &MemberRequest) -> Result<(), HostError> {
         let members = &mut self.world.members;
-        let Some(asked) = GroupRequest::read(&request.path, &request.body) else {
-            members.tell(&request.path, &request.body);
+        let Some(asked) = GroupRequest::parse(&request.path, &request.body) else {
+            members.handle_kind_request(&request.path, &request.body);
             return Ok(());
         };
-        let done = members.ask(pod, &asked);
-        done.map_err(|refused| Failure::Refused(format!("{refused:?}")))
+        let done = members.handle_request(pod, &asked);
+        done.map_err(|refused| HostError::Refused(format!("{refused:?}")))
     }
 }
 
-impl Host for Imagined<'_> {
+impl Host for FakeHost<'_> {
     fn env(&self) -> Env {
         self.world.env.clone()
     }
@@ -79,26 +79,26 @@ impl Host for Imagined<'_> {
         self.world.now
     }
 
-    async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, Failure> {
+    async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, HostError> {
         Ok(Some(Snapshot {
             resource: self.world.api.resource.clone(),
             observed: self.observed(),
         }))
     }
 
-    async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
+    async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let (api, now) = (&mut self.world.api, self.world.now);
         if !api.is_applied(&object) {
-            self.world.moves += 1;
+            self.world.changes += 1;
         }
         match object {
             Object::StatefulSet(set) => {
-                let living = set
+                let live = set
                     .metadata
                     .name
                     .as_ref()
                     .and_then(|name| api.sets.get(name));
-                let seen = living.and_then(|set| set.metadata.resource_version.clone());
+                let seen = live.and_then(|set| set.metadata.resource_version.clone());
                 let applied = api.apply(set, seen.as_deref(), now)?;
                 Ok(Object::StatefulSet(applied))
             }
@@ -110,12 +110,12 @@ impl Host for Imagined<'_> {
         }
     }
 
-    async fn act(&mut self, action: &Action) -> Result<(), Failure> {
-        let (why, now) = (std::mem::take(&mut self.said), Time(self.world.now));
-        let doing = Doing::Act(action.name().to_owned());
+    async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
+        let (why, now) = (std::mem::take(&mut self.last_event), Time(self.world.now));
+        let doing = ActionKind::Action(action.name().to_owned());
         let api = &mut self.world.api;
         match action {
-            Action::DeletePod { name, .. } => self.world.take(name, &why),
+            Action::DeletePod { name, .. } => self.world.delete_pod(name, &why),
             Action::MarkClaim {
                 name,
                 annotations,
@@ -137,13 +137,13 @@ impl Host for Imagined<'_> {
                     let requests = resources.requests.get_or_insert_default();
                     requests.insert("storage".to_owned(), Quantity(size.clone()));
                 }
-                self.world.tell(doing, Some(name), &why);
+                self.world.record(doing, Some(name), &why);
             }
             Action::DeleteClaim { name, .. } => {
                 if let Some(claim) = api.claims.get_mut(name) {
                     claim.metadata.deletion_timestamp.get_or_insert(now);
                 }
-                self.world.tell(doing, Some(name), &why);
+                self.world.record(doing, Some(name), &why);
             }
             Action::OwnPod { name, owned, .. } => {
                 let owner = co_owner_reference(&api.resource);
@@ -153,33 +153,33 @@ impl Host for Imagined<'_> {
                     owners.retain(|other| *other != owner);
                     owners.extend(owned.then_some(owner));
                 }
-                self.world.moves += 1;
+                self.world.changes += 1;
             }
             Action::OrphanSet { name, .. } => {
                 api.orphan(name);
-                self.world.tell(doing, Some(name), &why);
+                self.world.record(doing, Some(name), &why);
             }
-            Action::Ask { pod, request, .. } => {
+            Action::AdminRequest { pod, request, .. } => {
                 self.ask(pod, request)?;
-                self.world.tell(doing, Some(pod), &why);
+                self.world.record(doing, Some(pod), &why);
             }
         }
-        self.said = why;
+        self.last_event = why;
         Ok(())
     }
 
-    async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
-        self.said.clone_from(&event.message);
+    async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
+        self.last_event.clone_from(&event.message);
         Ok(())
     }
 
-    async fn write_status(&mut self, status: Value) -> Result<String, Failure> {
+    async fn write_status(&mut self, status: Value) -> Result<String, HostError> {
         let before = self.world.progress();
         let before = (before.0.to_owned(), before.1.to_owned());
         let version = self.world.api.set_status(status);
         let after = self.world.progress();
         let is_news = (before.0.as_str(), before.1.as_str()) != after;
-        self.world.moves += u64::from(is_news);
+        self.world.changes += u64::from(is_news);
         Ok(version)
     }
 }

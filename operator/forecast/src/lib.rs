@@ -2,17 +2,17 @@
 //! persist, and no new ones occur.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod act;
 mod api;
 mod changes;
-mod forecast;
+mod dry_run;
 mod host;
+mod planned_action;
 mod pods;
 mod world;
 
-pub use act::{Act, Doing};
-pub use api::{Api, set_of};
-pub use changes::Changed;
-pub use forecast::{Ending, Forecast, forecast};
-pub use pods::{finish, pod_status, version};
-pub use world::Before;
+pub use api::{FakeApi, set_of};
+pub use changes::ObjectDiff;
+pub use dry_run::{DryRunResult, FinalState, dry_run};
+pub use planned_action::{ActionKind, PlannedAction};
+pub use pods::{block_on, pod_status, version};
+pub use world::InitialState;

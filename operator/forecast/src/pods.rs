@@ -41,7 +41,7 @@ pub fn pod_status(pod: &Pod, ready: bool, now: Timestamp) -> PodStatus {
 }
 
 /// Polls a future until it completes. It must not depend on a waker.
-pub fn finish<T>(future: impl Future<Output = T>) -> T {
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
     let mut context = Context::from_waker(Waker::noop());
     loop {

@@ -6,15 +6,15 @@ use fastrand::Rng;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use quorate_model::{is_ready, ordinal};
-use quorate_plan::imagined::Members;
+use quorate_plan::fake::FakeMembers;
 use quorate_plan::slo::Slo;
-use quorate_plan::{AnyDesired, AnyKind, Budget, Env, Observed};
+use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, Observed};
 use quorate_wire::CertificateFault;
 use serde_json::Value;
 
-use crate::act::{Act, Doing};
-use crate::api::{Api, set_of};
-use crate::changes::{Shown, shown};
+use crate::api::{FakeApi, set_of};
+use crate::changes::{RenderedObjects, render_objects};
+use crate::planned_action::{ActionKind, PlannedAction};
 use crate::pods::{pod_status, version};
 
 /// The requests per second that each fake member serves during an analysis.
@@ -22,7 +22,7 @@ const REQUESTS: u64 = 100;
 
 /// The observed state that a dry run starts from.
 #[derive(Clone, Debug, Default)]
-pub struct Before {
+pub struct InitialState {
     /// The resource's objects and its members' status.
     pub observed: Observed,
     /// The revisions of its StatefulSets, by their names.
@@ -31,12 +31,12 @@ pub struct Before {
 
 pub(crate) struct World {
     pub env: Env,
-    pub api: Api,
-    pub members: Members,
+    pub api: FakeApi,
+    pub members: FakeMembers,
     pub now: Timestamp,
     pub slo: Slo,
     pub secret: Option<CertificateFault>,
-    pub budget: Option<Budget>,
+    pub budget: Option<ErrorBudget>,
     rng: Rng,
     /// When each pod's process began, by the pod's UID.
     began: BTreeMap<String, Timestamp>,
@@ -44,9 +44,9 @@ pub(crate) struct World {
     silent: BTreeSet<String>,
     /// Terminating pods that will be recreated.
     restarting: BTreeSet<String>,
-    pub acts: Vec<Act>,
+    pub actions: Vec<PlannedAction>,
     /// Counts state changes, to detect the steady state.
-    pub moves: u64,
+    pub changes: u64,
 }
 
 impl World {
@@ -54,7 +54,7 @@ impl World {
         kind: &'static dyn AnyKind,
         desired: &dyn AnyDesired,
         resource: Value,
-        before: Before,
+        before: InitialState,
         env: Env,
         now: Timestamp,
     ) -> Self {
@@ -63,15 +63,15 @@ impl World {
         let cluster_id = resource["status"]["adoptedClusterId"]
             .as_str()
             .unwrap_or(uid);
-        let mut members = Members::new(kind, desired.voters(), namespace, name, cluster_id)
-            .with_first_set(kind.sets_of(&resource).swap_remove(0));
+        let mut members = FakeMembers::new(kind, desired.voters(), namespace, name, cluster_id)
+            .with_first_set(kind.set_names_of(&resource).swap_remove(0));
         members.group.is_idle = true;
         let Observed {
             stateful_sets,
             pods,
             claims,
             objects,
-            secret,
+            certificate_fault: secret,
             budget,
             members: answers,
             ..
@@ -85,7 +85,7 @@ impl World {
                 .get(name)
                 .and_then(|answer| answer.status.as_ref().ok());
             match answer {
-                Some(said) => members.find(name, &disk.unwrap_or(pod_uid), said),
+                Some(status) => members.restore_from(name, &disk.unwrap_or(pod_uid), status),
                 None => drop(silent.insert(pod_uid)),
             }
         }
@@ -105,9 +105,9 @@ impl World {
             began: BTreeMap::new(),
             silent,
             restarting: BTreeSet::new(),
-            acts: Vec::new(),
-            moves: 0,
-            api: Api {
+            actions: Vec::new(),
+            changes: 0,
+            api: FakeApi {
                 serial: serial.unwrap_or(0),
                 resource,
                 objects: objects
@@ -118,49 +118,49 @@ impl World {
                 revisions: before.revisions,
                 pods,
                 claims,
-                ..Api::default()
+                ..FakeApi::default()
             },
         }
     }
 
     /// The objects to diff.
-    pub fn objects(&self) -> Shown {
+    pub fn objects(&self) -> RenderedObjects {
         let sets = self.api.sets.values().cloned();
         let sets = sets.map(quorate_plan::Object::StatefulSet);
-        shown(self.api.objects.values().cloned().chain(sets))
+        render_objects(self.api.objects.values().cloned().chain(sets))
     }
 
     /// The reason and the message of the `Progressing` condition.
     pub fn progress(&self) -> (&str, &str) {
         let conditions = self.api.resource["status"]["conditions"].as_array();
         let mut conditions = conditions.into_iter().flatten();
-        let told = conditions.find(|told| told["type"] == "Progressing");
-        let text = |field: &str| told.and_then(|told| told[field].as_str());
+        let condition = conditions.find(|condition| condition["type"] == "Progressing");
+        let text = |field: &str| condition.and_then(|condition| condition[field].as_str());
         (
             text("reason").unwrap_or_default(),
             text("message").unwrap_or_default(),
         )
     }
 
-    pub fn tell(&mut self, doing: Doing, to: Option<&str>, why: &str) {
-        self.moves += 1;
-        self.acts.push(Act {
-            doing,
-            to: to.map(str::to_owned),
-            why: why.to_owned(),
+    pub fn record(&mut self, doing: ActionKind, to: Option<&str>, why: &str) {
+        self.changes += 1;
+        self.actions.push(PlannedAction {
+            kind: doing,
+            target: to.map(str::to_owned),
+            reason: why.to_owned(),
         });
     }
 
     /// Gives actions without an event the `Progressing` message as their reason.
-    pub fn explain(&mut self) {
+    pub fn fill_reasons(&mut self) {
         let why = self.progress().1.to_owned();
-        for act in self.acts.iter_mut().filter(|act| act.why.is_empty()) {
-            act.why.clone_from(&why);
+        for act in self.actions.iter_mut().filter(|act| act.reason.is_empty()) {
+            act.reason.clone_from(&why);
         }
     }
 
     /// Deletes a pod, and records a restart or a removal.
-    pub fn take(&mut self, pod: &str, why: &str) {
+    pub fn delete_pod(&mut self, pod: &str, why: &str) {
         let is_going =
             |pod: &k8s_openapi::api::core::v1::Pod| pod.metadata.deletion_timestamp.is_some();
         if self.api.pods.get(pod).is_none_or(is_going) {
@@ -170,18 +170,22 @@ impl World {
         let replicas = self.api.sets.get(set);
         let replicas = replicas.and_then(|set| set.spec.as_ref()?.replicas);
         let stays = ordinal(set, pod) < replicas;
-        let doing = if stays { Doing::Restart } else { Doing::Leave };
+        let doing = if stays {
+            ActionKind::Restart
+        } else {
+            ActionKind::Leave
+        };
         if stays {
             self.restarting.insert(pod.to_owned());
         }
-        self.tell(doing, Some(pod), why);
+        self.record(doing, Some(pod), why);
         self.api.delete_pod(pod, self.now);
     }
 
     /// Advances time for controllers, kubelets and members.
-    pub fn pass(&mut self, seconds: i64) -> Result<(), String> {
+    pub fn advance(&mut self, seconds: i64) -> Result<(), String> {
         self.now += jiff::SignedDuration::from_secs(seconds);
-        self.end();
+        self.stop_terminating();
         self.start();
         // Enough steps for the group to elect a leader and replicate.
         for _ in 0..50 {
@@ -191,10 +195,10 @@ impl World {
         let is_new = self.api.pods.is_empty() && self.api.resource["status"]["stable"].is_null();
         for set in self.api.sets.keys().cloned().collect::<Vec<_>>() {
             let before: BTreeSet<_> = self.api.pods.keys().cloned().collect();
-            let deleted = self.api.control(&set, self.now)?;
+            let deleted = self.api.run_controller(&set, self.now)?;
             let why = self.progress().1.to_owned();
             for pod in deleted {
-                self.take(&pod, &why);
+                self.delete_pod(&pod, &why);
             }
             let after: Vec<_> = self.api.pods.keys().cloned().collect();
             // Before the first pods exist, the status only says what the operator waits for.
@@ -204,7 +208,7 @@ impl World {
             };
             for pod in after.iter().filter(|pod| !before.contains(*pod)) {
                 if !self.restarting.remove(pod) {
-                    self.tell(Doing::Start, Some(pod), why);
+                    self.record(ActionKind::Start, Some(pod), why);
                 }
             }
         }
@@ -212,17 +216,17 @@ impl World {
         Ok(())
     }
 
-    fn end(&mut self) {
+    fn stop_terminating(&mut self) {
         let going = self.api.pods.iter();
         let going = going.filter(|(_, pod)| pod.metadata.deletion_timestamp.is_some());
         for pod in going.map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
             self.members.hand_over(&pod);
             self.members.stop(&pod);
             self.api.pods.remove(&pod);
-            self.moves += 1;
+            self.changes += 1;
         }
         for claim in self.api.release_claims() {
-            self.members.lose(&claim);
+            self.members.lose_disk(&claim);
         }
     }
 
@@ -247,7 +251,7 @@ impl World {
             let is_silent = !self.members.is_running(name);
             if !is_silent && (pod.status.is_none() || is_ready(pod) != ready) {
                 pod.status = Some(pod_status(pod, ready, self.now));
-                self.moves += 1;
+                self.changes += 1;
             }
         }
     }
@@ -273,6 +277,6 @@ impl World {
             .unwrap_or(Timestamp::UNIX_EPOCH);
         let seconds = self.now.duration_since(began).as_secs().unsigned_abs();
         let runs = self.members.is_running(pod);
-        runs.then(|| self.slo.shown(seconds * REQUESTS, 0))
+        runs.then(|| self.slo.fake_metrics(seconds * REQUESTS, 0))
     }
 }

@@ -13,7 +13,7 @@ use crate::host::env;
 use crate::limits::check;
 use crate::node::Node;
 use crate::ownership::{merge_patch, merged};
-use crate::resources::{ResourceType, Sorts, Writers};
+use crate::resources::{ResourceType, ResourceTypes, Writers};
 use crate::store::{ObjectKey, StoreError};
 
 /// The result of an apply.
@@ -27,13 +27,13 @@ pub enum Applied {
     Unchanged,
 }
 
-impl Sorts {
+impl ResourceTypes {
     /// Finds the resource type of a user's document.
     ///
     /// # Errors
     /// If users cannot write that type. The error lists the types that they can.
-    pub fn writable(&self, document: &Value) -> Result<&ResourceType, StoreError> {
-        let is_writable = |resource: &&ResourceType| resource.writers == Writers::People;
+    pub fn writable_type(&self, document: &Value) -> Result<&ResourceType, StoreError> {
+        let is_writable = |resource: &&ResourceType| resource.writers == Writers::Users;
         let known = || {
             let writable = self.iter().filter(is_writable);
             let names =
@@ -60,14 +60,14 @@ pub(crate) struct Outcome {
 }
 
 /// How often a write is retried after a conflict.
-const TRIES: usize = 10;
+const MAX_CONFLICT_RETRIES: usize = 10;
 
 /// Creates the object or merges the document into it. Fields that the previous apply set and this one omits are removed.
 ///
 /// # Errors
 /// When it is not valid, or a uid or resourceVersion in it is not that of the object.
 pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError> {
-    let resource = node.store.sorts.writable(document)?;
+    let resource = node.store.types.writable_type(document)?;
     let key = ObjectKey::of(&resource.plural, document)?;
     let mut document = document.clone();
     if let Some(fields) = document.as_object_mut() {
@@ -78,7 +78,7 @@ pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError
     }
     let metadata = &document["metadata"];
     let any_version = metadata["resourceVersion"].is_null() && metadata["uid"].is_null();
-    settle(any_version, || {
+    retry_on_conflict(any_version, || {
         let old = node.store.get(&key);
         let admitted = admit(resource, &merged(&document, old.as_ref()), old.as_ref())?;
         let Some(old) = old else {
@@ -106,12 +106,12 @@ pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError
 ///
 /// # Errors
 /// When it is not valid.
-pub(crate) fn wanted(
-    sorts: &Sorts,
+pub(crate) fn desired_object(
+    sorts: &ResourceTypes,
     document: &Value,
     old: Option<&Value>,
 ) -> Result<Value, StoreError> {
-    let resource = sorts.writable(document)?;
+    let resource = sorts.writable_type(document)?;
     let mut document = document.clone();
     if let Some(fields) = document.as_object_mut() {
         fields.remove("status");
@@ -123,11 +123,11 @@ pub(crate) fn wanted(
 }
 
 /// Runs a read-modify-write. With `any_version` it retries on conflicts, which concurrent status writes cause.
-fn settle<T>(
+fn retry_on_conflict<T>(
     any_version: bool,
     mut change: impl FnMut() -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
-    for _ in 0..TRIES {
+    for _ in 0..MAX_CONFLICT_RETRIES {
         match change() {
             Err(StoreError::Conflict(_)) if any_version => {}
             other => return other,
@@ -151,7 +151,7 @@ pub fn scale(
         .replicas_path()
         .ok_or_else(|| StoreError::Invalid(format!("a {} cannot be scaled", resource.kind)))?;
     let pointer = format!("/{}", path.join("/"));
-    settle(version.is_none(), || {
+    retry_on_conflict(version.is_none(), || {
         let old = node
             .store
             .get(key)
@@ -179,7 +179,7 @@ pub(crate) fn patch(
     key: &ObjectKey,
     patch: &Value,
 ) -> Result<Value, StoreError> {
-    settle(true, || {
+    retry_on_conflict(true, || {
         let old = node
             .store
             .get(key)
@@ -229,8 +229,8 @@ fn admit(
             let desired = kind
                 .validate(&candidate, &env())
                 .map_err(|rejected| StoreError::Invalid(rejected.to_string()))?;
-            runs_here(&*desired)?;
-            let unchangeable = old.map_or(Ok(()), |old| kind.unchangeable(old, &object));
+            check_supported(&*desired)?;
+            let unchangeable = old.map_or(Ok(()), |old| kind.validate_update(old, &object));
             unchangeable.map_err(|faults| {
                 StoreError::Invalid(
                     faults
@@ -254,7 +254,7 @@ fn admit(
 }
 
 /// Rejects a resource whose objects this host could not run, before it is stored.
-fn runs_here(desired: &dyn AnyDesired) -> Result<(), StoreError> {
+fn check_supported(desired: &dyn AnyDesired) -> Result<(), StoreError> {
     for object in desired.build(&Stage::default()) {
         let what = format!("{} {}", object.kind(), object.name());
         let value = serde_json::to_value(&object)
@@ -295,11 +295,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_names_a_version_hears_that_the_object_changed_meanwhile() {
+    fn conflicts_are_reported_only_when_a_version_is_given() {
         let conflict = || StoreError::Conflict(ObjectKey::new("pods", "default", "a"));
         let tried = |any_version, conflicts: usize| {
             let mut tries = 0;
-            let settled = settle(any_version, || {
+            let settled = retry_on_conflict(any_version, || {
                 tries += 1;
                 if tries > conflicts {
                     Ok(())
@@ -311,6 +311,6 @@ mod tests {
         };
         assert_eq!(tried(true, 3), (4, true));
         assert_eq!(tried(false, 3), (1, false));
-        assert_eq!(tried(true, usize::MAX), (TRIES + 1, false));
+        assert_eq!(tried(true, usize::MAX), (MAX_CONFLICT_RETRIES + 1, false));
     }
 }

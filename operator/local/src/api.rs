@@ -35,7 +35,7 @@ pub(crate) const VERSION_PATH: &str = "/version";
 /// Serves the control socket until it is dropped.
 pub(crate) async fn serve(listener: UnixListener, node: Arc<Node>) {
     let router = Router::new()
-        .fallback(answer)
+        .fallback(handle)
         .layer(axum::extract::DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(from_fn_with_state(Arc::clone(&node), warn))
         .with_state(node);
@@ -46,7 +46,7 @@ pub(crate) async fn serve(listener: UnixListener, node: Arc<Node>) {
 /// Adds a `Warning` header while the store cannot write to disk. The CLI prints it.
 async fn warn(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    if let Some(trouble) = node.store.trouble() {
+    if let Some(trouble) = node.store.write_error() {
         let text = format!(
             "299 - \"the data shown may be stale: {}\"",
             trouble.escape_default()
@@ -64,7 +64,7 @@ struct Target {
     plural: String,
     namespace: Option<String>,
     name: Option<String>,
-    part: Option<String>,
+    subresource: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -75,7 +75,7 @@ struct Parameters {
     tail_lines: Option<usize>,
 }
 
-async fn answer(
+async fn handle(
     State(node): State<Arc<Node>>,
     method: Method,
     uri: Uri,
@@ -87,10 +87,10 @@ async fn answer(
         let version = concat!("v", env!("CARGO_PKG_VERSION"));
         return axum::Json(json!({ "gitVersion": version })).into_response();
     }
-    let mut sorts = node.store.sorts.iter();
+    let mut sorts = node.store.types.iter();
     let found = sorts.find_map(|resource| Some((resource, target(resource, uri.path())?)));
     let Some((resource, target)) = found else {
-        return refuse(
+        return status_response(
             StatusCode::NOT_FOUND,
             "NotFound",
             format!("{} names no resource of this host", uri.path()),
@@ -102,7 +102,7 @@ async fn answer(
             Target {
                 name: Some(name),
                 namespace: Some(namespace),
-                part: Some(part),
+                subresource: Some(part),
                 ..
             },
         ) if part == "log" && resource.plural == "pods" => log(
@@ -111,13 +111,13 @@ async fn answer(
             &parameters,
         ),
         (Method::GET, target) => read(&node, resource, &target),
-        (Method::PATCH, target) if target.part.as_deref() == Some("forecast") => {
-            forecast(&node, &body).await
+        (Method::PATCH, target) if target.subresource.as_deref() == Some("forecast") => {
+            handle_dry_run(&node, &body).await
         }
         (Method::PATCH, target) if is_merge(&headers) => merge(&node, resource, &target, &body),
-        (Method::PATCH, target) => change(&node, resource, &target, &body),
+        (Method::PATCH, target) => handle_patch(&node, resource, &target, &body),
         (Method::DELETE, target) => delete(&node, resource, &target, &body),
-        (method, _) => refuse(
+        (method, _) => status_response(
             StatusCode::METHOD_NOT_ALLOWED,
             "MethodNotAllowed",
             format!("{method}: this host supports GET, PATCH (apply) and DELETE"),
@@ -143,7 +143,7 @@ fn target(resource: &ResourceType, path: &str) -> Option<Target> {
         plural,
         namespace,
         name: steps.next(),
-        part: steps.next(),
+        subresource: steps.next(),
     };
     (target.plural == resource.plural && steps.next().is_none()).then_some(target)
 }
@@ -168,16 +168,16 @@ fn read(node: &Node, resource: &ResourceType, target: &Target) -> Response {
     }
     match key(target).and_then(|key| node.store.get(&key).ok_or(StoreError::NotFound(key))) {
         Ok(object) => axum::Json(object).into_response(),
-        Err(error) => refusal(&error),
+        Err(error) => error_response(&error),
     }
 }
 
 /// `PATCH` applies a whole document, or sets `spec.replicas` on the `scale` subresource.
-fn change(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
+fn handle_patch(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
     let changed = key(target).and_then(|key| {
         let document: Value = serde_json::from_slice(body)
             .map_err(|error| StoreError::Invalid(format!("the body is not valid JSON: {error}")))?;
-        match target.part.as_deref() {
+        match target.subresource.as_deref() {
             None if ObjectKey::of(&resource.plural, &document)? == key => {
                 let Outcome {
                     applied, object, ..
@@ -204,34 +204,34 @@ fn change(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) ->
     match changed {
         Ok((Applied::Created, object)) => (StatusCode::CREATED, axum::Json(object)).into_response(),
         Ok((_, object)) => axum::Json(object).into_response(),
-        Err(error) => refusal(&error),
+        Err(error) => error_response(&error),
     }
 }
 
 /// Predicts the effect of applying the document, without changing anything.
-async fn forecast(node: &Arc<Node>, body: &[u8]) -> Response {
+async fn handle_dry_run(node: &Arc<Node>, body: &[u8]) -> Response {
     let document: Value = match serde_json::from_slice(body) {
         Ok(document) => document,
         Err(error) => {
-            let words = format!("the body is not valid JSON: {error}");
-            return refusal(&StoreError::Invalid(words));
+            let message = format!("the body is not valid JSON: {error}");
+            return error_response(&StoreError::Invalid(message));
         }
     };
-    match crate::forecast::on(node, &document).await {
-        Ok(told) => axum::Json(told).into_response(),
-        Err(error) => refusal(&error),
+    match crate::predict::predict_on_node(node, &document).await {
+        Ok(plan) => axum::Json(plan).into_response(),
+        Err(error) => error_response(&error),
     }
 }
 
-fn is_own(resource: &ResourceType) -> Option<Response> {
-    let words = || {
+fn reject_host_owned(resource: &ResourceType) -> Option<Response> {
+    let message = || {
         format!(
             "a {} is managed by the host; change or delete the resource that owns it",
             resource.kind
         )
     };
     let is_own = resource.writers == Writers::Host;
-    is_own.then(|| refuse(StatusCode::FORBIDDEN, "Forbidden", words()))
+    is_own.then(|| status_response(StatusCode::FORBIDDEN, "Forbidden", message()))
 }
 
 fn is_merge(headers: &HeaderMap) -> bool {
@@ -241,7 +241,7 @@ fn is_merge(headers: &HeaderMap) -> bool {
 
 /// A merge patch of the annotations or of the spec.
 fn merge(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
-    if let Some(refused) = is_own(resource) {
+    if let Some(refused) = reject_host_owned(resource) {
         return refused;
     }
     let merged = key(target).and_then(|key| {
@@ -259,12 +259,12 @@ fn merge(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> 
     });
     match merged {
         Ok(object) => axum::Json(object).into_response(),
-        Err(error) => refusal(&error),
+        Err(error) => error_response(&error),
     }
 }
 
 fn delete(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
-    if let Some(refused) = is_own(resource) {
+    if let Some(refused) = reject_host_owned(resource) {
         return refused;
     }
     let options: Value = serde_json::from_slice(body).unwrap_or_default();
@@ -275,7 +275,7 @@ fn delete(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) ->
     });
     match deleted {
         Ok(key) => axum::Json(json!({ "apiVersion": "v1", "kind": "Status", "status": "Success", "details": { "name": key.name, "kind": key.plural } })).into_response(),
-        Err(error) => refusal(&error),
+        Err(error) => error_response(&error),
     }
 }
 
@@ -283,7 +283,7 @@ fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Response {
     let files = node.pod_files(key);
     // The log of a deleted pod stays readable.
     if !files.log().exists() {
-        return refusal(&StoreError::NotFound(key.clone()));
+        return error_response(&StoreError::NotFound(key.clone()));
     }
     let (to, from) = mpsc::channel(4);
     let (file, tail, follow) = (
@@ -301,18 +301,20 @@ fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Response {
         .into_response()
 }
 
-fn refusal(error: &StoreError) -> Response {
+fn error_response(error: &StoreError) -> Response {
     let (status, reason) = match error {
         StoreError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
         StoreError::Exists(_) => (StatusCode::CONFLICT, "AlreadyExists"),
-        StoreError::Conflict(_) | StoreError::SetAside { .. } => (StatusCode::CONFLICT, "Conflict"),
+        StoreError::Conflict(_) | StoreError::Quarantined { .. } => {
+            (StatusCode::CONFLICT, "Conflict")
+        }
         StoreError::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, "Invalid"),
         StoreError::State(_) => (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
     };
-    refuse(status, reason, error.to_string())
+    status_response(status, reason, error.to_string())
 }
 
-fn refuse(code: StatusCode, reason: &str, message: String) -> Response {
+fn status_response(code: StatusCode, reason: &str, message: String) -> Response {
     let status = json!({ "apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": reason, "message": message, "code": code.as_u16() });
     (code, axum::Json(status)).into_response()
 }
@@ -320,18 +322,18 @@ fn refuse(code: StatusCode, reason: &str, message: String) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::sorts;
+    use crate::resources::resource_types;
 
     #[test]
-    fn paths_are_kubectls() {
-        let of = |name: &str, path: &str| target(sorts().named(name).unwrap(), path);
+    fn paths_match_the_kubernetes_api() {
+        let of = |name: &str, path: &str| target(resource_types().named(name).unwrap(), path);
         let expected = |namespace: Option<&str>, name: Option<&str>, part: Option<&str>| {
             let text = |text: Option<&str>| text.map(str::to_owned);
             Some(Target {
                 plural: "pods".into(),
                 namespace: text(namespace),
                 name: text(name),
-                part: text(part),
+                subresource: text(part),
             })
         };
         assert_eq!(of("pods", "/api/v1/pods"), expected(None, None, None));

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 /// A process that ran this long resets the backoff.
-const LONG_ENOUGH: Duration = Duration::from_secs(5);
-const FIRST: Duration = Duration::from_millis(500);
-const LONGEST: Duration = Duration::from_secs(30);
+const RESET_AFTER: Duration = Duration::from_secs(5);
+const INITIAL_DELAY: Duration = Duration::from_millis(500);
+const MAX_DELAY: Duration = Duration::from_secs(30);
 
 /// Restart delays: none after a run of 5 s, otherwise doubling from 0.5 s to 30 s.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,13 +16,13 @@ pub(crate) struct Backoff {
 impl Backoff {
     /// The delay before the next start, after a process that lived for `lived` (zero when it could not be started).
     pub fn after(&mut self, lived: Duration) -> Duration {
-        if lived >= LONG_ENOUGH {
+        if lived >= RESET_AFTER {
             self.failures = 0;
             return Duration::ZERO;
         }
-        let delay = FIRST
+        let delay = INITIAL_DELAY
             .saturating_mul(1 << self.failures.min(10))
-            .min(LONGEST);
+            .min(MAX_DELAY);
         self.failures += 1;
         delay
     }
@@ -33,9 +33,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_life_restarts_at_once_and_forgives() {
+    fn a_long_run_resets_the_backoff() {
         let mut backoff = Backoff::default();
-        assert_eq!(backoff.after(LONG_ENOUGH), Duration::ZERO);
+        assert_eq!(backoff.after(RESET_AFTER), Duration::ZERO);
         let delays: Vec<_> = (0..9)
             .map(|_| backoff.after(Duration::from_millis(4999)).as_millis())
             .collect();
@@ -43,7 +43,7 @@ mod tests {
             delays,
             [500, 1000, 2000, 4000, 8000, 16000, 30000, 30000, 30000]
         );
-        assert_eq!(backoff.after(LONG_ENOUGH), Duration::ZERO);
-        assert_eq!(backoff.after(Duration::ZERO), FIRST);
+        assert_eq!(backoff.after(RESET_AFTER), Duration::ZERO);
+        assert_eq!(backoff.after(Duration::ZERO), INITIAL_DELAY);
     }
 }

@@ -11,7 +11,7 @@ use hyper::header::HeaderValue;
 use hyper::{Method, Request, Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::Secret;
-use quorate_forecast::Forecast;
+use quorate_forecast::DryRunResult;
 use quorate_plan::certificate_names;
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
@@ -20,7 +20,7 @@ use crate::admission::Applied;
 use crate::api::{MERGE, VERSION_PATH};
 use crate::difference::Difference;
 use crate::node::CLUSTER_DOMAIN;
-use crate::resources::{ResourceType, sorts};
+use crate::resources::{ResourceType, resource_types};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, StoreError};
 
@@ -30,7 +30,7 @@ pub enum ControlError {
     /// No `up` runs with this folder.
     #[error("no `quorate up` runs with the state folder {}; start one with `quorate up -f FILE`, or name another folder with \
      --state-dir", .0.display())]
-    NothingRuns(PathBuf),
+    NotRunning(PathBuf),
     /// The running `up` rejected the request.
     #[error("{message}")]
     Refused {
@@ -44,17 +44,17 @@ pub enum ControlError {
     Document(#[from] StoreError),
     /// The connection failed or timed out.
     #[error("`quorate up` did not respond: {0}; check that it is still running")]
-    Broken(String),
+    Connection(String),
 }
 
 const JSON: &str = "application/json";
 
 /// Far above the time that any request takes.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What a client needs to verify the members' certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Authority {
+pub struct TrustAnchor {
     /// The CA certificate.
     pub pem: Vec<u8>,
     /// A DNS name in the certificate. All members share one certificate, which holds no IP addresses.
@@ -131,26 +131,26 @@ impl Control {
     ///
     /// # Errors
     /// See [`ControlError`]; 404 if the Secret is missing or has no CA.
-    pub async fn authority(
+    pub async fn trust_anchor(
         &self,
         resource: &ResourceType,
         object: &Value,
-    ) -> Result<Option<Authority>, ControlError> {
+    ) -> Result<Option<TrustAnchor>, ControlError> {
         let secret = resource.certificates(object);
         let (Some(secret), Some(kind)) = (secret, resource.custom) else {
             return Ok(None);
         };
-        let secrets = sorts()
+        let secrets = resource_types()
             .named("secrets")
-            .ok_or_else(|| broken("no Secrets"))?;
+            .ok_or_else(|| connection_error("no Secrets"))?;
         let namespace = object["metadata"]["namespace"].as_str();
         let found = self.get(secrets, namespace, Some(&secret)).await?;
-        let found: Secret = serde_json::from_value(found).map_err(broken)?;
+        let found: Secret = serde_json::from_value(found).map_err(connection_error)?;
         let pem = found.data.and_then(|mut data| data.remove("ca.crt"));
         let names = certificate_names(kind, object, &BTreeMap::new(), CLUSTER_DOMAIN);
         let name = names.members.into_iter().next();
         match (pem, name) {
-            (Some(pem), Some(name)) => Ok(Some(Authority { pem: pem.0, name })),
+            (Some(pem), Some(name)) => Ok(Some(TrustAnchor { pem: pem.0, name })),
             _ => Err(ControlError::Refused {
                 code: 404,
                 message: format!("Secret `{secret}` has no ca.crt; add it"),
@@ -163,7 +163,7 @@ impl Control {
     /// # Errors
     /// See [`ControlError`]; 422 when the document is not valid.
     pub async fn apply(&self, document: &Value) -> Result<(Applied, Difference), ControlError> {
-        let resource = sorts().writable(document)?;
+        let resource = resource_types().writable_type(document)?;
         let key = ObjectKey::of(&resource.plural, document)?;
         let before = self.find(resource, &key.namespace, &key.name).await?;
         let path = format!("{}/{}", resource.path(Some(&key.namespace)), key.name);
@@ -185,13 +185,13 @@ impl Control {
     ///
     /// # Errors
     /// See [`ControlError`]; 422 when the document is not valid.
-    pub async fn forecast(&self, document: &Value) -> Result<Forecast, ControlError> {
-        let resource = sorts().writable(document)?;
+    pub async fn forecast(&self, document: &Value) -> Result<DryRunResult, ControlError> {
+        let resource = resource_types().writable_type(document)?;
         let key = ObjectKey::of(&resource.plural, document)?;
         let path = resource.path(Some(&key.namespace));
         let path = format!("{path}/{}/forecast", key.name);
         let told = self.json(Method::PATCH, &path, Some((JSON, document)));
-        serde_json::from_value(told.await?.1).map_err(broken)
+        serde_json::from_value(told.await?.1).map_err(connection_error)
     }
 
     /// Sets a resource's replica count and returns what changed.
@@ -289,9 +289,9 @@ impl Control {
         }
         let mut body = response.into_body();
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(broken)?;
+            let frame = frame.map_err(connection_error)?;
             if let Some(chunk) = frame.data_ref() {
-                sink(chunk).map_err(broken)?;
+                sink(chunk).map_err(connection_error)?;
             }
         }
         Ok(())
@@ -312,9 +312,12 @@ impl Control {
             .into_body()
             .collect()
             .await
-            .map_err(broken)?
+            .map_err(connection_error)?
             .to_bytes();
-        Ok((status, serde_json::from_slice(&body).map_err(broken)?))
+        Ok((
+            status,
+            serde_json::from_slice(&body).map_err(connection_error)?,
+        ))
     }
 
     async fn send(
@@ -331,13 +334,13 @@ impl Control {
                     io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused
                 ) =>
             {
-                return Err(ControlError::NothingRuns(self.dir.root().to_owned()));
+                return Err(ControlError::NotRunning(self.dir.root().to_owned()));
             }
-            Err(error) => return Err(broken(error)),
+            Err(error) => return Err(connection_error(error)),
         };
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
             .await
-            .map_err(broken)?;
+            .map_err(connection_error)?;
         tokio::spawn(connection);
         let (kind, body) = match body {
             Some((kind, body)) => (kind, Bytes::from(body.to_string())),
@@ -349,16 +352,22 @@ impl Control {
             .header(header::HOST, "localhost")
             .header(header::CONTENT_TYPE, kind)
             .body(Full::new(body))
-            .map_err(broken)?;
-        let answer = tokio::time::timeout(PATIENCE, sender.send_request(request));
+            .map_err(connection_error)?;
+        let answer = tokio::time::timeout(REQUEST_TIMEOUT, sender.send_request(request));
         let response = match answer.await {
-            Ok(response) => response.map_err(broken)?,
+            Ok(response) => response.map_err(connection_error)?,
             Err(_) => {
-                let waited = PATIENCE.as_secs();
-                return Err(broken(format_args!("nothing came for {waited} s")));
+                let waited = REQUEST_TIMEOUT.as_secs();
+                return Err(connection_error(format_args!(
+                    "nothing came for {waited} s"
+                )));
             }
         };
-        if let Some(warning) = response.headers().get(header::WARNING).and_then(text_of) {
+        if let Some(warning) = response
+            .headers()
+            .get(header::WARNING)
+            .and_then(warning_text)
+        {
             (self.warn)(warning);
         }
         Ok(response)
@@ -366,7 +375,7 @@ impl Control {
 }
 
 /// The text of a warning: `299 - "text"`.
-fn text_of(warning: &HeaderValue) -> Option<&str> {
+fn warning_text(warning: &HeaderValue) -> Option<&str> {
     Some(
         warning
             .to_str()
@@ -377,8 +386,8 @@ fn text_of(warning: &HeaderValue) -> Option<&str> {
     )
 }
 
-fn broken(error: impl std::fmt::Display) -> ControlError {
-    ControlError::Broken(error.to_string())
+fn connection_error(error: impl std::fmt::Display) -> ControlError {
+    ControlError::Connection(error.to_string())
 }
 
 async fn refused(response: Response<Incoming>) -> ControlError {

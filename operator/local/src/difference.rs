@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::resources::ResourceType;
 
 /// Longer values are truncated.
-const SHOWN: usize = 60;
+const MAX_VALUE_CHARS: usize = 60;
 
 /// The changes to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Difference {
             let (before, after) = (&before["metadata"][part], &after["metadata"][part]);
             difference.compare(resource, part, before, after);
         }
-        difference.warn_of_members(resource, before, after);
+        difference.warn_on_scale_in(resource, before, after);
         difference
     }
 
@@ -72,7 +72,7 @@ impl Difference {
         }
         self.fields.push(match resource.kind.as_str() {
             "Secret" => format!("{path} changed"),
-            _ => format!("{path} {} -> {}", shown(before), shown(after)),
+            _ => format!("{path} {} -> {}", format_value(before), format_value(after)),
         });
         if path.contains("retention.") && *after == json!("Delete") {
             let when = path.rsplit('.').next().unwrap_or_default();
@@ -86,7 +86,7 @@ impl Difference {
         }
     }
 
-    fn warn_of_members(&mut self, resource: &ResourceType, before: &Value, after: &Value) {
+    fn warn_on_scale_in(&mut self, resource: &ResourceType, before: &Value, after: &Value) {
         let Some(path) = resource.replicas_path() else {
             return;
         };
@@ -108,7 +108,7 @@ impl Difference {
     }
 }
 
-fn shown(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     if value.is_null() {
         return "unset".to_owned();
     }
@@ -116,20 +116,26 @@ fn shown(value: &Value) -> String {
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
-    if text.chars().count() <= SHOWN {
+    if text.chars().count() <= MAX_VALUE_CHARS {
         return text;
     }
-    text.chars().take(SHOWN).chain("...".chars()).collect()
+    text.chars()
+        .take(MAX_VALUE_CHARS)
+        .chain("...".chars())
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::sorts;
+    use crate::resources::resource_types;
 
     #[test]
-    fn fields_are_named_with_both_values_and_members_that_go_are_warned_of() {
-        let sort = sorts().iter().find(|sort| sort.custom.is_some()).unwrap();
+    fn lists_changed_fields_and_warns_on_scale_in() {
+        let sort = resource_types()
+            .iter()
+            .find(|sort| sort.custom.is_some())
+            .unwrap();
         let object = |members: u8, policy: &str| json!({ "spec": { "members": members, "storage": { "retention": { "whenScaled": policy } } } });
         let between = |before: &Value, after: &Value| Difference::between(sort, before, after);
         let less = between(&object(5, "Retain"), &object(3, "Retain"));
@@ -157,10 +163,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_secret_is_not_shown() {
+    fn secret_values_are_hidden() {
         let secret = |text: &str| json!({ "data": { "key": text } });
-        let difference =
-            Difference::between(sorts().named("secret").unwrap(), &secret("a"), &secret("b"));
+        let difference = Difference::between(
+            resource_types().named("secret").unwrap(),
+            &secret("a"),
+            &secret("b"),
+        );
         assert_eq!(difference.fields, ["data.key changed"]);
     }
 }

@@ -5,10 +5,10 @@
 
 use serde_json::Value;
 
-use crate::admission::{Applied, wanted};
+use crate::admission::{Applied, desired_object};
 use crate::control::{Control, ControlError};
 use crate::difference::Difference;
-use crate::resources::sorts;
+use crate::resources::resource_types;
 use crate::store::{ObjectKey, StoreError};
 
 /// What [`Control::apply`] would return. Without a `control` the object counts as new.
@@ -19,13 +19,13 @@ pub async fn dry_run(
     control: Option<&Control>,
     document: &Value,
 ) -> Result<(Applied, Difference), ControlError> {
-    let resource = sorts().writable(document)?;
+    let resource = resource_types().writable_type(document)?;
     let key = ObjectKey::of(&resource.plural, document)?;
     let old = match control {
         Some(control) => control.find(resource, &key.namespace, &key.name).await?,
         None => None,
     };
-    let new = wanted(sorts(), document, old.as_ref())?;
+    let new = desired_object(resource_types(), document, old.as_ref())?;
     let Some(old) = old else {
         return Ok((Applied::Created, Difference::default()));
     };

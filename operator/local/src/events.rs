@@ -8,37 +8,37 @@ use crate::node::Node;
 use crate::store::{ObjectKey, Store, StoreError, now};
 
 /// Events kept per resource. Nothing else prunes them.
-const KEPT: usize = 64;
+const MAX_EVENTS: usize = 64;
 /// An event that recurs after this long is printed again.
-const FORGOTTEN_AFTER: SignedDuration = SignedDuration::from_mins(1);
+const REPEAT_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long after startup the events about waiting are suppressed.
-pub const START: SignedDuration = SignedDuration::from_secs(30);
+pub const STARTUP_GRACE: SignedDuration = SignedDuration::from_secs(30);
 
 /// Records and prints an event. A repeat increments the count of the stored event. Routine startup events are not stored, and are
 /// printed only in verbose output.
-pub(crate) fn tell(
+pub(crate) fn emit(
     node: &Node,
     key: &ObjectKey,
     resource: &Value,
     event: &Event,
 ) -> Result<(), StoreError> {
-    let usual = is_of_a_start(event, resource, node.begun(), Timestamp::now());
+    let usual = is_startup_noise(event, resource, node.started_at(), Timestamp::now());
     if usual || record(&node.store, key, resource, event)? {
         let kind = resource["kind"].as_str().unwrap_or_default();
-        let sort = node.store.sorts.named(kind);
+        let sort = node.store.types.named(kind);
         let singular = sort.map_or(kind, |sort| sort.singular.as_str());
         let text = format!(
             "{singular}/{}: {}: {}",
             key.name, event.reason, event.message
         );
-        node.tell(text, usual);
+        node.send_notice(text, usual);
     }
     Ok(())
 }
 
 /// Whether the event is a routine wait during startup. It is not if startup takes long or the resource has been Ready.
-fn is_of_a_start(event: &Event, resource: &Value, begun: Timestamp, now: Timestamp) -> bool {
+fn is_startup_noise(event: &Event, resource: &Value, begun: Timestamp, now: Timestamp) -> bool {
     let waits = Refusal::OF_BOTH
         .iter()
         .any(|refusal| refusal.name() == event.reason && !refusal.needs_attention());
@@ -49,7 +49,7 @@ fn is_of_a_start(event: &Event, resource: &Value, begun: Timestamp, now: Timesta
         .into_iter()
         .flatten()
         .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-    waits && !ready && now.duration_since(begun.max(created)) < START
+    waits && !ready && now.duration_since(begun.max(created)) < STARTUP_GRACE
 }
 
 /// Stores an event and returns whether it should be printed.
@@ -68,7 +68,7 @@ fn record(
         })?;
         let last = old["lastTimestamp"].as_str().unwrap_or_default();
         let last: Timestamp = last.parse().unwrap_or_default();
-        return Ok(Timestamp::now().duration_since(last) > FORGOTTEN_AFTER);
+        return Ok(Timestamp::now().duration_since(last) > REPEAT_AFTER);
     }
     let object = json!({
         "apiVersion": "v1", "kind": "Event",
@@ -89,7 +89,7 @@ fn record(
         let version = event["metadata"]["resourceVersion"].as_str();
         version.and_then(|version| version.parse::<u64>().ok())
     });
-    let surplus = events.len().saturating_sub(KEPT);
+    let surplus = events.len().saturating_sub(MAX_EVENTS);
     for event in events.iter().take(surplus) {
         store.remove(&ObjectKey::of("events", event)?, None)?;
     }
@@ -99,10 +99,10 @@ fn record(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::sorts;
+    use crate::resources::resource_types;
 
     #[test]
-    fn what_a_start_waits_for_is_news_when_it_takes_long_or_comes_after_it() {
+    fn startup_waits_are_reported_only_if_slow_or_after_ready() {
         let begun: Timestamp = "2026-11-23T12:00:00Z".parse().unwrap();
         let event = |reason, warning| Event {
             warning,
@@ -112,7 +112,7 @@ mod tests {
         let resource = |ready: &str| json!({ "metadata": { "creationTimestamp": "2026-11-23T11:00:00Z" }, "status": { "conditions": [{ "type": "Ready", "status": ready }] } });
         let quiet = |reason, ready, seconds: i64| {
             let now = begun + SignedDuration::from_secs(seconds);
-            is_of_a_start(&event(reason, false), &resource(ready), begun, now)
+            is_startup_noise(&event(reason, false), &resource(ready), begun, now)
         };
         for reason in ["MemberSilent", "CachesBehind", "ChangeInFlight"] {
             assert!(quiet(reason, "Unknown", 29), "{reason}");
@@ -126,7 +126,7 @@ mod tests {
         let mut late = resource("False");
         late["metadata"]["creationTimestamp"] = json!("2026-11-23T13:00:00Z");
         let now = begun + SignedDuration::from_secs(3605);
-        assert!(is_of_a_start(
+        assert!(is_startup_noise(
             &event("MemberSilent", false),
             &late,
             begun,
@@ -135,9 +135,9 @@ mod tests {
     }
 
     #[test]
-    fn each_message_is_an_event_that_counts_and_the_oldest_go() {
+    fn repeated_events_are_counted_and_the_oldest_are_pruned() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(folder.path(), sorts()).unwrap();
+        let store = Store::open(folder.path(), resource_types()).unwrap();
         let resource = json!({
             "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "demo" },
         });
@@ -162,12 +162,12 @@ mod tests {
         assert_eq!(count("the log is torn"), Some(2));
         assert_eq!(count("nothing answers"), Some(1));
 
-        for number in 0..KEPT {
+        for number in 0..MAX_EVENTS {
             say(format!("number {number}"));
         }
         let events = store.list("events", None);
-        assert_eq!(events.len(), KEPT);
-        let latest = json!(format!("number {}", KEPT - 1));
+        assert_eq!(events.len(), MAX_EVENTS);
+        let latest = json!(format!("number {}", MAX_EVENTS - 1));
         assert!(events.iter().any(|event| event["message"] == latest));
     }
 }

@@ -158,7 +158,7 @@ const DATA: Rules = Rules {
 };
 
 /// Objects that are stored and listed but have no effect on one machine.
-const WITHOUT_EFFECT: Rules = Rules {
+const NO_EFFECT: Rules = Rules {
     honoured: &["apiVersion", "kind", METADATA, "status"],
     ignored: &[
         "spec",
@@ -175,7 +175,7 @@ pub fn audit(object: &Value) -> Audit {
         "StatefulSet" => &STATEFUL_SET,
         "Service" => &SERVICE,
         "ConfigMap" | "Secret" => &DATA,
-        _ => &WITHOUT_EFFECT,
+        _ => &NO_EFFECT,
     };
     let mut audit = Audit::default();
     walk(rules, String::new(), object, &mut audit);

@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use crate::blueprint::Blueprint;
-use crate::probe::{ProbeSpec, Verdict, ask};
+use crate::probe::{ProbeSpec, ProbeState, http_probe};
+use crate::process_spec::ProcessSpec;
 
 /// The interval of a probe that has not succeeded yet.
-const EAGER: Duration = Duration::from_millis(250);
+const INITIAL_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The combined probe results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Drop for Prober {
 
 impl Prober {
     /// Starts probing. `known` is the last recorded health of an adopted process.
-    pub fn start(blueprint: &Blueprint, known: Option<Health>) -> Self {
+    pub fn start(blueprint: &ProcessSpec, known: Option<Health>) -> Self {
         let initial = known.unwrap_or(Health {
             started: false,
             ready: false,
@@ -86,10 +86,10 @@ async fn first_success(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
     sleep(spec.initial_delay).await;
     let deadline = Instant::now() + spec.period * spec.failure_threshold;
     while Instant::now() < deadline {
-        if ask(address, spec).await {
+        if http_probe(address, spec).await {
             return true;
         }
-        sleep(EAGER.min(spec.period)).await;
+        sleep(INITIAL_PROBE_INTERVAL.min(spec.period)).await;
     }
     false
 }
@@ -101,8 +101,8 @@ async fn watch_liveness(
 ) {
     let Some(spec) = spec else { return };
     sleep(spec.initial_delay).await;
-    let mut verdict = Verdict::new(&spec, true);
-    while verdict.judge(ask(address, &spec).await) {
+    let mut verdict = ProbeState::new(&spec, true);
+    while verdict.record(http_probe(address, &spec).await) {
         sleep(spec.period).await;
     }
     health.send_modify(|health| health.alive = false);
@@ -117,14 +117,14 @@ async fn watch_readiness(
         return health.send_modify(|health| health.ready = true);
     };
     sleep(spec.initial_delay).await;
-    let mut verdict = Verdict::new(&spec, health.borrow().ready);
+    let mut verdict = ProbeState::new(&spec, health.borrow().ready);
     loop {
-        let ready = verdict.judge(ask(address, &spec).await);
+        let ready = verdict.record(http_probe(address, &spec).await);
         health.send_if_modified(|health| std::mem::replace(&mut health.ready, ready) != ready);
         sleep(if ready {
             spec.period
         } else {
-            EAGER.min(spec.period)
+            INITIAL_PROBE_INTERVAL.min(spec.period)
         })
         .await;
     }

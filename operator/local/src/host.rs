@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
-use quorate_engine::{Failure, Host, Key, Snapshot};
+use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_plan::slo::budget;
 use quorate_plan::{
     APP, Action, AnyKind, Env, Event, INSTANCE, Object, Observed, StoredObjects, admin_address,
@@ -16,10 +16,10 @@ use quorate_plan::{
 use quorate_wire::{CertificateFault, MemberRequest};
 use serde_json::{Value, json};
 
-use crate::events::tell;
+use crate::controllers::{named, orphan_set};
+use crate::events::emit;
 use crate::fields::audit;
 use crate::node::{CLUSTER_DOMAIN, Node, is_owned_by};
-use crate::sets::{named, orphan_set};
 use crate::store::{ObjectKey, StoreError};
 
 /// The host of one resource.
@@ -57,11 +57,11 @@ impl LocalHost {
         }
     }
 
-    fn resource(&self) -> Result<(&ObjectKey, &Value, &str), Failure> {
+    fn resource(&self) -> Result<(&ObjectKey, &Value, &str), HostError> {
         let (key, resource) = self
             .seen
             .as_ref()
-            .ok_or_else(|| Failure::Unavailable("nothing was observed yet".to_owned()))?;
+            .ok_or_else(|| HostError::Unavailable("nothing was observed yet".to_owned()))?;
         Ok((
             key,
             resource,
@@ -70,8 +70,8 @@ impl LocalHost {
     }
 
     /// The objects that earlier resources of the same name left behind.
-    pub fn left(&self, kind: &dyn AnyKind, key: &Key) -> Observed {
-        self.members_of(kind.marks().app, &key.namespace, "", &key.name)
+    pub fn leftovers(&self, kind: &dyn AnyKind, key: &Key) -> Observed {
+        self.members_of(kind.kind_names().app, &key.namespace, "", &key.name)
     }
 
     fn members_of(&self, app: &str, namespace: &str, uid: &str, name: &str) -> Observed {
@@ -91,7 +91,7 @@ impl LocalHost {
             .into_iter();
         let answer = |name: &String| {
             let key = ObjectKey::new("pods", namespace, name);
-            Some((name.clone(), self.node.members.answer(&key)?))
+            Some((name.clone(), self.node.members.latest_status(&key)?))
         };
         let others = [
             "serviceaccounts",
@@ -122,11 +122,11 @@ impl LocalHost {
     }
 
     /// The client of the members' admin listeners, with the certificates of the resource's Secret as it is now.
-    fn client(&mut self) -> Result<Client, Failure> {
+    fn client(&mut self) -> Result<Client, HostError> {
         let (key, _, _) = self.resource()?;
         let identity = match &self.certificates {
             None => None,
-            Some(name) => Some(self.identity(&key.namespace, name)?),
+            Some(name) => Some(self.client_certificate(&key.namespace, name)?),
         };
         if let Some((made_with, client)) = &self.client
             && *made_with == identity
@@ -136,13 +136,13 @@ impl LocalHost {
         let hosts = Arc::clone(&self.node.hosts);
         let resolver = Resolver::table(move |name| hosts.lookup(name).map(IpAddr::V4));
         let client = Client::new(resolver, identity.as_ref(), Timeouts::default())
-            .map_err(|error| Failure::Unavailable(format!("the certificates: {error}")))?;
+            .map_err(|error| HostError::Unavailable(format!("the certificates: {error}")))?;
         self.client = Some((identity, client.clone()));
         Ok(client)
     }
 
     /// Validates the Secret that holds the members' certificates.
-    fn judge_secret(
+    fn validate_secret(
         &self,
         kind: &dyn AnyKind,
         resource: &Value,
@@ -150,57 +150,61 @@ impl LocalHost {
     ) -> Option<CertificateFault> {
         let name = self.certificates.as_deref()?;
         let namespace = resource["metadata"]["namespace"].as_str()?;
-        match self.identity(namespace, name) {
+        match self.client_certificate(namespace, name) {
             Ok(identity) => {
                 let names = certificate_names(kind, resource, pods, CLUSTER_DOMAIN);
-                identity.fault(name, &names, self.now())
+                identity.validate(name, &names, self.now())
             }
-            Err(failure) => Some(CertificateFault::useless(failure)),
+            Err(failure) => Some(CertificateFault::fatal(failure)),
         }
     }
 
-    fn identity(&self, namespace: &str, name: &str) -> Result<ClientCertificate, Failure> {
+    fn client_certificate(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<ClientCertificate, HostError> {
         let secret: Option<Secret> = self.node.store.get_as("secrets", namespace, name);
         let mut data = secret
             .ok_or_else(|| {
-                Failure::Unavailable(format!(
+                HostError::Unavailable(format!(
                     "there is no Secret `{name}` with the certificates; apply it"
                 ))
             })?
             .data
             .unwrap_or_default();
-        ClientCertificate::of(|key| data.remove(key).map(|bytes| bytes.0))
-            .map_err(|key| Failure::Unavailable(format!("Secret `{name}` has no {key}; add it")))
+        ClientCertificate::from_secret_data(|key| data.remove(key).map(|bytes| bytes.0))
+            .map_err(|key| HostError::Unavailable(format!("Secret `{name}` has no {key}; add it")))
     }
 
-    async fn ask(
+    async fn admin_request(
         &mut self,
         pod_name: &str,
         pod_uid: &str,
         request: &MemberRequest,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HostError> {
         let (key, _, _) = self.resource()?;
         let pod: Option<Pod> = self.node.store.get_as("pods", &key.namespace, pod_name);
         let pod = pod
             .filter(|pod| pod.metadata.uid.as_deref() == Some(pod_uid))
-            .ok_or_else(|| Failure::Conflict(format!("pod {pod_name}")))?;
+            .ok_or_else(|| HostError::Conflict(format!("pod {pod_name}")))?;
         let admin = admin_address(&pod, CLUSTER_DOMAIN).ok_or_else(|| {
-            Failure::Unavailable(format!("pod {pod_name} has no name or no port `admin`"))
+            HostError::Unavailable(format!("pod {pod_name} has no name or no port `admin`"))
         })?;
         let client = self.client()?;
-        let answer = client.ask(&admin, request).await;
+        let answer = client.admin_request(&admin, request).await;
         answer
             .map(drop)
-            .map_err(|error| Failure::of_member(pod_name, error.problem(), &error))
+            .map_err(|error| HostError::of_member(pod_name, error.problem(), &error))
     }
 }
 
-fn failure(error: StoreError) -> Failure {
+fn failure(error: StoreError) -> HostError {
     match error {
         StoreError::NotFound(key) | StoreError::Exists(key) | StoreError::Conflict(key) => {
-            Failure::Conflict(key.to_string())
+            HostError::Conflict(key.to_string())
         }
-        other => Failure::Unavailable(other.to_string()),
+        other => HostError::Unavailable(other.to_string()),
     }
 }
 
@@ -217,13 +221,13 @@ impl Host for LocalHost {
         &mut self,
         kind: &dyn AnyKind,
         key: &Key,
-    ) -> Result<Option<Snapshot>, Failure> {
+    ) -> Result<Option<Snapshot>, HostError> {
         let key = ObjectKey::new(&kind.names().plural, &key.namespace, &key.name);
         let Some(mut resource) = self.node.store.get(&key) else {
             return Ok(None);
         };
         let uid = resource["metadata"]["uid"].as_str().unwrap_or_default();
-        let mut observed = self.members_of(kind.marks().app, &key.namespace, uid, &key.name);
+        let mut observed = self.members_of(kind.kind_names().app, &key.namespace, uid, &key.name);
         let stored = StoredObjects {
             stateful_sets: &observed.stateful_sets,
             claims: &observed.claims,
@@ -249,26 +253,26 @@ impl Host for LocalHost {
             })
             .collect();
         if is_analysed(&resource) {
-            observed.shown = self.node.members.metrics(&observed.pods).await;
+            observed.metrics = self.node.members.metrics(&observed.pods).await;
         }
-        self.certificates = kind.certificates(&resource);
-        observed.secret = self.judge_secret(kind, &resource, &observed.pods);
+        self.certificates = kind.tls_secret_name(&resource);
+        observed.certificate_fault = self.validate_secret(kind, &resource, &observed.pods);
         self.seen = Some((key, resource.clone()));
         Ok(Some(Snapshot { resource, observed }))
     }
 
-    async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
+    async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let (key, _, uid) = self.resource()?;
         let mut value = serde_json::to_value(&object)
-            .map_err(|error| Failure::Unavailable(error.to_string()))?;
+            .map_err(|error| HostError::Unavailable(error.to_string()))?;
         let (kind, name) = (object.kind(), object.name().to_owned());
-        let sorts = self.node.store.sorts;
+        let sorts = self.node.store.types;
         let resource = sorts
             .of_object(&value)
-            .ok_or_else(|| Failure::Unavailable(format!("this host does not support {kind}")))?;
+            .ok_or_else(|| HostError::Unavailable(format!("this host does not support {kind}")))?;
         let found = audit(&value);
         if let Some(refusal) = found.refusal(&format!("{kind} {name}")) {
-            return Err(Failure::Unavailable(refusal));
+            return Err(HostError::Unavailable(refusal));
         }
         if !found.ignored.is_empty() {
             let fields: Vec<_> = found.ignored.into_iter().collect();
@@ -281,11 +285,11 @@ impl Host for LocalHost {
         let at = ObjectKey::new(&resource.plural, &key.namespace, &name);
         let stored = match self.node.store.get(&at) {
             None if self.sets.contains_key(&name) && kind == "StatefulSet" => {
-                return Err(Failure::Conflict(format!("{kind} {name}")));
+                return Err(HostError::Conflict(format!("{kind} {name}")));
             }
             None => self.node.store.create(&resource.plural, value),
             Some(old) if !is_owned_by(&old, uid) => {
-                return Err(Failure::Foreign(format!("{kind} {name}")));
+                return Err(HostError::Foreign(format!("{kind} {name}")));
             }
             Some(old) => {
                 // A StatefulSet must still have the observed version. Other objects need only the same uid.
@@ -294,7 +298,7 @@ impl Host for LocalHost {
                         .sets
                         .get(&name)
                         .cloned()
-                        .ok_or_else(|| Failure::Conflict(format!("{kind} {name}")))?,
+                        .ok_or_else(|| HostError::Conflict(format!("{kind} {name}")))?,
                     _ => (old["metadata"]["uid"].clone(), Value::Null),
                 };
                 value["metadata"]["uid"] = uid;
@@ -304,10 +308,10 @@ impl Host for LocalHost {
         };
         let stored = stored.map_err(failure)?;
         Object::of(stored)
-            .ok_or_else(|| Failure::Unavailable(format!("{kind} {name} cannot be read back")))
+            .ok_or_else(|| HostError::Unavailable(format!("{kind} {name} cannot be read back")))
     }
 
-    async fn act(&mut self, action: &Action) -> Result<(), Failure> {
+    async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
         let (key, resource, _) = self.resource()?;
         let (plural, namespace) = ("persistentvolumeclaims", key.namespace.as_str());
         match action {
@@ -364,20 +368,20 @@ impl Host for LocalHost {
                 .store
                 .delete(&ObjectKey::new("pods", namespace, name), Some(uid))
                 .map_err(failure),
-            Action::Ask {
+            Action::AdminRequest {
                 pod,
                 pod_uid,
                 request,
-            } => self.ask(pod, pod_uid, request).await,
+            } => self.admin_request(pod, pod_uid, request).await,
         }
     }
 
-    async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
+    async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
         let (key, resource, _) = self.resource()?;
-        tell(&self.node, key, resource, event).map_err(failure)
+        emit(&self.node, key, resource, event).map_err(failure)
     }
 
-    async fn write_status(&mut self, status: Value) -> Result<String, Failure> {
+    async fn write_status(&mut self, status: Value) -> Result<String, HostError> {
         let (key, resource, uid) = self.resource()?;
         let version = resource["metadata"]["resourceVersion"].as_str();
         let stored = self

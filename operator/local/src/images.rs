@@ -18,7 +18,7 @@ pub struct Images {
 pub enum ImageError {
     /// An `--image` entry names a file that is not executable.
     #[error("--image maps `{image}` to {}, which is not an executable file; correct the path", path.display())]
-    NoProgram {
+    NotExecutable {
         /// The image.
         image: String,
         /// The path from `--image`.
@@ -78,7 +78,7 @@ impl Images {
         if let Some(path) = self.table.get(image) {
             return match is_program(path) {
                 true => Ok(path.clone()),
-                false => Err(ImageError::NoProgram {
+                false => Err(ImageError::NotExecutable {
                     image: image.to_owned(),
                     path: path.clone(),
                 }),
@@ -130,11 +130,11 @@ mod tests {
         assert_eq!(images.resolve("a:2", "a").unwrap(), listed);
         assert!(matches!(
             images.resolve("bad", "a"),
-            Err(ImageError::NoProgram { .. })
+            Err(ImageError::NotExecutable { .. })
         ));
         assert!(matches!(
             images.check_table(),
-            Err(ImageError::NoProgram { .. })
+            Err(ImageError::NotExecutable { .. })
         ));
         let missing = images.resolve("a:1", "a").unwrap_err().to_string();
         assert!(

@@ -57,12 +57,13 @@ pub(crate) struct ProcessRecord {
     pub program: PathBuf,
     /// Where it was started. Absent in records of older releases.
     #[serde(default)]
-    pub place: Option<Place>,
+    #[serde(rename = "place")]
+    pub location: Option<LaunchLocation>,
 }
 
 /// The directory and address that a process was started with. It keeps using them even if the state folder moves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct LaunchLocation {
     /// The pod's folder, as its path was.
     pub folder: PathBuf,
     /// The pod's address.
@@ -157,7 +158,7 @@ pub(crate) fn spawn(
 
 /// The launcher: executes the member described in `folder`'s `launch.json`. It returns only on failure, with an exit code and a
 /// message.
-pub fn become_member(folder: &Path) -> (i32, String) {
+pub fn exec_member(folder: &Path) -> (i32, String) {
     match prepare(folder) {
         Err(failure) => failure,
         Ok(launch) => {
@@ -199,7 +200,7 @@ fn prepare(folder: &Path) -> Result<Launch, (i32, String)> {
         start_time,
         pod_uid: launch.pod_uid.clone(),
         program: launch.program.clone(),
-        place: Some(Place {
+        location: Some(LaunchLocation {
             folder: folder.to_owned(),
             address: launch.address,
         }),

@@ -7,18 +7,18 @@ use serde_json::Value;
 use crate::store::StoreError;
 
 /// etcd's maximum request size.
-const OBJECT_BYTES: usize = 3 << 19;
+const MAX_OBJECT_BYTES: usize = 3 << 19;
 /// Keys and values of all annotations.
-const ANNOTATIONS_BYTES: usize = 256 << 10;
+const MAX_ANNOTATIONS_BYTES: usize = 256 << 10;
 /// The values of a ConfigMap or a Secret.
-const DATA_BYTES: usize = 1 << 20;
+const MAX_DATA_BYTES: usize = 1 << 20;
 
 /// Rejects an object that Kubernetes would reject as too large.
 pub(crate) fn check(object: &Value) -> Result<(), StoreError> {
     let annotations = pairs(&object["metadata"]["annotations"])
         .map(|(key, value)| key.len() + value.len())
         .sum();
-    within("metadata.annotations", annotations, ANNOTATIONS_BYTES)?;
+    within("metadata.annotations", annotations, MAX_ANNOTATIONS_BYTES)?;
     let plain = pairs(&object["data"]).map(|(_, value)| match object["kind"].as_str() {
         Some("Secret") => STANDARD
             .decode(value)
@@ -30,8 +30,8 @@ pub(crate) fn check(object: &Value) -> Result<(), StoreError> {
             .decode(value)
             .map_or(value.len(), |bytes| bytes.len())
     });
-    within("data", plain.chain(binary).sum(), DATA_BYTES)?;
-    within("the object", object.to_string().len(), OBJECT_BYTES)
+    within("data", plain.chain(binary).sum(), MAX_DATA_BYTES)?;
+    within("the object", object.to_string().len(), MAX_OBJECT_BYTES)
 }
 
 fn pairs(map: &Value) -> impl Iterator<Item = (&str, &str)> {
@@ -56,7 +56,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn each_limit_is_kubernetes_and_the_last_byte_counts() {
+    fn limits_match_kubernetes_exactly() {
         let refused = |object: &Value| check(object).err().map(|error| error.to_string());
         let annotated =
             |bytes: usize| json!({ "metadata": { "annotations": { "a": "x".repeat(bytes - 1) } } });

@@ -10,36 +10,39 @@ use tokio::sync::mpsc;
 /// A log is rotated at this size. One rotated file is kept.
 const MAX_BYTES: u64 = 16 << 20;
 /// The size of a termination message taken from the log, as in Kubernetes.
-const LAST_WORDS: u64 = 2048;
+const TERMINATION_MESSAGE_BYTES: u64 = 2048;
 const CHUNK_BYTES: usize = 64 << 10;
-const FOLLOW_EVERY: Duration = Duration::from_millis(200);
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Rotates an oversized log by copy and truncate. The member keeps its descriptor, because it must be able to write while no `up`
 /// runs. It appends, so it continues at the new start of the file.
 pub(crate) fn rotate(log: &Path) -> io::Result<()> {
     if fs::metadata(log).is_ok_and(|meta| meta.len() > MAX_BYTES) {
-        fs::copy(log, earlier(log))?;
+        fs::copy(log, rotated_path(log))?;
         OpenOptions::new().write(true).truncate(true).open(log)?;
     }
     Ok(())
 }
 
-fn earlier(log: &Path) -> PathBuf {
+fn rotated_path(log: &Path) -> PathBuf {
     let mut name = log.as_os_str().to_owned();
     name.push(".1");
     name.into()
 }
 
 /// The last output of the process that started at offset `began`; empty if unreadable.
-pub(crate) fn last_words(log: &Path, began: u64) -> String {
+pub(crate) fn termination_message(log: &Path, began: u64) -> String {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(log)?;
         let end = file.metadata()?.len();
         // After a rotation the whole file is newer.
         let began = if began > end { 0 } else { began };
-        file.seek(SeekFrom::Start(began.max(end.saturating_sub(LAST_WORDS))))?;
+        file.seek(SeekFrom::Start(
+            began.max(end.saturating_sub(TERMINATION_MESSAGE_BYTES)),
+        ))?;
         let mut words = Vec::new();
-        file.take(LAST_WORDS).read_to_end(&mut words)?;
+        file.take(TERMINATION_MESSAGE_BYTES)
+            .read_to_end(&mut words)?;
         Ok(words)
     };
     String::from_utf8_lossy(&read().unwrap_or_default()).into_owned()
@@ -70,7 +73,7 @@ pub(crate) async fn send(
         match (end, follow) {
             (true, false) => return Ok(()),
             (true, true) => tokio::select! {
-                () = tokio::time::sleep(FOLLOW_EVERY) => {}
+                () = tokio::time::sleep(FOLLOW_INTERVAL) => {}
                 () = to.closed() => return Ok(()),
             },
             (false, _) => {}
@@ -127,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_lines() {
+    async fn tail_returns_the_last_lines() {
         let temp = tempfile::tempdir().unwrap();
         let log = temp.path().join("a.log");
         for (content, tail, expected) in [
@@ -150,20 +153,20 @@ mod tests {
     }
 
     #[test]
-    fn the_last_words_are_those_of_the_latest_process() {
+    fn termination_message_is_from_the_latest_process() {
         let temp = tempfile::tempdir().unwrap();
         let log = temp.path().join("a.log");
         fs::write(&log, "before\nnow\n").unwrap();
-        assert_eq!(last_words(&log, 7), "now\n");
-        assert_eq!(last_words(&log, 99), "before\nnow\n", "it was cut");
+        assert_eq!(termination_message(&log, 7), "now\n");
+        assert_eq!(termination_message(&log, 99), "before\nnow\n", "it was cut");
         fs::write(&log, "x".repeat(5000) + "end").unwrap();
-        let words = last_words(&log, 0);
+        let words = termination_message(&log, 0);
         assert!(words.len() == 2048 && words.ends_with("xend"));
-        assert_eq!(last_words(&temp.path().join("none"), 0), "");
+        assert_eq!(termination_message(&temp.path().join("none"), 0), "");
     }
 
     #[tokio::test]
-    async fn a_followed_log_goes_on_after_it_was_cut() {
+    async fn follow_continues_after_rotation() {
         let temp = tempfile::tempdir().unwrap();
         let log = temp.path().join("a.log");
         let mut writer = OpenOptions::new()
@@ -185,6 +188,9 @@ mod tests {
         assert_eq!(from.recv().await.unwrap(), b"new");
         drop(from);
         sending.await.unwrap().unwrap();
-        assert_eq!(fs::metadata(earlier(&log)).unwrap().len(), MAX_BYTES + 1);
+        assert_eq!(
+            fs::metadata(rotated_path(&log)).unwrap().len(),
+            MAX_BYTES + 1
+        );
     }
 }

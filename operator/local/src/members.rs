@@ -7,21 +7,21 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use quorate_client::{Client, Resolver, Timeouts, TlsError};
-use quorate_plan::{Answer, health_address};
+use quorate_plan::{StatusResponse, health_address};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::store::ObjectKey;
 
 /// Keeps the displayed leader and pids less than a second old, including one reconcile.
-const PERIOD: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The latest status of each pod's member.
 #[derive(Debug)]
 pub(crate) struct Members {
     client: Client,
-    answers: Mutex<BTreeMap<ObjectKey, Answer>>,
+    answers: Mutex<BTreeMap<ObjectKey, StatusResponse>>,
     changed: watch::Sender<u64>,
 }
 
@@ -46,7 +46,7 @@ impl Members {
     }
 
     /// The latest status of a pod's member.
-    pub fn answer(&self, key: &ObjectKey) -> Option<Answer> {
+    pub fn latest_status(&self, key: &ObjectKey) -> Option<StatusResponse> {
         self.answers
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -72,7 +72,7 @@ impl Members {
         self.changed.send_modify(|count| *count += 1);
     }
 
-    fn tell(&self, key: &ObjectKey, answer: Answer) {
+    fn record(&self, key: &ObjectKey, answer: StatusResponse) {
         let old = self
             .answers
             .lock()
@@ -106,15 +106,15 @@ pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) ->
         loop {
             let status = members.client.status(&health).await;
             let status = status.map_err(|error| error.to_string());
-            members.tell(
+            members.record(
                 &key,
-                Answer {
+                StatusResponse {
                     pod_uid: pod_uid.clone(),
                     at: Timestamp::now(),
                     status,
                 },
             );
-            tokio::time::sleep(PERIOD).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })))
 }

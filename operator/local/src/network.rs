@@ -19,11 +19,11 @@ use rustix::fs::{FlockOperation, flock};
 use crate::state_dir::{Durability, StateDir, StateDirError, io_error, replace_file};
 
 /// Independent of `TMPDIR`, because all users of the machine must share it.
-const CLAIMS: &str = "/tmp/quorate-subnets";
+const CLAIMS_DIR: &str = "/tmp/quorate-subnets";
 
 /// 127.0.0.0/24 is in common use, and 127.255.255.0/24 holds the broadcast address.
-const FIRST: u32 = 1;
-const COUNT: u32 = 256 * 256 - 2;
+const FIRST_SUBNET: u32 = 1;
+const SUBNET_COUNT: u32 = 256 * 256 - 2;
 
 /// Why no address could be allocated.
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +64,7 @@ impl Subnet {
             return None;
         };
         let number = u32::from(b) << 8 | u32::from(c);
-        (FIRST..FIRST + COUNT)
+        (FIRST_SUBNET..FIRST_SUBNET + SUBNET_COUNT)
             .contains(&number)
             .then_some(Self(number))
     }
@@ -76,7 +76,7 @@ impl Subnet {
     }
 
     /// Whether the address is in this subnet.
-    pub fn has(self, address: Ipv4Addr) -> bool {
+    pub fn contains(self, address: Ipv4Addr) -> bool {
         self.address(0).octets()[..3] == address.octets()[..3]
     }
 
@@ -98,7 +98,7 @@ impl Subnet {
 /// # Errors
 /// When the machine-wide folder cannot be used, or has no subnet left.
 pub fn claim_subnet(dir: &StateDir) -> Result<Subnet, NetworkError> {
-    claim_in(Path::new(CLAIMS), dir)
+    claim_in(Path::new(CLAIMS_DIR), dir)
 }
 
 fn claim_in(claims: &Path, dir: &StateDir) -> Result<Subnet, NetworkError> {
@@ -107,10 +107,10 @@ fn claim_in(claims: &Path, dir: &StateDir) -> Result<Subnet, NetworkError> {
         .ok()
         .and_then(|text| Subnet::parse(&text));
     let first = stable_hash(dir.root().as_os_str().as_bytes());
-    let candidates = (0..u64::from(COUNT))
-        .map(|step| Subnet(FIRST + ((first + step) % u64::from(COUNT)) as u32));
+    let candidates = (0..u64::from(SUBNET_COUNT))
+        .map(|step| Subnet(FIRST_SUBNET + ((first + step) % u64::from(SUBNET_COUNT)) as u32));
     for subnet in own.into_iter().chain(candidates) {
-        if !free_for(subnet, claims, dir)? {
+        if !is_available(subnet, claims, dir)? {
             continue;
         }
         // Write the state folder's file first: a claim without it counts as stale.
@@ -150,7 +150,7 @@ fn open_claims(claims: &Path) -> Result<File, NetworkError> {
     Ok(lock)
 }
 
-fn free_for(subnet: Subnet, claims: &Path, dir: &StateDir) -> Result<bool, NetworkError> {
+fn is_available(subnet: Subnet, claims: &Path, dir: &StateDir) -> Result<bool, NetworkError> {
     let file = subnet.claim_file(claims);
     let owner = match fs::read(&file) {
         Ok(owner) => owner,
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_of_another_is_respected_and_a_stale_one_taken() {
+    fn live_claims_are_respected_and_stale_ones_reused() {
         let temp = tempfile::tempdir().unwrap();
         let claims = temp.path().join("claims");
         let (a, b) = (folder(temp.path(), "a"), folder(temp.path(), "b"));
@@ -215,12 +215,12 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_distinct_and_come_back() {
+    fn addresses_are_distinct_and_stable() {
         let subnet = Subnet::parse("127.3.4.0/24").unwrap();
         let mut taken = BTreeSet::new();
         let first = subnet.assign("default/a-0", &taken).unwrap();
         assert_eq!(first.octets()[..3], [127, 3, 4]);
-        assert!(subnet.has(first) && !subnet.has(Ipv4Addr::new(127, 3, 5, 1)));
+        assert!(subnet.contains(first) && !subnet.contains(Ipv4Addr::new(127, 3, 5, 1)));
         for pod in 0..253 {
             taken.insert(subnet.assign(&format!("default/a-{pod}"), &taken).unwrap());
         }

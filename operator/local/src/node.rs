@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use quorate_client::Answers;
+use quorate_client::QueryCache;
 use serde_json::Value;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -15,7 +15,7 @@ use crate::images::Images;
 use crate::launch::PodFiles;
 use crate::members::Members;
 use crate::network::Subnet;
-use crate::resources::{ResourceType, Sorts};
+use crate::resources::{ResourceType, ResourceTypes};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, Store};
 
@@ -24,7 +24,7 @@ pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
 
 /// Whether `up` is running or shutting down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Run {
+pub enum RunMode {
     /// It keeps everything running.
     Supervise,
     /// Members get SIGTERM and their grace periods.
@@ -54,11 +54,11 @@ pub struct Node {
     pub(crate) members: Arc<Members>,
     pub(crate) hosts: Arc<Hosts>,
     /// Cached error budget queries, if a Prometheus is configured.
-    pub(crate) objectives: Answers,
+    pub(crate) objectives: QueryCache,
     subnet: Subnet,
-    begun: Timestamp,
+    started_at: Timestamp,
     notices: UnboundedSender<Notice>,
-    told: Mutex<BTreeSet<String>>,
+    reported: Mutex<BTreeSet<String>>,
 }
 
 /// The pods' names and addresses, as the hosts file has them.
@@ -85,7 +85,7 @@ impl Hosts {
 impl Node {
     pub(crate) fn new(
         dir: StateDir,
-        sorts: &'static Sorts,
+        sorts: &'static ResourceTypes,
         images: Images,
         launcher: Vec<PathBuf>,
         subnet: Subnet,
@@ -95,9 +95,9 @@ impl Node {
             store: Store::open(&dir.objects(), sorts)?,
             members: Arc::new(Members::new()?),
             hosts: Arc::default(),
-            objectives: Answers::default(),
-            told: Mutex::default(),
-            begun: Timestamp::now(),
+            objectives: QueryCache::default(),
+            reported: Mutex::default(),
+            started_at: Timestamp::now(),
             dir,
             images,
             launcher,
@@ -107,33 +107,33 @@ impl Node {
     }
 
     /// When this `up` started.
-    pub(crate) fn begun(&self) -> Timestamp {
-        self.begun
+    pub(crate) fn started_at(&self) -> Timestamp {
+        self.started_at
     }
 
     /// Sends a notice unless the same text was already sent.
     pub(crate) fn notify_once(&self, text: String) {
-        self.tell_once(text, false);
+        self.send_notice_once(text, false);
     }
 
     /// Sends a verbose notice unless the same text was already sent.
     pub(crate) fn detail_once(&self, text: String) {
-        self.tell_once(text, true);
+        self.send_notice_once(text, true);
     }
 
-    fn tell_once(&self, text: String, detail: bool) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+    fn send_notice_once(&self, text: String, detail: bool) {
+        let mut told = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
         if told.insert(text.clone()) {
-            self.tell(text, detail);
+            self.send_notice(text, detail);
         }
     }
 
     /// Sends a notice.
     pub(crate) fn notify(&self, text: String) {
-        self.tell(text, false);
+        self.send_notice(text, false);
     }
 
-    pub(crate) fn tell(&self, text: String, detail: bool) {
+    pub(crate) fn send_notice(&self, text: String, detail: bool) {
         // The receiver is gone only during shutdown.
         let _ = self.notices.send(Notice { text, detail });
     }
@@ -149,7 +149,7 @@ impl Node {
     pub(crate) fn has_address(&self, address: &str) -> bool {
         address
             .parse()
-            .is_ok_and(|address| self.subnet.has(address))
+            .is_ok_and(|address| self.subnet.contains(address))
     }
 
     /// An address for a new pod.
@@ -178,7 +178,7 @@ impl Node {
 
     /// The custom resources, with their types.
     pub fn resources(&self) -> Vec<(&'static ResourceType, Value)> {
-        let custom = self.store.sorts.iter();
+        let custom = self.store.types.iter();
         let custom = custom.filter(|resource| resource.custom.is_some());
         custom
             .flat_map(|resource| {

@@ -5,32 +5,32 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_engine::{Key, Memory, Round, reconcile};
+use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
 use quorate_plan::AnyKind;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::controllers::run_controllers;
 use crate::host::LocalHost;
 use crate::launch::PodFiles;
-use crate::node::{Node, Run};
+use crate::node::{Node, RunMode};
 use crate::process::Process;
-use crate::sets::control;
 use crate::store::{ObjectKey, entries};
 use crate::supervisor::Supervisor;
 
 /// Minimum time between reconciles of one resource. Under load, member status changes constantly.
-const LEAST_PAUSE: Duration = Duration::from_millis(200);
+const MIN_RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum time between reconciles when nothing changes.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const RESYNC_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time between runs of the built-in controllers.
-const LEAST_ROUNDS: Duration = Duration::from_secs(1);
+const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a host error.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs everything until `run` says otherwise and every pod's process has ended.
-pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
-    end_strays(&node).await;
+pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) {
+    stop_orphaned_processes(&node).await;
     let mut changes = node.store.changes();
     let mut supervisors: JoinSet<ObjectKey> = JoinSet::new();
     let mut supervised = BTreeSet::new();
@@ -38,10 +38,10 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
     loop {
         changes.mark_unchanged();
         run.mark_unchanged();
-        let supervising = *run.borrow() == Run::Supervise;
-        if supervising && node.store.check_place().is_ok() {
-            control(&node);
-            resources.follow(&node);
+        let supervising = *run.borrow() == RunMode::Supervise;
+        if supervising && node.store.check_not_moved().is_ok() {
+            run_controllers(&node);
+            resources.sync(&node);
             for pod in node.store.list("pods", None) {
                 let Ok(key) = ObjectKey::of("pods", &pod) else {
                     continue;
@@ -67,7 +67,7 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
             _ = changes.changed() => {}
             _ = run.changed() => {}
             // `minReadySeconds` passes without a change of any object.
-            () = sleep(LEAST_ROUNDS), if supervising => {}
+            () = sleep(CONTROLLER_INTERVAL), if supervising => {}
             Some(ended) = supervisors.join_next() => {
                 if let Ok(key) = ended {
                     supervised.remove(&key);
@@ -78,7 +78,7 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
 }
 
 /// Stops processes whose pods were deleted just before an earlier `up` was killed.
-async fn end_strays(node: &Arc<Node>) {
+async fn stop_orphaned_processes(node: &Arc<Node>) {
     let namespaces = entries(&node.dir.pods()).unwrap_or_default();
     for folder in namespaces
         .iter()
@@ -118,7 +118,7 @@ async fn end_strays(node: &Arc<Node>) {
 struct Reconcilers(BTreeMap<(String, Key), AbortHandle>);
 
 impl Reconcilers {
-    fn follow(&mut self, node: &Arc<Node>) {
+    fn sync(&mut self, node: &Arc<Node>) {
         self.0.retain(|_, task| !task.is_finished());
         for (resource, object) in node.resources() {
             let Some(kind) = resource.custom else {
@@ -151,27 +151,27 @@ impl Reconcilers {
 }
 
 async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: Key) {
-    let (mut host, mut memory) = (LocalHost::new(&node), Memory::with_backoff());
+    let (mut host, mut memory) = (LocalHost::new(&node), Expectations::with_backoff());
     let (mut objects, mut members) = (node.store.changes(), node.members.changes());
     loop {
         objects.mark_unchanged();
         members.mark_unchanged();
         let begun = Instant::now();
         let pause = match reconcile(&mut host, kind, &key, &mut memory).await {
-            Ok(Round::Gone) => return,
-            Ok(Round::Rejected(words)) => {
+            Ok(ReconcileOutcome::Gone) => return,
+            Ok(ReconcileOutcome::Rejected(words)) => {
                 node.notify_once(format!("{}: {words}", key.name));
-                LONGEST_PAUSE
+                RESYNC_INTERVAL
             }
-            Ok(Round::Done { requeue_after, .. }) => requeue_after.min(LONGEST_PAUSE),
+            Ok(ReconcileOutcome::Done { requeue_after, .. }) => requeue_after.min(RESYNC_INTERVAL),
             Err(failure) => {
-                if !matches!(failure, quorate_engine::Failure::Conflict(_)) {
+                if !matches!(failure, quorate_engine::HostError::Conflict(_)) {
                     node.notify_once(format!("{}: {failure}", key.name));
                 }
-                RETRY
+                RETRY_INTERVAL
             }
         };
-        sleep_until(begun + LEAST_PAUSE).await;
+        sleep_until(begun + MIN_RECONCILE_INTERVAL).await;
         tokio::select! {
             () = sleep(pause) => {}
             _ = objects.changed() => {}

@@ -18,10 +18,14 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
     }
     let stated = json!([{
         "manager": MANAGER, "operation": "Apply", "apiVersion": document["apiVersion"],
-        "fieldsType": "FieldsV1", "fieldsV1": stated(document),
+        "fieldsType": "FieldsV1", "fieldsV1": owned_fields(document),
     }]);
     let mut object = live.cloned().unwrap_or_else(|| json!({}));
-    merge(&mut object, &wanted, live.map_or(&Value::Null, last_stated));
+    merge(
+        &mut object,
+        &wanted,
+        live.map_or(&Value::Null, last_owned_fields),
+    );
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.insert("managedFields".to_owned(), stated);
     }
@@ -29,7 +33,7 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
 }
 
 /// The fields of the previous apply; none if an older release did not record them.
-fn last_stated(live: &Value) -> &Value {
+fn last_owned_fields(live: &Value) -> &Value {
     let managers = live["metadata"]["managedFields"].as_array();
     managers
         .into_iter()
@@ -38,7 +42,7 @@ fn last_stated(live: &Value) -> &Value {
         .map_or(&Value::Null, |entry| &entry["fieldsV1"])
 }
 
-fn stated(document: &Value) -> Value {
+fn owned_fields(document: &Value) -> Value {
     let mut fields = Map::new();
     for (name, value) in document.as_object().into_iter().flatten() {
         match name.as_str() {
@@ -84,7 +88,7 @@ fn merge(live: &mut Value, wanted: &Value, before: &Value) {
         if let Some(name) = name.strip_prefix("f:")
             && !wanted.contains_key(name)
         {
-            disown(fields, name, beneath);
+            remove_owned(fields, name, beneath);
         }
     }
     for (name, value) in wanted {
@@ -110,11 +114,11 @@ fn without_nulls(value: &Value) -> Value {
 }
 
 /// Removes the previously owned parts of a field, and the field itself if it becomes empty.
-fn disown(fields: &mut Map<String, Value>, name: &str, beneath: &Value) {
+fn remove_owned(fields: &mut Map<String, Value>, name: &str, beneath: &Value) {
     let parts = beneath.as_object().filter(|parts| !parts.is_empty());
     if let (Some(Value::Object(field)), Some(parts)) = (fields.get_mut(name), parts) {
         for (part, beneath) in parts {
-            disown(field, part.trim_start_matches("f:"), beneath);
+            remove_owned(field, part.trim_start_matches("f:"), beneath);
         }
         if !field.is_empty() {
             return;
@@ -139,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_never_stated_is_not_its_own() {
+    fn fields_never_applied_are_kept() {
         let scaled = |spec: &mut Value| spec["members"] = json!(5);
         assert_eq!(
             after(json!({ "a": 1 }), scaled, json!({ "a": 1 })),
@@ -161,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_states_no_longer_is_taken_out() {
+    fn fields_dropped_from_the_manifest_are_removed() {
         let nobody = |_: &mut Value| {};
         for second in [json!({ "b": 1 }), json!({ "b": 1, "a": null })] {
             assert_eq!(
@@ -185,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_metadata_labels_and_annotations_are_stated_and_no_value_is_kept_twice() {
+    fn only_labels_and_annotations_are_owned_and_no_values_are_recorded() {
         let mut first = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "a", "labels": { "x": "1" } }, "data": { "key": "c2VjcmV0" } });
         let mut live = merged(&first, None);
         assert_eq!(live.to_string().matches("c2VjcmV0").count(), 1);

@@ -67,14 +67,14 @@ pub(crate) fn port_of(port: &IntOrString, container: &Container) -> Option<u16> 
 
 /// A probe's state. It changes only when consecutive results reach the threshold.
 #[derive(Clone, Debug)]
-pub(crate) struct Verdict {
+pub(crate) struct ProbeState {
     healthy: bool,
     contrary: u32,
     to_healthy: u32,
     to_unhealthy: u32,
 }
 
-impl Verdict {
+impl ProbeState {
     pub fn new(spec: &ProbeSpec, healthy: bool) -> Self {
         Self {
             healthy,
@@ -85,7 +85,7 @@ impl Verdict {
     }
 
     /// Records a result and returns whether the process is healthy.
-    pub fn judge(&mut self, answer: bool) -> bool {
+    pub fn record(&mut self, answer: bool) -> bool {
         if answer == self.healthy {
             self.contrary = 0;
         } else {
@@ -106,7 +106,7 @@ impl Verdict {
 }
 
 /// Probes once. Success is a status from 200 to 399 within the timeout.
-pub(crate) async fn ask(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
+pub(crate) async fn http_probe(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
     let target = SocketAddr::from((address, spec.port));
     let asked = async {
         let stream = tokio::net::TcpStream::connect(target).await.ok()?;
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_and_named_ports_are_kubernetes_own() {
+    fn defaults_and_named_ports_match_kubernetes() {
         let spec = spec();
         assert_eq!((spec.port, spec.path.as_str()), (7073, "/"));
         assert_eq!(
@@ -203,22 +203,22 @@ mod tests {
                     .await
                     .unwrap();
             };
-            let (passed, ()) = tokio::join!(ask(Ipv4Addr::LOCALHOST, &spec), answer);
+            let (passed, ()) = tokio::join!(http_probe(Ipv4Addr::LOCALHOST, &spec), answer);
             assert_eq!(passed, passes, "{status}");
         }
         drop(listener);
-        assert!(!ask(Ipv4Addr::LOCALHOST, &spec).await);
+        assert!(!http_probe(Ipv4Addr::LOCALHOST, &spec).await);
     }
 
     #[test]
     fn a_verdict_changes_only_after_its_threshold() {
-        let mut verdict = Verdict::new(&spec(), false);
+        let mut verdict = ProbeState::new(&spec(), false);
         let answers = [
             true, true, false, true, true, true, false, true, false, false,
         ];
         let said: Vec<_> = answers
             .iter()
-            .map(|answer| verdict.judge(*answer))
+            .map(|answer| verdict.record(*answer))
             .collect();
         assert_eq!(
             said,

@@ -9,14 +9,14 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::io::unix::AsyncFd;
 
 use crate::launch::{PodFiles, ProcessRecord};
-use crate::start_time::{begun, start_time};
+use crate::start_time::{start_instant, start_time};
 
 /// A pod's process. It is held by a pidfd, so that a signal never reaches another process that reuses the pid.
 #[derive(Debug)]
 pub(crate) struct Process {
     pid: u32,
     begun: Instant,
-    descriptor: AsyncFd<OwnedFd>,
+    pidfd: AsyncFd<OwnedFd>,
     /// Set if we must reap it. An adopted process was reparented to init.
     child: Option<Child>,
 }
@@ -47,12 +47,12 @@ impl std::fmt::Display for Exit {
 
 impl Process {
     /// Wraps a child that was just spawned.
-    pub fn of_child(child: Child) -> io::Result<Self> {
+    pub fn from_child(child: Child) -> io::Result<Self> {
         let pid = child.id();
         Ok(Self {
             pid,
             begun: Instant::now(),
-            descriptor: open(pid)?,
+            pidfd: open(pid)?,
             child: Some(child),
         })
     }
@@ -89,8 +89,8 @@ impl Process {
         let same = start_time(record.pid).is_ok_and(|found| found == record.start_time);
         Ok(same.then_some(Self {
             pid: record.pid,
-            begun: begun(record.start_time)?,
-            descriptor,
+            begun: start_instant(record.start_time)?,
+            pidfd: descriptor,
             child: None,
         }))
     }
@@ -107,13 +107,13 @@ impl Process {
 
     /// Sends a signal. It is not an error if the process has exited.
     pub fn signal(&self, signal: Signal) {
-        let _ = pidfd_send_signal(self.descriptor.get_ref(), signal);
+        let _ = pidfd_send_signal(self.pidfd.get_ref(), signal);
     }
 
     /// Waits for the process to exit, and reaps it if it is our child. Cancel safe.
-    pub async fn ended(&mut self) -> Exit {
+    pub async fn wait(&mut self) -> Exit {
         // A pidfd becomes readable when the process exits, also for a non-parent.
-        if self.descriptor.readable().await.is_err() {
+        if self.pidfd.readable().await.is_err() {
             // This happens only during runtime shutdown.
             std::future::pending::<()>().await;
         }
@@ -126,11 +126,11 @@ impl Process {
     /// SIGTERM, and SIGKILL when `grace` is over.
     pub async fn terminate(&mut self, grace: Duration) -> Exit {
         self.signal(Signal::TERM);
-        match tokio::time::timeout(grace, self.ended()).await {
+        match tokio::time::timeout(grace, self.wait()).await {
             Ok(exit) => exit,
             Err(_) => {
                 self.signal(Signal::KILL);
-                self.ended().await
+                self.wait().await
             }
         }
     }
@@ -164,11 +164,12 @@ mod tests {
     use std::process::Command;
 
     #[tokio::test]
-    async fn an_end_is_told_and_reaped() {
+    async fn an_exit_is_reported_and_reaped() {
         let mut process =
-            Process::of_child(Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap()).unwrap();
-        assert_eq!(process.ended().await, Exit::Code(7));
-        assert_eq!(process.ended().await, Exit::Code(7));
+            Process::from_child(Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap())
+                .unwrap();
+        assert_eq!(process.wait().await, Exit::Code(7));
+        assert_eq!(process.wait().await, Exit::Code(7));
         assert!(
             std::fs::metadata(format!("/proc/{}", process.pid())).is_err(),
             "a zombie is left"
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_ignores_sigterm_is_killed_after_its_grace() {
+    async fn a_process_that_ignores_sigterm_is_killed_after_the_grace_period() {
         let script = "trap '' TERM; echo; while :; do sleep 0.05; done";
         let mut child = Command::new("sh")
             .args(["-c", script])
@@ -184,7 +185,7 @@ mod tests {
             .spawn()
             .unwrap();
         std::io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
-        let mut process = Process::of_child(child).unwrap();
+        let mut process = Process::from_child(child).unwrap();
         assert_eq!(
             process.terminate(Duration::from_millis(200)).await,
             Exit::Signal(9)
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_number_with_another_start_time_is_another_process() {
+    async fn a_reused_pid_is_not_adopted() {
         let mut child = Command::new("sleep").arg("10").spawn().unwrap();
         let pid = child.id();
         let record = |start_time| ProcessRecord {
@@ -200,7 +201,7 @@ mod tests {
             start_time,
             pod_uid: String::new(),
             program: "sleep".into(),
-            place: None,
+            location: None,
         };
         let start = start_time(pid).unwrap();
         assert!(Process::find(&record(start + 1)).unwrap().is_none());

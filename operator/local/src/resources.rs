@@ -32,9 +32,9 @@ pub struct ResourceType {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writers {
     /// Users create, change and delete them.
-    People,
+    Users,
     /// The host creates them. Users may delete them, and the host recreates those that are needed.
-    HostPeopleDelete,
+    HostWithUserDelete,
     /// The host alone.
     Host,
 }
@@ -60,7 +60,7 @@ impl std::fmt::Debug for ResourceType {
 
 impl ResourceType {
     /// Whether an object has this type's `apiVersion` and `kind`.
-    pub(crate) fn is_of(&self, object: &Value) -> bool {
+    pub(crate) fn matches(&self, object: &Value) -> bool {
         object["apiVersion"] == self.api_version.as_str() && object["kind"] == self.kind.as_str()
     }
 
@@ -102,16 +102,16 @@ impl ResourceType {
 
     /// Example commands for using a ready resource at one of its client endpoints.
     #[must_use]
-    pub fn try_next(&self, resource: &Value, endpoint: &str) -> Vec<String> {
+    pub fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String> {
         self.custom
-            .map(|kind| kind.try_next(resource, endpoint))
+            .map(|kind| kind.example_commands(resource, endpoint))
             .unwrap_or_default()
     }
 
     /// The Secret that a custom resource names for the certificates of its members.
     #[must_use]
     pub fn certificates(&self, resource: &Value) -> Option<String> {
-        self.custom?.certificates(resource)
+        self.custom?.tls_secret_name(resource)
     }
 
     /// The JSON merge patch of a custom resource's spec that rolls back to the previous revision, if one is recorded.
@@ -126,9 +126,9 @@ impl ResourceType {
     }
 
     /// A custom resource's status without the fields that come from observation.
-    pub(crate) fn unlearned(&self, status: &Value) -> Value {
+    pub(crate) fn without_observations(&self, status: &Value) -> Value {
         self.custom
-            .map_or_else(|| status.clone(), |kind| kind.unlearned(status))
+            .map_or_else(|| status.clone(), |kind| kind.without_observed(status))
     }
 
     /// Fills in the defaults of a custom resource's schema, as an API server does.
@@ -195,14 +195,14 @@ fn built_in() -> [ResourceType; 11] {
             custom: None,
         }
     };
-    use Writers::{Host, HostPeopleDelete, People};
+    use Writers::{Host, HostWithUserDelete, Users};
     [
         built_in(
             "v1",
             "Pod",
             "pods",
             &["po"],
-            HostPeopleDelete,
+            HostWithUserDelete,
             &[
                 ("Ready", ".status.containerStatuses[0].ready"),
                 ("Status", ".status.reason"),
@@ -240,7 +240,7 @@ fn built_in() -> [ResourceType; 11] {
             "PersistentVolumeClaim",
             "persistentvolumeclaims",
             &["pvc"],
-            HostPeopleDelete,
+            HostWithUserDelete,
             &[
                 ("Status", ".status.phase"),
                 ("Capacity", ".spec.resources.requests.storage"),
@@ -256,13 +256,13 @@ fn built_in() -> [ResourceType; 11] {
             &[("Type", ".spec.type"), ("ClusterIP", ".spec.clusterIP")],
             &[],
         ),
-        built_in("v1", "ConfigMap", "configmaps", &["cm"], People, &[], &[]),
+        built_in("v1", "ConfigMap", "configmaps", &["cm"], Users, &[], &[]),
         built_in(
             "v1",
             "Secret",
             "secrets",
             &[],
-            People,
+            Users,
             &[("Type", ".type")],
             &[],
         ),
@@ -333,16 +333,16 @@ fn custom(kind: &'static dyn AnyKind) -> ResourceType {
         plural: names.plural.clone(),
         singular: names.singular.clone(),
         short: names.short.clone(),
-        writers: Writers::People,
+        writers: Writers::Users,
         custom: Some(kind),
     }
 }
 
 /// All resource types of a host.
 #[derive(Debug)]
-pub struct Sorts(Vec<ResourceType>);
+pub struct ResourceTypes(Vec<ResourceType>);
 
-impl Sorts {
+impl ResourceTypes {
     /// The types of a host that runs these kinds.
     #[must_use]
     pub fn of(kinds: Registry) -> Self {
@@ -370,14 +370,14 @@ impl Sorts {
     /// Finds an object's type by its `apiVersion` and `kind`.
     #[must_use]
     pub fn of_object(&self, object: &Value) -> Option<&ResourceType> {
-        self.iter().find(|resource| resource.is_of(object))
+        self.iter().find(|resource| resource.matches(object))
     }
 }
 
 /// The resource types for the shipped kinds.
 #[must_use]
-pub fn sorts() -> &'static Sorts {
-    static SORTS: LazyLock<Sorts> = LazyLock::new(|| Sorts::of(kinds()));
+pub fn resource_types() -> &'static ResourceTypes {
+    static SORTS: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(kinds()));
     &SORTS
 }
 
@@ -386,12 +386,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_kubectls_and_belong_to_one_sort() {
+    fn names_match_kubectl_and_are_unique() {
         for name in ["po", "pod", "pods", "Pod", "PODS"] {
-            assert_eq!(sorts().named(name).unwrap().kind, "Pod");
+            assert_eq!(resource_types().named(name).unwrap().kind, "Pod");
         }
-        assert!(sorts().named("nodes").is_none());
-        let mut names: Vec<&String> = sorts()
+        assert!(resource_types().named("nodes").is_none());
+        let mut names: Vec<&String> = resource_types()
             .iter()
             .flat_map(|r| r.short.iter().chain([&r.plural, &r.singular]))
             .collect();
@@ -402,12 +402,15 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_kubectls() {
+    fn paths_match_the_kubernetes_api() {
         assert_eq!(
-            sorts().named("sts").unwrap().path(Some("a")),
+            resource_types().named("sts").unwrap().path(Some("a")),
             "/apis/apps/v1/namespaces/a/statefulsets"
         );
-        assert_eq!(sorts().named("po").unwrap().path(None), "/api/v1/pods");
+        assert_eq!(
+            resource_types().named("po").unwrap().path(None),
+            "/api/v1/pods"
+        );
     }
 
     #[test]

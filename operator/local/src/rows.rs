@@ -64,7 +64,7 @@ pub fn member_rows(node: &Node) -> Vec<MemberRow> {
 }
 
 fn status_of(node: &Node, namespace: &str, pod: &Value) -> Option<MemberStatus> {
-    let answer = node.members.answer(&ObjectKey::new(
+    let answer = node.members.latest_status(&ObjectKey::new(
         "pods",
         namespace,
         pod["metadata"]["name"].as_str()?,
@@ -87,7 +87,7 @@ fn row(resource: &str, pod: &Value, status: Option<&MemberStatus>) -> MemberRow 
         summary: summary(status),
         restarts: container["restartCount"].as_i64().unwrap_or(0),
         address: address(pod),
-        pid: text(&pod["metadata"]["annotations"][crate::report::PID_ANNOTATION]),
+        pid: text(&pod["metadata"]["annotations"][crate::pod_status::PID_ANNOTATION]),
         version: status
             .map(|status| status.version.clone())
             .unwrap_or_default(),
@@ -156,7 +156,7 @@ fn state(pod: &Value) -> &str {
 fn summary(status: Option<&MemberStatus>) -> Vec<SummaryPair> {
     match status {
         None => Vec::new(),
-        Some(status) if !takes_part(status) => {
+        Some(status) if !is_participating(status) => {
             vec![SummaryPair::steady("role", format!("{:?}", status.state))]
         }
         Some(status) => status.summary.clone(),
@@ -164,7 +164,7 @@ fn summary(status: Option<&MemberStatus>) -> Vec<SummaryPair> {
 }
 
 /// A member that needs no vote participates even without one.
-fn takes_part(status: &MemberStatus) -> bool {
+fn is_participating(status: &MemberStatus) -> bool {
     match status.state {
         MemberState::Running => true,
         MemberState::Empty => !status.summary.is_empty(),
@@ -175,15 +175,15 @@ fn takes_part(status: &MemberStatus) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_plan::testing::sound_member;
+    use quorate_plan::testing::healthy_member;
     use serde_json::json;
 
     #[test]
-    fn a_member_is_shown_in_its_own_words_or_with_what_keeps_it_from_taking_part() {
+    fn a_member_shows_its_summary_or_why_it_does_not_participate() {
         let status = |state| MemberStatus {
             state,
             summary: vec![SummaryPair::steady("shards", 7)],
-            ..sound_member()
+            ..healthy_member()
         };
         let pod = json!({ "metadata": { "name": "a-1" }, "status": { "reason": "Running", "containerStatuses": [{ "restartCount": 2, "ready": true }] } });
         let shown = |status: Option<&MemberStatus>| row("k/a", &pod, status).summary;

@@ -87,7 +87,11 @@ impl Schemas {
                 ("v1", "ConfigMap") => (schema_for::<ConfigMap>(), Vec::new()),
                 ("v1", "Namespace") => (schema_for::<Namespace>(), Vec::new()),
                 ("v1", "Secret") => (schema_for::<Secret>(), Vec::new()),
-                _ => custom(crate::resources::sorts().of_object(document)?.custom?),
+                _ => custom(
+                    crate::resources::resource_types()
+                        .of_object(document)?
+                        .custom?,
+                ),
             };
             let fields = &mut root["properties"];
             for ignored in ["apiVersion", "kind", "status"] {

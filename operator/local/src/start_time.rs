@@ -11,7 +11,7 @@ pub(crate) fn start_time(pid: u32) -> io::Result<u64> {
 }
 
 /// The instant of a [`start_time`].
-pub(crate) fn begun(start_time: u64) -> io::Result<Instant> {
+pub(crate) fn start_instant(start_time: u64) -> io::Result<Instant> {
     let uptime = fs::read_to_string("/proc/uptime")?;
     let uptime = uptime.split(' ').next().and_then(|text| text.parse().ok());
     let started = start_time as f64 / rustix::param::clock_ticks_per_second() as f64;
@@ -45,11 +45,11 @@ mod tests {
         let start = start_time(std::process::id()).unwrap();
         assert!(start > 0);
         // In ticks, and the clock is read a moment later.
-        let age = begun(start).unwrap().elapsed();
+        let age = start_instant(start).unwrap().elapsed();
         assert!(age < Duration::from_secs(60), "{age:?}");
         let hour = u64::from(rustix::param::clock_ticks_per_second() as u32) * 3600;
         if let Some(earlier) = start.checked_sub(hour) {
-            assert!(begun(earlier).unwrap().elapsed() >= Duration::from_secs(3600));
+            assert!(start_instant(earlier).unwrap().elapsed() >= Duration::from_secs(3600));
         }
     }
 }

@@ -38,7 +38,7 @@ pub enum StateDirError {
     },
     /// It moved away while it was in use.
     #[error("{} was moved or replaced, so nothing more is written there; run `quorate up --state-dir` with its new path", .0.display())]
-    Gone(PathBuf),
+    Moved(PathBuf),
     /// A file operation failed.
     #[error("{what} {}: {source}; check that the folder exists, is yours and has free space, or name another with --state-dir", path.display())]
     Io {
@@ -136,7 +136,7 @@ impl StateDir {
 
     /// The file that records the folder's identity and format.
     #[must_use]
-    pub fn note(&self) -> PathBuf {
+    pub fn identity_file(&self) -> PathBuf {
         self.root.join("folder.json")
     }
 
@@ -324,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_xdg_rules() {
+    fn default_follows_the_xdg_rules() {
         let dir = |xdg: Option<&str>, home: Option<&str>| {
             default_state_dir(xdg.map(OsStr::new), home.map(OsStr::new)).ok()
         };

@@ -11,8 +11,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
-use crate::place::identity;
-use crate::resources::Sorts;
+use crate::folder_identity::identity;
+use crate::resources::ResourceTypes;
 use crate::state_dir::{Durability, StateDirError, io_error, make_dir, replace_json, sync_dir};
 
 pub(crate) use load::entries;
@@ -25,8 +25,8 @@ pub struct Store {
     folder: PathBuf,
     /// The folder's device and inode when it was opened.
     identity: Option<(u64, u64)>,
-    pub(crate) sorts: &'static Sorts,
-    words: Vec<String>,
+    pub(crate) types: &'static ResourceTypes,
+    load_warnings: Vec<String>,
     state: Mutex<State>,
     changed: watch::Sender<u64>,
 }
@@ -37,7 +37,7 @@ struct State {
     version: u64,
     /// Objects whose file is damaged. Their uid survives in their dependents' owner references.
     lost: BTreeSet<ObjectKey>,
-    trouble: Option<String>,
+    write_error: Option<String>,
 }
 
 impl Store {
@@ -45,36 +45,36 @@ impl Store {
     ///
     /// # Errors
     /// When the folder itself cannot be used.
-    pub fn open(folder: &Path, sorts: &'static Sorts) -> Result<Self, StateDirError> {
+    pub fn open(folder: &Path, sorts: &'static ResourceTypes) -> Result<Self, StateDirError> {
         make_dir(folder)?;
         let loaded = load::load(folder, sorts)?;
         Ok(Self {
             folder: folder.to_owned(),
             identity: identity(folder),
-            sorts,
-            words: loaded.words,
+            types: sorts,
+            load_warnings: loaded.warnings,
             state: Mutex::new(State {
                 objects: loaded.objects,
                 version: loaded.version,
                 lost: loaded.lost,
-                trouble: None,
+                write_error: None,
             }),
             changed: watch::Sender::new(0),
         })
     }
 
     /// Warnings from loading the files.
-    pub fn words(&self) -> &[String] {
-        &self.words
+    pub fn load_warnings(&self) -> &[String] {
+        &self.load_warnings
     }
 
     /// Fails if the folder has moved, because writes to the old path could corrupt another folder.
-    pub(crate) fn check_place(&self) -> Result<(), StateDirError> {
+    pub(crate) fn check_not_moved(&self) -> Result<(), StateDirError> {
         if self.identity.is_some() && identity(&self.folder) == self.identity {
             return Ok(());
         }
         let root = self.folder.parent().unwrap_or(&self.folder);
-        Err(StateDirError::Gone(root.to_owned()))
+        Err(StateDirError::Moved(root.to_owned()))
     }
 
     /// A receiver that is notified of every change.
@@ -123,8 +123,8 @@ impl Store {
     }
 
     /// The error if the latest change could not be persisted. Objects may then be stale.
-    pub fn trouble(&self) -> Option<String> {
-        self.lock().trouble.clone()
+    pub fn write_error(&self) -> Option<String> {
+        self.lock().write_error.clone()
     }
 
     /// Creates an object and assigns its uid and resourceVersion.
@@ -135,11 +135,11 @@ impl Store {
             return Err(StoreError::Exists(key));
         }
         let lost = state.lost.contains(&key);
-        let file = load::set_aside(&self.file(&key));
+        let file = load::quarantine_path(&self.file(&key));
         if lost && plural == CLAIMS && file.exists() {
-            return Err(StoreError::SetAside { key, file });
+            return Err(StoreError::Quarantined { key, file });
         }
-        let uid = match lost.then(|| state.uid_of_lost(&key, self.sorts)).flatten() {
+        let uid = match lost.then(|| state.uid_of_lost(&key, self.types)).flatten() {
             Some(uid) => uid,
             None => new_uid()?,
         };
@@ -148,7 +148,7 @@ impl Store {
         metadata.insert("uid".into(), json!(uid));
         metadata.insert("creationTimestamp".into(), json!(now()));
         metadata.insert("generation".into(), json!(1));
-        self.keep(&mut state, key, object)
+        self.persist(&mut state, key, object)
     }
 
     /// Replaces everything of an object but its identity and status. A `uid` or `resourceVersion` in the new metadata
@@ -197,7 +197,7 @@ impl Store {
             (None, Some(fields)) => drop(fields.remove("status")),
             (_, None) => {}
         }
-        self.keep(&mut state, key, object)
+        self.persist(&mut state, key, object)
     }
 
     /// Changes an object in place, status and metadata included; its identity cannot be changed. `uid` and
@@ -217,7 +217,7 @@ impl Store {
         precondition(key, old, uid, resource_version)?;
         let mut object = old.clone();
         change(&mut object);
-        self.keep(&mut state, key.clone(), object)
+        self.persist(&mut state, key.clone(), object)
     }
 
     /// Requests deletion. A pod is removed when its process has exited, a claim when no pod uses it, and any other object at
@@ -242,7 +242,7 @@ impl Store {
             .get(key)
             .ok_or_else(|| StoreError::NotFound(key.clone()))?;
         precondition(key, old, uid, None)?;
-        self.check_place()?;
+        self.check_not_moved()?;
         let file = self.file(key);
         match fs::remove_file(&file) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -269,7 +269,7 @@ impl Store {
             .collect();
         let gone = |namespace: &str, owner: &Value| {
             let known = owner["uid"].as_str().is_some_and(|uid| alive.contains(uid));
-            let lost = self.sorts.of_object(owner).is_none_or(|sort| {
+            let lost = self.types.of_object(owner).is_none_or(|sort| {
                 let name = owner["name"].as_str().unwrap_or_default();
                 let key = ObjectKey::new(&sort.plural, namespace, name);
                 state.lost.contains(&key)
@@ -296,7 +296,7 @@ impl Store {
             .collect()
     }
 
-    fn keep(
+    fn persist(
         &self,
         state: &mut State,
         key: ObjectKey,
@@ -315,9 +315,9 @@ impl Store {
             Durability::Machine
         };
         let kept = self
-            .check_place()
+            .check_not_moved()
             .and_then(|()| replace_json(&self.file(&key), &object, durability));
-        state.trouble = kept.as_ref().err().map(ToString::to_string);
+        state.write_error = kept.as_ref().err().map(ToString::to_string);
         // Pod status must stay current in memory even on a full disk.
         if !transient {
             kept?;
@@ -325,7 +325,7 @@ impl Store {
         state.version = version;
         if state.lost.remove(&key) {
             // The quarantined file is now obsolete.
-            let _ = fs::remove_file(load::set_aside(&self.file(&key)));
+            let _ = fs::remove_file(load::quarantine_path(&self.file(&key)));
         }
         state.objects.insert(key, object.clone());
         self.changed.send_modify(|count| *count += 1);
@@ -347,7 +347,7 @@ impl Store {
 
 impl State {
     /// Recovers the uid of an object with a damaged file from its dependents' owner references.
-    fn uid_of_lost(&self, lost: &ObjectKey, sorts: &Sorts) -> Option<String> {
+    fn uid_of_lost(&self, lost: &ObjectKey, sorts: &ResourceTypes) -> Option<String> {
         let beside = self
             .objects
             .iter()

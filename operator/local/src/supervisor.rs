@@ -12,21 +12,21 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::blueprint::{Blueprint, address, grace, lay_out};
+use crate::folder_identity::{is_same_dir, process_env_var};
 use crate::health::{Health, Prober};
-use crate::launch::{EXIT_LOCKED, Place, PodFiles, ProcessRecord, spawn};
-use crate::logs::last_words;
+use crate::launch::{EXIT_LOCKED, LaunchLocation, PodFiles, ProcessRecord, spawn};
+use crate::logs::termination_message;
 use crate::members::poll_member;
-use crate::node::{Node, Run};
-use crate::place::{is_same, variable};
+use crate::node::{Node, RunMode};
+use crate::pod_status::{ContainerState, PodReport};
 use crate::process::{Exit, Process};
-use crate::report::{ContainerState, Report};
+use crate::process_spec::{ProcessSpec, address, grace_period, prepare_process};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, now};
 
 /// Why a pod's process must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Order {
+enum StopReason {
     /// The pod is being deleted, or is gone.
     Delete,
     /// `up` ends; the pod stays for the next one.
@@ -34,7 +34,7 @@ enum Order {
 }
 
 /// Why a process could not be started.
-struct NotStarted {
+struct StartError {
     reason: &'static str,
     message: String,
 }
@@ -45,12 +45,12 @@ pub(crate) struct Supervisor {
     pod: Pod,
     uid: String,
     files: PodFiles,
-    run: watch::Receiver<Run>,
+    run: watch::Receiver<RunMode>,
     changes: watch::Receiver<u64>,
-    report: Report,
+    report: PodReport,
     backoff: Backoff,
     /// Where in the log the latest process began.
-    log_began: u64,
+    log_start_offset: u64,
 }
 
 impl Supervisor {
@@ -59,16 +59,16 @@ impl Supervisor {
         node: &Arc<Node>,
         key: ObjectKey,
         object: &Value,
-        run: watch::Receiver<Run>,
+        run: watch::Receiver<RunMode>,
     ) -> Option<Self> {
         let pod: Pod = serde_json::from_value(object.clone()).ok()?;
         Some(Self {
             uid: pod.metadata.uid.clone()?,
             files: node.pod_files(&key),
             changes: node.store.changes(),
-            report: Report::read(object),
+            report: PodReport::read(object),
             backoff: Backoff::default(),
-            log_began: 0,
+            log_start_offset: 0,
             node: Arc::clone(node),
             key,
             pod,
@@ -84,19 +84,19 @@ impl Supervisor {
             let ended = match adopted.take() {
                 Some((process, blueprint)) => {
                     begun = process.begun().into();
-                    self.keep(process, blueprint, true).await
+                    self.monitor(process, blueprint, true).await
                 }
                 None => match self.start() {
-                    Ok((process, blueprint)) => self.keep(process, blueprint, false).await,
-                    Err(NotStarted { reason, message }) => {
-                        let words = format!("{}: not started: {message}", self.key.name);
-                        self.node.notify_once(words);
+                    Ok((process, blueprint)) => self.monitor(process, blueprint, false).await,
+                    Err(StartError { reason, message }) => {
+                        let notice = format!("{}: not started: {message}", self.key.name);
+                        self.node.notify_once(notice);
                         self.waiting(reason, message);
                         None
                     }
                 },
             };
-            if let Some(order) = self.order_now() {
+            if let Some(order) = self.stop_reason() {
                 return self.finish(order);
             }
             let delay = self.backoff.after(if ended.is_some() {
@@ -105,17 +105,17 @@ impl Supervisor {
                 Duration::ZERO
             });
             if let Some(exit) = ended {
-                self.ended(exit, delay);
+                self.record_exit(exit, delay);
             }
             tokio::select! {
-                order = self.ordered() => return self.finish(order),
+                order = self.stop_requested() => return self.finish(order),
                 () = tokio::time::sleep(delay) => {}
             }
         }
     }
 
     /// Adopts the process that an earlier `up` left running. A process of an earlier pod with the same name is stopped.
-    async fn adopt(&mut self) -> Option<(Process, Blueprint)> {
+    async fn adopt(&mut self) -> Option<(Process, ProcessSpec)> {
         let (mut process, record) = loop {
             match Process::adopt(&self.files).await {
                 Ok(Some(found)) => break found,
@@ -126,13 +126,13 @@ impl Supervisor {
                         .read_record()
                         .is_some_and(|record| record.pod_uid == self.uid)
                     {
-                        self.ended(Exit::Unknown, Duration::ZERO);
+                        self.record_exit(Exit::Unknown, Duration::ZERO);
                     }
                     return None;
                 }
                 Err(error) => {
                     self.waiting("ForeignProcess", error.to_string());
-                    if *self.run.borrow() != Run::Supervise {
+                    if *self.run.borrow() != RunMode::Supervise {
                         return None;
                     }
                 }
@@ -146,14 +146,14 @@ impl Supervisor {
             ));
             // A graceful shutdown would flush to the old paths, which may now belong to another folder.
             process.signal(Signal::KILL);
-            process.ended().await;
+            process.wait().await;
             return None;
         }
         if record.pod_uid != self.uid {
             self.terminate(&mut process).await;
             return None;
         }
-        match lay_out(
+        match prepare_process(
             &self.pod,
             record.program,
             &self.node.dir,
@@ -182,40 +182,41 @@ impl Supervisor {
 
     /// Whether the process's paths and address still belong to this folder. After a move it keeps writing to the old path.
     fn started_here(&self, record: &ProcessRecord) -> bool {
-        let place = record.place.clone();
-        let place = place.or_else(|| self.place_from_environment(record.pid));
+        let place = record.location.clone();
+        let place = place.or_else(|| self.location_from_environment(record.pid));
         place.is_some_and(|place| {
-            is_same(&place.folder, self.files.folder()) && address(&self.pod) == Some(place.address)
+            is_same_dir(&place.folder, self.files.folder())
+                && address(&self.pod) == Some(place.address)
         })
     }
 
     /// The first release did not record where it started a process, but the process's variables say it.
-    fn place_from_environment(&self, pid: u32) -> Option<Place> {
-        let hosts = PathBuf::from(variable(pid, "QUORATE_HOSTS_FILE")?);
+    fn location_from_environment(&self, pid: u32) -> Option<LaunchLocation> {
+        let hosts = PathBuf::from(process_env_var(pid, "QUORATE_HOSTS_FILE")?);
         let dir = StateDir::existing(hosts.parent()?).ok()?;
-        Some(Place {
+        Some(LaunchLocation {
             folder: dir.pod(&self.key.namespace, &self.key.name),
-            address: variable(pid, "QUORATE_BIND_ADDRESS")?
+            address: process_env_var(pid, "QUORATE_BIND_ADDRESS")?
                 .to_str()?
                 .parse()
                 .ok()?,
         })
     }
 
-    fn start(&mut self) -> Result<(Process, Blueprint), NotStarted> {
-        let failed = |reason, error: &dyn std::fmt::Display| NotStarted {
+    fn start(&mut self) -> Result<(Process, ProcessSpec), StartError> {
+        let failed = |reason, error: &dyn std::fmt::Display| StartError {
             reason,
             message: error.to_string(),
         };
         self.node
             .store
-            .check_place()
+            .check_not_moved()
             .map_err(|error| failed("CannotStart", &error))?;
         let program = self
             .node
             .program(&self.pod)
             .map_err(|error| failed("ImageNotFound", &error))?;
-        let blueprint = lay_out(
+        let blueprint = prepare_process(
             &self.pod,
             program,
             &self.node.dir,
@@ -223,23 +224,23 @@ impl Supervisor {
             &self.node.store,
         )
         .map_err(|error| failed("CreateContainerConfigError", &error))?;
-        ports_are_free(&blueprint).map_err(|message| NotStarted {
+        ports_are_free(&blueprint).map_err(|message| StartError {
             reason: "PortInUse",
             message,
         })?;
         self.files.clear_record();
-        self.log_began = std::fs::metadata(self.files.log()).map_or(0, |log| log.len());
+        self.log_start_offset = std::fs::metadata(self.files.log()).map_or(0, |log| log.len());
         let child = spawn(&self.node.launcher, &self.files, &blueprint.launch)
             .map_err(|error| failed("CannotStart", &error))?;
-        let process = Process::of_child(child).map_err(|error| failed("CannotStart", &error))?;
+        let process = Process::from_child(child).map_err(|error| failed("CannotStart", &error))?;
         Ok((process, blueprint))
     }
 
     /// Monitors a process until it exits. Returns `None` if it was told to stop.
-    async fn keep(
+    async fn monitor(
         &mut self,
         mut process: Process,
-        blueprint: Blueprint,
+        blueprint: ProcessSpec,
         adopted: bool,
     ) -> Option<Exit> {
         let known = adopted.then_some(self.report.health);
@@ -261,8 +262,8 @@ impl Supervisor {
                 return Some(self.terminate(&mut process).await);
             }
             tokio::select! {
-                exit = process.ended() => return Some(exit),
-                _ = self.ordered() => {
+                exit = process.wait() => return Some(exit),
+                _ = self.stop_requested() => {
                     drop(prober);
                     self.terminate(&mut process).await;
                     return None;
@@ -275,10 +276,10 @@ impl Supervisor {
     /// Sends SIGTERM, then SIGKILL after the grace period or when `up` is interrupted again.
     async fn terminate(&mut self, process: &mut Process) -> Exit {
         let mut run = self.run.clone();
-        let grace = grace(&self.pod);
+        let grace = grace_period(&self.pod);
         let gentle = process.terminate(grace);
         let hurried = async move {
-            while *run.borrow_and_update() != Run::Kill && run.changed().await.is_ok() {}
+            while *run.borrow_and_update() != RunMode::Kill && run.changed().await.is_ok() {}
         };
         let exit = tokio::select! {
             exit = gentle => Some(exit),
@@ -290,7 +291,7 @@ impl Supervisor {
         }
     }
 
-    fn ended(&mut self, exit: Exit, delay: Duration) {
+    fn record_exit(&mut self, exit: Exit, delay: Duration) {
         self.report.restarts += 1;
         self.report.health = Health {
             started: false,
@@ -305,7 +306,8 @@ impl Supervisor {
         };
         let reason = if code == 0 { "Completed" } else { "Error" };
         // As a kubelet does by the policy FallbackToLogsOnError.
-        let message = (code != 0).then(|| last_words(self.files.log(), self.log_began));
+        let message =
+            (code != 0).then(|| termination_message(self.files.log(), self.log_start_offset));
         self.report.last = Some(json!({ "terminated": {
             "exitCode": code, "signal": signal, "reason": reason, "finishedAt": now(),
             "message": message,
@@ -347,18 +349,18 @@ impl Supervisor {
             });
     }
 
-    fn finish(mut self, order: Order) {
+    fn finish(mut self, order: StopReason) {
         self.node.members.forget(&self.key);
-        if self.node.store.check_place().is_err() {
+        if self.node.store.check_not_moved().is_err() {
             return;
         }
         self.files.clear_record();
         match order {
-            Order::Drain => self.waiting(
+            StopReason::Drain => self.waiting(
                 "Stopped",
                 "`quorate up` ended; the next one starts it again".to_owned(),
             ),
-            Order::Delete => {
+            StopReason::Delete => {
                 let _ = std::fs::remove_dir_all(self.files.folder().join("mounts"));
                 // A conflict or a missing object means that the pod was replaced or deleted.
                 let _ = self.node.store.remove(&self.key, Some(&self.uid));
@@ -366,7 +368,7 @@ impl Supervisor {
         }
     }
 
-    fn order_now(&self) -> Option<Order> {
+    fn stop_reason(&self) -> Option<StopReason> {
         let deleted = match self.node.store.get(&self.key) {
             None => true,
             Some(pod) => {
@@ -375,19 +377,19 @@ impl Supervisor {
             }
         };
         match (deleted, *self.run.borrow()) {
-            (true, _) => Some(Order::Delete),
-            (false, Run::Supervise) => None,
-            (false, Run::Drain | Run::Kill) => Some(Order::Drain),
+            (true, _) => Some(StopReason::Delete),
+            (false, RunMode::Supervise) => None,
+            (false, RunMode::Drain | RunMode::Kill) => Some(StopReason::Drain),
         }
     }
 
-    fn ordered(&self) -> impl Future<Output = Order> + Send + use<'_> {
+    fn stop_requested(&self) -> impl Future<Output = StopReason> + Send + use<'_> {
         let (mut changes, mut run) = (self.changes.clone(), self.run.clone());
         async move {
             loop {
                 changes.mark_unchanged();
                 run.mark_unchanged();
-                if let Some(order) = self.order_now() {
+                if let Some(order) = self.stop_reason() {
                     return order;
                 }
                 tokio::select! {
@@ -400,10 +402,10 @@ impl Supervisor {
 
     /// Updates mounted ConfigMaps and Secrets, as the kubelet does.
     fn refresh_mounts(&self) {
-        if self.node.store.check_place().is_err() {
+        if self.node.store.check_not_moved().is_err() {
             return;
         }
-        let _ = lay_out(
+        let _ = prepare_process(
             &self.pod,
             PathBuf::new(),
             &self.node.dir,
@@ -413,7 +415,7 @@ impl Supervisor {
     }
 }
 
-fn ports_are_free(blueprint: &Blueprint) -> Result<(), String> {
+fn ports_are_free(blueprint: &ProcessSpec) -> Result<(), String> {
     for (name, port) in &blueprint.ports {
         if let Err(error) = std::net::TcpListener::bind((blueprint.address, *port)) {
             return Err(format!(

@@ -12,26 +12,26 @@ use tokio::task::JoinHandle;
 
 use crate::admission::{Outcome, apply};
 use crate::api::serve;
+use crate::controllers::FOLDER_ANNOTATION;
+use crate::folder_identity::{Origin, verify_and_record};
 use crate::images::Images;
 use crate::logs::rotate;
 use crate::network::claim_subnet;
-use crate::node::{Node, Notice, Run};
+use crate::node::{Node, Notice, RunMode};
 use crate::operator::operate;
-use crate::place::{Origin, settle};
-use crate::report::PID_ANNOTATION;
-use crate::resources::Sorts;
-use crate::sets::FOLDER;
+use crate::pod_status::PID_ANNOTATION;
+use crate::resources::ResourceTypes;
 use crate::state_dir::{StateDir, UpLock, io_error};
 use crate::store::{ObjectKey, StoreError, now};
 
 /// How often log sizes are checked.
-const ROTATE_EVERY: Duration = Duration::from_secs(5);
+const ROTATE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The options of `up`.
 #[derive(Debug)]
 pub struct Options {
     /// The resource types that it serves.
-    pub sorts: &'static Sorts,
+    pub types: &'static ResourceTypes,
     /// The state folder.
     pub dir: StateDir,
     /// The mapping from images to binaries.
@@ -49,7 +49,7 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Up {
     node: Arc<Node>,
-    run: watch::Sender<Run>,
+    run: watch::Sender<RunMode>,
     operator: JoinHandle<()>,
     others: Vec<JoinHandle<()>>,
     refused: Vec<String>,
@@ -63,30 +63,30 @@ impl Up {
     /// When the folder is in use or cannot be used, or no document is valid; then nothing was started.
     pub fn start(options: Options) -> anyhow::Result<(Self, mpsc::UnboundedReceiver<Notice>)> {
         let lock = options.dir.lock()?;
-        Self::start_under(lock, options)
+        Self::start_locked(lock, options)
     }
 
     /// Like [`Up::start`], for a caller that already holds the lock.
     ///
     /// # Errors
     /// When the folder cannot be used, or no document is valid; then nothing was started.
-    pub fn start_under(
+    pub fn start_locked(
         lock: UpLock,
         options: Options,
     ) -> anyhow::Result<(Self, mpsc::UnboundedReceiver<Notice>)> {
         let Options {
-            sorts,
+            types: sorts,
             dir,
             images,
             launcher,
             documents,
             allow_copy,
         } = options;
-        let origin = settle(&dir, allow_copy)?;
+        let origin = verify_and_record(&dir, allow_copy)?;
         let subnet = claim_subnet(&dir)?;
         let (notices, received) = mpsc::unbounded_channel();
         let node = Arc::new(Node::new(dir, sorts, images, launcher, subnet, notices)?);
-        for words in node.store.words() {
+        for words in node.store.load_warnings() {
             node.notify(words.clone());
         }
         let root = node.dir.root().display();
@@ -101,8 +101,8 @@ impl Up {
                 original.display()
             )),
         }
-        unlearn(&node)?;
-        place(&node)?;
+        reset_observed_status(&node)?;
+        update_locations(&node)?;
         let refused = admit(&node, &documents);
         anyhow::ensure!(
             documents.is_empty() || refused.len() < documents.len(),
@@ -110,7 +110,7 @@ impl Up {
             refused.join("; ")
         );
         let listener = listen(&node.dir)?;
-        let (run, running) = watch::channel(Run::Supervise);
+        let (run, running) = watch::channel(RunMode::Supervise);
         let operator = tokio::spawn(operate(Arc::clone(&node), running));
         let others = vec![
             tokio::spawn(serve(listener, Arc::clone(&node))),
@@ -142,7 +142,7 @@ impl Up {
     }
 
     /// Starts the shutdown. Members get SIGTERM and their grace periods, or are killed with [`RunMode::Kill`].
-    pub fn order(&self, run: Run) {
+    pub fn shut_down(&self, run: RunMode) {
         self.run.send_replace(run);
     }
 
@@ -150,9 +150,9 @@ impl Up {
     ///
     /// # Errors
     /// If the operator task panicked.
-    pub async fn ended(&mut self) -> anyhow::Result<()> {
+    pub async fn wait(&mut self) -> anyhow::Result<()> {
         (&mut self.operator).await?;
-        if self.gone().is_none() {
+        if self.moved_error().is_none() {
             let _ = std::fs::remove_file(self.node.dir.control_socket());
         }
         Ok(())
@@ -160,15 +160,15 @@ impl Up {
 
     /// An error if the folder has moved. Members must then be killed at once, because they would write to the old path.
     #[must_use]
-    pub fn gone(&self) -> Option<String> {
-        let gone = self.node.store.check_place().err();
+    pub fn moved_error(&self) -> Option<String> {
+        let gone = self.node.store.check_not_moved().err();
         gone.map(|error| error.to_string())
     }
 
     /// An error if no pod is Ready and one is blocked permanently, by a missing binary or a used port. A missing Secret does not
     /// count, because it can still be applied.
     #[must_use]
-    pub fn hopeless(&self) -> Option<String> {
+    pub fn fatal_start_error(&self) -> Option<String> {
         let pods = self.node.store.list("pods", None);
         let waiting = |pod: &Value| {
             let waiting = &pod["status"]["containerStatuses"][0]["state"]["waiting"];
@@ -223,12 +223,12 @@ fn admit(node: &Node, documents: &[Value]) -> Vec<String> {
 }
 
 /// Clears the status that an earlier `up` observed, because members may have exited since.
-fn unlearn(node: &Node) -> Result<(), StoreError> {
+fn reset_observed_status(node: &Node) -> Result<(), StoreError> {
     for (sort, resource) in node.resources() {
         let key = ObjectKey::of(&sort.plural, &resource)?;
         node.store.edit(&key, None, None, |resource| {
             if resource["status"].is_object() {
-                resource["status"] = sort.unlearned(&resource["status"]);
+                resource["status"] = sort.without_observations(&resource["status"]);
             }
             if let Some(status) = resource["status"].as_object_mut() {
                 let conditions = status.get_mut("conditions").and_then(Value::as_array_mut);
@@ -256,12 +256,12 @@ fn unlearn(node: &Node) -> Result<(), StoreError> {
 }
 
 /// Updates the paths of claims and the addresses of pods. The folder may have moved or lost its subnet.
-fn place(node: &Node) -> anyhow::Result<()> {
+fn update_locations(node: &Node) -> anyhow::Result<()> {
     for claim in node.store.list("persistentvolumeclaims", None) {
         let key = ObjectKey::of("persistentvolumeclaims", &claim)?;
         let folder = json!(node.dir.volume(&key.namespace, &key.name));
         node.store.edit(&key, None, None, |claim| {
-            claim["metadata"]["annotations"][FOLDER] = folder;
+            claim["metadata"]["annotations"][FOLDER_ANNOTATION] = folder;
         })?;
     }
     for pod in node.store.list("pods", None) {
@@ -297,7 +297,7 @@ fn listen(dir: &StateDir) -> anyhow::Result<UnixListener> {
 
 async fn rotate_logs(node: Arc<Node>) {
     loop {
-        tokio::time::sleep(ROTATE_EVERY).await;
+        tokio::time::sleep(ROTATE_INTERVAL).await;
         for pod in node.store.list("pods", None) {
             let Ok(key) = ObjectKey::of("pods", &pod) else {
                 continue;

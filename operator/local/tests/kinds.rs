@@ -17,8 +17,10 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use fastrand::Rng;
-use quorate_local::{Images, Node, ObjectKey, Options, Run, Sorts, StateDir, Up, become_member};
-use quorate_plan::testing::{self, Members};
+use quorate_local::{
+    Images, Node, ObjectKey, Options, ResourceTypes, RunMode, StateDir, Up, exec_member,
+};
+use quorate_plan::testing::{self, FakeMembers};
 use quorate_plan::{APP, AnyKind};
 use quorate_wire::GroupRequest;
 use serde_json::{Value, json};
@@ -36,14 +38,14 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Where members listen for the operator and for probes.
 const PORTS: [u16; 2] = [7072, 7073];
 
-static SORTS: LazyLock<Sorts> = LazyLock::new(|| Sorts::of(&testing::KINDS));
+static SORTS: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(&testing::KINDS));
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
     if let [_, launch, folder] = arguments.as_slice()
         && launch == LAUNCH
     {
-        let (code, words) = become_member(Path::new(folder));
+        let (code, words) = exec_member(Path::new(folder));
         eprintln!("{words}");
         std::process::exit(code);
     }
@@ -63,7 +65,7 @@ async fn a_host_runs_the_kinds_that_it_is_given() {
         json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
     };
     let (mut up, _notices) = Up::start(Options {
-        sorts: &SORTS,
+        types: &SORTS,
         dir: StateDir::create(&folder.path().join("state")).unwrap(),
         images: Images::new(BTreeMap::new(), Some(programs), OsString::new()),
         launcher: vec![std::env::current_exe().unwrap(), LAUNCH.into()],
@@ -88,8 +90,8 @@ async fn a_host_runs_the_kinds_that_it_is_given() {
         upgraded.unwrap();
     }
     world.until_all_run(up.node(), "2").await;
-    up.order(Run::Kill);
-    up.ended().await.unwrap();
+    up.shut_down(RunMode::Kill);
+    up.wait().await.unwrap();
 }
 
 fn write_program(path: &Path) {
@@ -107,7 +109,7 @@ fn text(value: &Value) -> String {
 }
 
 /// The fake members of a resource, shared with their HTTP servers.
-type Shared = Arc<Mutex<Members>>;
+type Shared = Arc<Mutex<FakeMembers>>;
 
 /// The fake members of all resources.
 #[derive(Default)]
@@ -146,13 +148,17 @@ impl World {
 
     /// Starts and stops fake members to match the pods' processes, and advances their group's clock.
     async fn step(&mut self, node: &Node, kind: &'static dyn AnyKind) {
-        let members = self.members.entry(kind.marks().app).or_insert_with(|| {
-            let resource = node.store.get(&key(kind)).unwrap();
-            let cluster = text(&resource["metadata"]["uid"]);
-            let mut made = Members::new(kind, kind.example().voters, "default", NAME, &cluster);
-            made.group.is_idle = true;
-            Arc::new(Mutex::new(made))
-        });
+        let members = self
+            .members
+            .entry(kind.kind_names().app)
+            .or_insert_with(|| {
+                let resource = node.store.get(&key(kind)).unwrap();
+                let cluster = text(&resource["metadata"]["uid"]);
+                let mut made =
+                    FakeMembers::new(kind, kind.example().voters, "default", NAME, &cluster);
+                made.group.is_idle = true;
+                Arc::new(Mutex::new(made))
+            });
         let running = running(node, kind);
         let before: Vec<_> = members.lock().unwrap().running().cloned().collect();
         for pod in before {
@@ -189,7 +195,7 @@ fn running(node: &Node, kind: &dyn AnyKind) -> BTreeMap<String, Value> {
     let mut pods = node.store.list("pods", None);
     pods.retain(|pod| {
         let state = &pod["status"]["containerStatuses"][0]["state"];
-        pod["metadata"]["labels"][APP] == kind.marks().app && state["running"].is_object()
+        pod["metadata"]["labels"][APP] == kind.kind_names().app && state["running"].is_object()
     });
     let named = pods
         .into_iter()
@@ -213,8 +219,14 @@ async fn serve(members: &Shared, pod: &str, address: IpAddr) -> JoinSet<()> {
     answers
 }
 
-fn answer(members: &mut Members, pod: &str, method: &Method, path: &str, body: &[u8]) -> Response {
-    let Some(document) = members.document(pod) else {
+fn answer(
+    members: &mut FakeMembers,
+    pod: &str,
+    method: &Method,
+    path: &str,
+    body: &[u8],
+) -> Response {
+    let Some(document) = members.status(pod) else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     match (method, path) {
@@ -227,11 +239,11 @@ fn answer(members: &mut Members, pod: &str, method: &Method, path: &str, body: &
                 path.trim_start_matches("/admin/"),
                 serde_json::from_slice(body).unwrap(),
             );
-            let Some(request) = GroupRequest::read(path, &body) else {
-                assert!(members.tell(path, &body), "{path}");
+            let Some(request) = GroupRequest::parse(path, &body) else {
+                assert!(members.handle_kind_request(path, &body), "{path}");
                 return Json(json!({})).into_response();
             };
-            match members.ask(pod, &request) {
+            match members.handle_request(pod, &request) {
                 Ok(()) => Json(json!({})).into_response(),
                 Err(refused) => (StatusCode::CONFLICT, format!("{refused:?}")).into_response(),
             }

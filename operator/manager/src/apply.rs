@@ -7,14 +7,14 @@ use kube::api::{
     Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
 };
 use kube::{Client, Error};
-use quorate_engine::Failure;
+use quorate_engine::HostError;
 use quorate_plan::Object;
 use serde_json::{Value, json};
 
-use crate::OBJECTS;
+use crate::OBJECTS_MANAGER;
 
 /// How often taking over the fields of a new object is attempted on conflicts.
-const ADOPTIONS: usize = 3;
+const MAX_ADOPT_ATTEMPTS: usize = 3;
 
 /// The requests for one object.
 pub(crate) struct Applier {
@@ -45,15 +45,15 @@ impl Applier {
     }
 
     /// Creates the object. Returns `None` if it already exists.
-    pub async fn create(&self, object: &Value) -> Result<Option<Value>, Failure> {
+    pub async fn create(&self, object: &Value) -> Result<Option<Value>, HostError> {
         let object: DynamicObject = serde_json::from_value(object.clone())
-            .map_err(|error| Failure::Unavailable(error.to_string()))?;
+            .map_err(|error| HostError::Unavailable(error.to_string()))?;
         let params = PostParams {
-            field_manager: Some(OBJECTS.to_owned()),
+            field_manager: Some(OBJECTS_MANAGER.to_owned()),
             ..PostParams::default()
         };
         match self.api.create(&params, &object).await {
-            Ok(made) => self.adopt_made(self.value(made)?).await.map(Some),
+            Ok(created) => self.adopt_created(self.value(created)?).await.map(Some),
             Err(Error::Api(status)) if status.is_already_exists() => Ok(None),
             Err(error) => Err(self.failure(error)),
         }
@@ -61,20 +61,20 @@ impl Applier {
 
     /// Retries on conflicts, which controllers cause by writing the status at once. Failing here would lose the reason for the
     /// creation.
-    async fn adopt_made(&self, mut made: Value) -> Result<Value, Failure> {
-        for _ in 0..ADOPTIONS {
-            match self.adopt(&made).await {
-                Err(Failure::Conflict(_)) => {
-                    made = self.read().await?.ok_or_else(|| self.conflict())?;
+    async fn adopt_created(&self, mut created: Value) -> Result<Value, HostError> {
+        for _ in 0..MAX_ADOPT_ATTEMPTS {
+            match self.adopt(&created).await {
+                Err(HostError::Conflict(_)) => {
+                    created = self.read().await?.ok_or_else(|| self.conflict())?;
                 }
                 settled => return settled,
             }
         }
-        self.adopt(&made).await
+        self.adopt(&created).await
     }
 
     /// Reads the live object with a list request, so that the operator needs no `get` permission.
-    pub async fn read(&self) -> Result<Option<Value>, Failure> {
+    pub async fn read(&self) -> Result<Option<Value>, HostError> {
         let params = ListParams::default().fields(&format!("metadata.name={}", self.name));
         let found = self.api.list(&params).await;
         let mut found = found.map_err(|error| self.failure(error))?.items;
@@ -88,15 +88,15 @@ impl Applier {
     }
 
     /// The result of a server-side dry run; `None` if an external change makes the apply invalid.
-    pub async fn try_out(
+    pub async fn dry_run(
         &self,
         mut applied: Value,
-        living: &Value,
-    ) -> Result<Option<Object>, Failure> {
+        live: &Value,
+    ) -> Result<Option<Object>, HostError> {
         // Only for the exact object that was compared.
-        applied["metadata"]["resourceVersion"] = living["metadata"]["resourceVersion"].clone();
-        let params = PatchParams::apply(OBJECTS).force().dry_run();
-        match self.patch(applied, living, params).await {
+        applied["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
+        let params = PatchParams::apply(OBJECTS_MANAGER).force().dry_run();
+        match self.patch(applied, live, params).await {
             Ok(object) => self.object(self.value(object)?).map(Some),
             Err(Error::Api(refused)) if refused.is_invalid() => Ok(None),
             Err(error) => Err(self.failure(error)),
@@ -104,24 +104,24 @@ impl Applier {
     }
 
     /// Applies the desired state to the live object.
-    pub async fn change(&self, wanted: &Value, living: &Value) -> Result<Value, Failure> {
-        let apply = || PatchParams::apply(OBJECTS).force();
+    pub async fn apply(&self, wanted: &Value, live: &Value) -> Result<Value, HostError> {
+        let apply = || PatchParams::apply(OBJECTS_MANAGER).force();
         // An operator that was killed right after creating the object has not converted its managed fields.
-        let living = self.adopt(living).await?;
-        let mut applied = self.patch(wanted.clone(), &living, apply()).await;
+        let live = self.adopt(live).await?;
+        let mut applied = self.patch(wanted.clone(), &live, apply()).await;
         if let Err(Error::Api(refused)) = &applied
             && refused.is_invalid()
-            && let Some(reset) = reset(wanted, &living)
+            && let Some(reset) = reset(wanted, &live)
         {
             let params = PatchParams {
-                field_manager: Some(OBJECTS.to_owned()),
+                field_manager: Some(OBJECTS_MANAGER.to_owned()),
                 ..PatchParams::default()
             };
             let reset = Patch::Merge(reset);
             let reset = self.api.patch(&self.name, &params, &reset).await;
-            let living = self.value(reset.map_err(|error| self.failure(error))?)?;
-            let living = self.adopt(&living).await?;
-            applied = self.patch(wanted.clone(), &living, apply()).await;
+            let live = self.value(reset.map_err(|error| self.failure(error))?)?;
+            let live = self.adopt(&live).await?;
+            applied = self.patch(wanted.clone(), &live, apply()).await;
         }
         self.value(applied.map_err(|error| self.failure(error))?)
     }
@@ -129,12 +129,12 @@ impl Applier {
     async fn patch(
         &self,
         mut wanted: Value,
-        living: &Value,
+        live: &Value,
         params: PatchParams,
     ) -> Result<DynamicObject, Error> {
-        wanted["metadata"]["uid"] = living["metadata"]["uid"].clone();
+        wanted["metadata"]["uid"] = live["metadata"]["uid"].clone();
         if self.kind == "StatefulSet" {
-            wanted["metadata"]["resourceVersion"] = living["metadata"]["resourceVersion"].clone();
+            wanted["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
         }
         self.api
             .patch(&self.name, &params, &Patch::Apply(&wanted))
@@ -143,23 +143,23 @@ impl Applier {
 
     /// Converts our managed fields from the create into an apply entry. Otherwise a field that we stop applying would remain,
     /// still owned by the create.
-    async fn adopt(&self, made: &Value) -> Result<Value, Failure> {
-        let Some(at) = created_by_us(made) else {
-            return Ok(made.clone());
+    async fn adopt(&self, created: &Value) -> Result<Value, HostError> {
+        let Some(at) = created_by_us(created) else {
+            return Ok(created.clone());
         };
-        let mut managed = made["metadata"]["managedFields"].clone();
+        let mut managed = created["metadata"]["managedFields"].clone();
         match managed.as_array_mut() {
             // The fields that a reset wrote are about to be applied too.
             Some(entries) if entries.iter().any(is_our_apply) => drop(entries.remove(at)),
             _ => managed[at]["operation"] = json!("Apply"),
         }
         let patch = json!({ "metadata": {
-            "uid": made["metadata"]["uid"],
-            "resourceVersion": made["metadata"]["resourceVersion"],
+            "uid": created["metadata"]["uid"],
+            "resourceVersion": created["metadata"]["resourceVersion"],
             "managedFields": managed,
         }});
         let params = PatchParams {
-            field_manager: Some(OBJECTS.to_owned()),
+            field_manager: Some(OBJECTS_MANAGER.to_owned()),
             ..PatchParams::default()
         };
         let adopted = self
@@ -170,22 +170,22 @@ impl Applier {
     }
 
     /// Parses the JSON into a typed object.
-    pub fn object(&self, object: Value) -> Result<Object, Failure> {
+    pub fn object(&self, object: Value) -> Result<Object, HostError> {
         let (kind, name) = (self.kind, &self.name);
         Object::of(object)
-            .ok_or_else(|| Failure::Unavailable(format!("{kind} {name} cannot be read back")))
+            .ok_or_else(|| HostError::Unavailable(format!("{kind} {name} cannot be read back")))
     }
 
-    fn value(&self, object: DynamicObject) -> Result<Value, Failure> {
-        serde_json::to_value(object).map_err(|error| Failure::Unavailable(error.to_string()))
+    fn value(&self, object: DynamicObject) -> Result<Value, HostError> {
+        serde_json::to_value(object).map_err(|error| HostError::Unavailable(error.to_string()))
     }
 
     /// The failure for a concurrent change.
-    pub fn conflict(&self) -> Failure {
-        Failure::Conflict(format!("{} {}", self.kind, self.name))
+    pub fn conflict(&self) -> HostError {
+        HostError::Conflict(format!("{} {}", self.kind, self.name))
     }
 
-    fn failure(&self, error: Error) -> Failure {
+    fn failure(&self, error: Error) -> HostError {
         failure(&format!("{} {}", self.kind, self.name), error)
     }
 }
@@ -193,11 +193,11 @@ impl Applier {
 /// A merge patch that undoes external changes which make our apply invalid. An apply keeps foreign list items and mutually
 /// exclusive fields. This patch replaces our lists, removes foreign fields and clears their ownership, so that an apply can
 /// follow.
-fn reset(wanted: &Value, living: &Value) -> Option<Value> {
-    let managed = living["metadata"]["managedFields"].as_array()?;
+fn reset(wanted: &Value, live: &Value) -> Option<Value> {
+    let managed = live["metadata"]["managedFields"].as_array()?;
     let foreign: Vec<&Value> = managed
         .iter()
-        .filter(|entry| entry["manager"] != OBJECTS && entry["subresource"].is_null())
+        .filter(|entry| entry["manager"] != OBJECTS_MANAGER && entry["subresource"].is_null())
         .collect();
     // With no entry, the next apply would share every field with a placeholder manager forever.
     if foreign.is_empty() || !managed.iter().any(is_our_apply) {
@@ -213,7 +213,7 @@ fn reset(wanted: &Value, living: &Value) -> Option<Value> {
             }
         }
     }
-    let metadata = &living["metadata"];
+    let metadata = &live["metadata"];
     patch["metadata"]["uid"] = metadata["uid"].clone();
     patch["metadata"]["resourceVersion"] = metadata["resourceVersion"].clone();
     let ours = managed.iter().filter(|entry| is_our_apply(entry));
@@ -222,7 +222,7 @@ fn reset(wanted: &Value, living: &Value) -> Option<Value> {
 }
 
 fn is_our_apply(entry: &Value) -> bool {
-    entry["manager"] == OBJECTS && entry["operation"] == "Apply"
+    entry["manager"] == OBJECTS_MANAGER && entry["operation"] == "Apply"
 }
 
 /// The index of the `managedFields` entry from our create request.
@@ -230,20 +230,20 @@ pub(crate) fn created_by_us(object: &Value) -> Option<usize> {
     let managed = object["metadata"]["managedFields"].as_array()?;
     managed
         .iter()
-        .position(|entry| entry["manager"] == OBJECTS && entry["operation"] == "Update")
+        .position(|entry| entry["manager"] == OBJECTS_MANAGER && entry["operation"] == "Update")
 }
 
 /// Converts an API error to the engine's failure type.
-pub(crate) fn failure(what: &str, error: Error) -> Failure {
+pub(crate) fn failure(what: &str, error: Error) -> HostError {
     match error {
         Error::Api(status) if status.is_conflict() || status.is_not_found() => {
-            Failure::Conflict(what.to_owned())
+            HostError::Conflict(what.to_owned())
         }
         Error::Api(status) if status.is_forbidden() || status.is_invalid() => {
-            Failure::Denied(format!("{what}: {}", status.message))
+            HostError::Denied(format!("{what}: {}", status.message))
         }
-        Error::Api(status) => Failure::Unavailable(format!("{what}: {}", status.message)),
-        error => Failure::Unavailable(format!("{what}: {error}")),
+        Error::Api(status) => HostError::Unavailable(format!("{what}: {}", status.message)),
+        error => HostError::Unavailable(format!("{what}: {error}")),
     }
 }
 
@@ -252,10 +252,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_set_is_taken_away_and_what_nobody_owns_stays() {
-        let ours = json!({ "manager": OBJECTS, "operation": "Apply" });
+    fn reset_removes_foreign_fields_and_keeps_unowned_ones() {
+        let ours = json!({ "manager": OBJECTS_MANAGER, "operation": "Apply" });
         let wanted = json!({ "metadata": { "name": "a" }, "spec": { "maxUnavailable": 1 } });
-        let living = |entry: Value| {
+        let live = |entry: Value| {
             json!({ "metadata": {
                 "uid": "u", "resourceVersion": "7", "managedFields": [ours, entry],
             }})
@@ -263,17 +263,17 @@ mod tests {
         let edited = json!({ "manager": "kubectl", "fieldsV1": { "f:spec": {
             "f:minAvailable": {}, "f:maxUnavailable": {},
         }}});
-        let patch = reset(&wanted, &living(edited)).unwrap();
+        let patch = reset(&wanted, &live(edited)).unwrap();
         let spec = json!({ "maxUnavailable": 1, "minAvailable": null });
         assert_eq!(patch["spec"], spec);
         assert_eq!(patch["metadata"]["resourceVersion"], "7");
         assert_eq!(patch["metadata"]["managedFields"], json!([ours]));
         let controller = json!({ "manager": "kube-controller-manager", "subresource": "status" });
-        assert_eq!(reset(&wanted, &living(controller)), None);
+        assert_eq!(reset(&wanted, &live(controller)), None);
     }
 
     #[test]
-    fn only_our_own_creation_is_made_an_apply() {
+    fn only_our_own_create_entry_is_converted() {
         let entry =
             |manager: &str, operation: &str| json!({ "manager": manager, "operation": operation });
         let object = |entries: Vec<Value>| json!({ "metadata": { "managedFields": entries } });
@@ -281,8 +281,14 @@ mod tests {
             created_by_us(&object(vec![entry("kubectl", "Update")])),
             None
         );
-        assert_eq!(created_by_us(&object(vec![entry(OBJECTS, "Apply")])), None);
-        let both = object(vec![entry("kubectl", "Update"), entry(OBJECTS, "Update")]);
+        assert_eq!(
+            created_by_us(&object(vec![entry(OBJECTS_MANAGER, "Apply")])),
+            None
+        );
+        let both = object(vec![
+            entry("kubectl", "Update"),
+            entry(OBJECTS_MANAGER, "Update"),
+        ]);
         assert_eq!(created_by_us(&both), Some(1));
     }
 }

@@ -3,9 +3,9 @@
 use std::future;
 use std::time::Duration;
 
-use quorate_client::{Answers, Prometheus};
+use quorate_client::{Prometheus, QueryCache};
 use quorate_engine::Key;
-use quorate_plan::Budget;
+use quorate_plan::ErrorBudget;
 use quorate_plan::slo::{BUDGETS, budget};
 
 use crate::settings::FailurePolicy;
@@ -17,12 +17,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) struct Budgets {
     prometheus: Option<Prometheus>,
     policy: FailurePolicy,
-    answers: Answers,
+    answers: QueryCache,
 }
 
 impl Budgets {
     pub fn new(prometheus: Option<Prometheus>, policy: FailurePolicy) -> Self {
-        let answers = Answers::default();
+        let answers = QueryCache::default();
         if prometheus.is_some() {
             answers.enable();
         }
@@ -34,7 +34,7 @@ impl Budgets {
     }
 
     /// The budget of a resource; `kind` is as in a manifest.
-    pub fn of(&self, kind: &str, key: &Key) -> Option<Budget> {
+    pub fn of(&self, kind: &str, key: &Key) -> Option<ErrorBudget> {
         self.answers.read(|results, is_complete| {
             let is_trusted = is_complete || self.policy == FailurePolicy::Ignore;
             budget(kind, &key.namespace, &key.name, results, is_trusted)
@@ -48,7 +48,7 @@ impl Budgets {
         };
         let report = |problem: &str| tracing::warn!(problem, "cannot read error budgets");
         self.answers
-            .keep(prometheus, &BUDGETS, POLL_INTERVAL, report)
+            .refresh_forever(prometheus, &BUDGETS, POLL_INTERVAL, report)
             .await;
     }
 }
@@ -83,9 +83,9 @@ mod tests {
     fn without_an_answer_the_budget_is_unknown_unless_failures_are_ignored() {
         let of = |prometheus, policy| Budgets::new(prometheus, policy).of("Cache", &key("demo"));
         let silent = || Some(Prometheus::default());
-        let unknown = Budget {
-            left: None,
-            burns: None,
+        let unknown = ErrorBudget {
+            remaining: None,
+            is_burning: None,
         };
         assert_eq!(of(silent(), FailurePolicy::Fail), Some(unknown));
         assert_eq!(of(silent(), FailurePolicy::Ignore), None);
@@ -126,7 +126,7 @@ mod tests {
         let of = |name| {
             budgets
                 .of("Cache", &key(name))
-                .map(|budget| (budget.left, budget.burns))
+                .map(|budget| (budget.remaining, budget.is_burning))
         };
         let begun = Instant::now();
         while of("only-paging") != Some((None, Some(true))) {

@@ -21,19 +21,19 @@ use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
 use quorate_engine::Key;
-use quorate_plan::slo::RulesAs;
+use quorate_plan::slo::RulesFormat;
 use quorate_plan::{AnalysisRun, AnyKind, Object, PrometheusRule};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::neighbours::Neighbours;
+use crate::integrations::Integrations;
 use crate::packed::{Owner, Packed};
 
 /// Selects all objects that the operator manages, including claims and pods.
-const OURS: &str = "app.kubernetes.io/managed-by=quorate";
+const MANAGED_SELECTOR: &str = "app.kubernetes.io/managed-by=quorate";
 
 /// A stream of the resources whose objects changed.
-pub(crate) type Touched = SelectAll<Pin<Box<dyn Stream<Item = Owner> + Send>>>;
+pub(crate) type ChangedOwners = SelectAll<Pin<Box<dyn Stream<Item = Owner> + Send>>>;
 
 /// The caches of what resources own.
 #[derive(Clone, Debug)]
@@ -55,21 +55,21 @@ pub(crate) struct Caches {
 impl Caches {
     /// Starts the caches. They are updated while the returned stream is polled; it yields the owners of changed or deleted
     /// objects.
-    pub fn keep(
+    pub fn start(
         client: &Client,
         namespace: Option<&str>,
-        neighbours: Neighbours,
-    ) -> (Self, Touched) {
-        let mut touched = Touched::new();
-        let rules = (neighbours.rules_as == RulesAs::PrometheusRule)
+        neighbours: Integrations,
+    ) -> (Self, ChangedOwners) {
+        let mut touched = ChangedOwners::new();
+        let rules = (neighbours.rules_as == RulesFormat::PrometheusRule)
             .then(|| cache(client, namespace, |_| {}, &mut touched));
         let analyses = neighbours
             .analyses
-            .then(|| cache(client, namespace, lean, &mut touched));
+            .then(|| cache(client, namespace, strip_managed_fields, &mut touched));
         let caches = Self {
             stateful_sets: cache(client, namespace, |_| {}, &mut touched),
-            pods: cache(client, namespace, lean, &mut touched),
-            claims: cache(client, namespace, lean, &mut touched),
+            pods: cache(client, namespace, strip_managed_fields, &mut touched),
+            claims: cache(client, namespace, strip_managed_fields, &mut touched),
             service_accounts: cache(client, namespace, |_| {}, &mut touched),
             config_maps: cache(client, namespace, |_| {}, &mut touched),
             services: cache(client, namespace, |_| {}, &mut touched),
@@ -82,7 +82,7 @@ impl Caches {
     }
 
     /// Waits for each cache's initial sync.
-    pub async fn filled(&self) {
+    pub async fn wait_until_synced(&self) {
         // A dropped writer stops the operator elsewhere.
         let _ = futures::join!(
             self.stateful_sets.store.wait_until_ready(),
@@ -245,7 +245,7 @@ fn pack<K: Resource + Serialize>(event: Event<K>) -> Event<Packed> {
 }
 
 /// Drops `managedFields`, which are half of a pod's size and needed only for objects that we apply.
-fn lean<K: Resource>(object: &mut K) {
+fn strip_managed_fields<K: Resource>(object: &mut K) {
     object.meta_mut().managed_fields = None;
 }
 
@@ -253,7 +253,7 @@ fn cache<K>(
     client: &Client,
     namespace: Option<&str>,
     trim: fn(&mut K),
-    touched: &mut Touched,
+    touched: &mut ChangedOwners,
 ) -> Cache<K>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -272,7 +272,7 @@ where
     let (store, writer) = kube::runtime::reflector::store();
     let cache = Cache::new(store);
     let index = cache.clone();
-    let config = watcher::Config::default().labels(OURS);
+    let config = watcher::Config::default().labels(MANAGED_SELECTOR);
     let events = watcher(api, config).default_backoff().modify(trim);
     let events = reflector(writer, events.map_ok(pack)).inspect_ok(move |event| index.index(event));
     let owners = changed(events).filter_map(|object| future::ready(object.owner));
@@ -295,10 +295,12 @@ pub(crate) fn resources(
     let writer = Writer::new(resource.clone());
     let store = writer.as_reader();
     let events = watcher(api, watcher::Config::default()).default_backoff();
-    let keys = changed(events.modify(lean).reflect(writer)).filter_map(|object: DynamicObject| {
-        let name = object.metadata.namespace.zip(object.metadata.name);
-        future::ready(name.map(|(namespace, name)| Key { namespace, name }))
-    });
+    let keys = changed(events.modify(strip_managed_fields).reflect(writer)).filter_map(
+        |object: DynamicObject| {
+            let name = object.metadata.namespace.zip(object.metadata.name);
+            future::ready(name.map(|(namespace, name)| Key { namespace, name }))
+        },
+    );
     (store, resource, keys)
 }
 
@@ -357,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_has_what_the_store_has_of_it() {
+    fn the_owner_index_matches_the_store() {
         let (store, mut writer) = kube::runtime::reflector::store();
         let cache = Cache::<Pod>::new(store);
         let mut see = |event: Event<Pod>| {

@@ -7,7 +7,7 @@ use kube::{Api, Client};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::lease::{Step, Term, Watch, released};
+use crate::lease::{LeaseObserver, LeaseTiming, Step, released};
 
 /// The lease's name.
 pub(crate) const NAME: &str = "quorate-operator";
@@ -15,31 +15,36 @@ pub(crate) const NAME: &str = "quorate-operator";
 /// One operator's part in the election.
 pub(crate) struct Election {
     leases: Api<Lease>,
-    me: String,
-    term: Term,
-    watch: Watch,
+    identity: String,
+    term: LeaseTiming,
+    watch: LeaseObserver,
     begun: (Timestamp, Instant),
     /// When the last successful attempt started. Other operators count the lease duration from a later moment.
     renewed: Instant,
 }
 
 impl Election {
-    pub fn new(client: Client, namespace: &str, me: &str, term: Term) -> Self {
+    pub fn new(client: Client, namespace: &str, me: &str, term: LeaseTiming) -> Self {
         Self {
             leases: Api::namespaced(client, namespace),
-            me: me.to_owned(),
+            identity: me.to_owned(),
             term,
-            watch: Watch::new(term),
+            watch: LeaseObserver::new(term),
             begun: (Timestamp::now(), Instant::now()),
             renewed: Instant::now(),
         }
     }
 
     /// Waits until this operator holds the lease. `alive` gets the time of every successful attempt.
-    pub async fn win(&mut self, alive: &watch::Sender<Option<Instant>>) {
+    pub async fn acquire(&mut self, alive: &watch::Sender<Option<Instant>>) {
         loop {
             let started = Instant::now();
-            match timeout_at(self.attempt_deadline(started), self.turn(false)).await {
+            match timeout_at(
+                self.attempt_deadline(started),
+                self.try_acquire_or_renew(false),
+            )
+            .await
+            {
                 Ok(Ok(holds)) => {
                     alive.send_replace(Some(Instant::now()));
                     if holds == Some(true) {
@@ -52,7 +57,7 @@ impl Election {
                 }
                 Err(_) => tracing::warn!(lease = NAME, "a request for the lease timed out"),
             }
-            sleep_until(started + self.term.period()).await;
+            sleep_until(started + self.term.retry_period()).await;
         }
     }
 
@@ -60,14 +65,14 @@ impl Election {
     pub async fn hold(&mut self, alive: &watch::Sender<Option<Instant>>) {
         let mut started = self.renewed;
         loop {
-            let deadline = self.renewed + self.term.deadline();
-            sleep_until(deadline.min(started + self.term.period())).await;
+            let deadline = self.renewed + self.term.renew_deadline();
+            sleep_until(deadline.min(started + self.term.retry_period())).await;
             started = Instant::now();
             if started >= deadline {
                 return;
             }
             let limit = deadline.min(self.attempt_deadline(started));
-            match timeout_at(limit, self.turn(true)).await {
+            match timeout_at(limit, self.try_acquire_or_renew(true)).await {
                 Ok(Ok(Some(true))) => {
                     self.renewed = started;
                     alive.send_replace(Some(Instant::now()));
@@ -87,7 +92,7 @@ impl Election {
 
     /// One attempt may take half the renew deadline, so a dead connection leaves time for another.
     fn attempt_deadline(&self, started: Instant) -> Instant {
-        started + self.term.deadline() / 2
+        started + self.term.renew_deadline() / 2
     }
 
     /// Releases the lease, so that a standby can take over at once.
@@ -96,7 +101,7 @@ impl Election {
             return Ok(());
         };
         let spec = lease.spec.take().unwrap_or_default();
-        if spec.holder_identity.as_deref() != Some(&self.me) {
+        if spec.holder_identity.as_deref() != Some(&self.identity) {
             return Ok(());
         }
         lease.spec = Some(released(&spec));
@@ -107,11 +112,13 @@ impl Election {
     }
 
     /// Reads the lease and acts on it. Returns whether we hold it, or `None` if only the next read can tell.
-    async fn turn(&mut self, works: bool) -> kube::Result<Option<bool>> {
+    async fn try_acquire_or_renew(&mut self, is_leader: bool) -> kube::Result<Option<bool>> {
         let lease = self.leases.get_opt(NAME).await?;
         // Setting the wall clock must not make a lease look older.
         let now = self.begun.0 + self.begun.1.elapsed();
-        let step = self.watch.step(lease.as_ref(), &self.me, works, now);
+        let step = self
+            .watch
+            .step(lease.as_ref(), &self.identity, is_leader, now);
         let params = PostParams::default();
         let written = match step {
             Step::Wait => return Ok(Some(false)),
@@ -178,8 +185,8 @@ mod tests {
             }
         });
         let client = Client::new(server, "default");
-        let mut election = Election::new(client, "default", "me", Term::of(seconds));
-        election.win(&watch::channel(None).0).await;
+        let mut election = Election::new(client, "default", "me", LeaseTiming::of(seconds));
+        election.acquire(&watch::channel(None).0).await;
         election
     }
 

@@ -12,7 +12,7 @@ use quorate_plan::Event;
 use serde_json::json;
 
 /// The API takes notes of 1024 bytes; a character has four at most.
-const LONGEST_NOTE: usize = 1024 / 4;
+const MAX_NOTE_CHARS: usize = 1024 / 4;
 
 /// The event recorder of this operator instance.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ pub(crate) struct Reporter {
 
 impl Reporter {
     /// Emits an event about a resource.
-    pub async fn tell(&self, about: &ObjectReference, event: &Event) -> Result<(), Error> {
+    pub async fn emit(&self, about: &ObjectReference, event: &Event) -> Result<(), Error> {
         let namespace = about.namespace.as_deref().unwrap_or("default");
         let events: Api<KubeEvent> = Api::namespaced(self.client.clone(), namespace);
         let told = self.event(about, event, Timestamp::now());
@@ -45,7 +45,7 @@ impl Reporter {
     }
 
     fn event(&self, about: &ObjectReference, event: &Event, now: Timestamp) -> KubeEvent {
-        let note: String = event.message.chars().take(LONGEST_NOTE).collect();
+        let note: String = event.message.chars().take(MAX_NOTE_CHARS).collect();
         let mut told = KubeEvent {
             action: Some("Reconcile".to_owned()),
             event_time: Some(MicroTime(now)),

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::metrics::Metrics;
 
 /// The lease is read at least every 15 s. After this long without a read, the process is hung or cannot reach the API server.
-const PATIENCE: Duration = Duration::from_secs(30);
+const MAX_LEASE_READ_AGE: Duration = Duration::from_secs(30);
 
 /// The state that the health listener reports.
 #[derive(Clone, Debug)]
@@ -46,7 +46,7 @@ async fn livez() -> &'static str {
 async fn readyz(State(health): State<Health>) -> (StatusCode, &'static str) {
     let looked = *health.alive.borrow();
     match looked {
-        Some(at) if at.elapsed() < PATIENCE => (StatusCode::OK, "ok\n"),
+        Some(at) if at.elapsed() < MAX_LEASE_READ_AGE => (StatusCode::OK, "ok\n"),
         Some(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
             "the lease was not seen for 30 s: is the API server reachable?\n",

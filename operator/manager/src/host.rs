@@ -14,8 +14,8 @@ use kube::api::{
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Client, Error, Resource};
 use quorate_client::ClientCertificate;
-use quorate_engine::{Failure, Host, Key, Snapshot};
-use quorate_plan::slo::{RuleOptions, RulesAs};
+use quorate_engine::{Host, HostError, Key, Snapshot};
+use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, analysis_run,
     certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
@@ -26,28 +26,28 @@ use serde_json::{Value, json};
 use crate::apply::failure;
 use crate::budgets::Budgets;
 use crate::caches::Caches;
-use crate::denials::Denials;
+use crate::drift::{DesiredObject, DriftTracker, is_owned_by};
 use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
-use crate::ledger::{Ledger, Task, belongs};
-use crate::members::{Admin, Status, identity, targets};
+use crate::members::{AdminClient, StatusClient, client_certificate, targets};
 use crate::metrics::Metrics;
 use crate::packed::Owner;
-use crate::{CLAIMS, OBJECTS, OWNERS, SIZES, STATUS};
+use crate::pod_failures::PodCreateFailures;
+use crate::{CLAIMS_MANAGER, OBJECTS_MANAGER, OWNERS_MANAGER, SIZES_MANAGER, STATUS_MANAGER};
 
 /// The prefix of our annotations on claims.
-const MARKS: &str = "quorate.dev/";
+const ANNOTATION_PREFIX: &str = "quorate.dev/";
 
 /// Clients, caches and settings shared by the hosts of all resources.
 #[derive(Clone)]
-pub(crate) struct Surroundings {
+pub(crate) struct SharedContext {
     pub client: Client,
     pub caches: Caches,
-    pub members: Status,
+    pub members: StatusClient,
     pub reporter: Reporter,
     pub metrics: Metrics,
     pub env: Env,
-    pub rules_as: RulesAs,
+    pub rules_as: RulesFormat,
     pub rule_options: RuleOptions,
     pub argo: Argo,
     pub budgets: Budgets,
@@ -55,23 +55,23 @@ pub(crate) struct Surroundings {
 
 /// The host of one resource.
 pub(crate) struct KubeHost {
-    around: Arc<Surroundings>,
+    shared: Arc<SharedContext>,
     resource: ApiResource,
     resources: Store<DynamicObject>,
     /// Kept only during a reconcile.
     seen: Option<Seen>,
     inputs: Option<Inputs>,
-    ledger: Ledger,
-    denials: Denials,
-    admin: Admin,
-    judged: Option<Judged>,
+    drift_tracker: DriftTracker,
+    pod_failures: PodCreateFailures,
+    admin: AdminClient,
+    secret_check: Option<SecretCheck>,
 }
 
 /// How often the TLS Secret is read while no pod waits for it.
-const LOOKS: Duration = Duration::from_secs(10);
+const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The last validation of the TLS Secret.
-struct Judged {
+struct SecretCheck {
     secret: String,
     at: Instant,
     content: Result<ClientCertificate, String>,
@@ -113,31 +113,31 @@ impl Seen {
 
 impl KubeHost {
     pub fn new(
-        around: &Arc<Surroundings>,
+        shared: &Arc<SharedContext>,
         resource: &ApiResource,
         resources: &Store<DynamicObject>,
     ) -> Self {
         Self {
-            around: Arc::clone(around),
+            shared: Arc::clone(shared),
             resource: resource.clone(),
             resources: resources.clone(),
             seen: None,
             inputs: None,
-            ledger: Ledger::default(),
-            denials: Denials::default(),
-            admin: Admin::default(),
-            judged: None,
+            drift_tracker: DriftTracker::default(),
+            pod_failures: PodCreateFailures::default(),
+            admin: AdminClient::default(),
+            secret_check: None,
         }
     }
 
     /// Whether a reconcile would observe the same as the last one. It parses no cached object, and queries the members.
     pub async fn is_unchanged(&mut self, kind: &dyn AnyKind, key: &Key) -> bool {
-        if self.denials.is_due() || self.has_secret_changed(key).await {
+        if self.pod_failures.is_due() || self.has_secret_changed(key).await {
             return false;
         }
         let cached = self.cached(kind, key);
         match &mut self.inputs {
-            Some(inputs) => inputs.poll(cached, &self.around.members).await,
+            Some(inputs) => inputs.poll(cached, &self.shared.members).await,
             None => false,
         }
     }
@@ -154,24 +154,26 @@ impl KubeHost {
             resource.metadata.resource_version.hash(&mut hasher);
         }
         let owner = Owner {
-            app: kind.marks().app.to_owned(),
+            app: kind.kind_names().app.to_owned(),
             resource: key.clone(),
         };
-        self.around.caches.hash_versions(&owner, &mut hasher);
+        self.shared.caches.hash_versions(&owner, &mut hasher);
         Cached {
             versions: hasher.finish(),
-            budget: self.around.budgets.of(&kind.names().kind, key),
+            budget: self.shared.budgets.of(&kind.names().kind, key),
         }
     }
 
     /// Reads the TLS Secret again if that is due. A failed read counts as a change.
     async fn has_secret_changed(&mut self, key: &Key) -> bool {
-        let judged = self.judged.as_mut();
-        let Some(judged) = judged.filter(|judged| judged.confirmed.elapsed() >= LOOKS) else {
+        let judged = self.secret_check.as_mut();
+        let Some(judged) =
+            judged.filter(|judged| judged.confirmed.elapsed() >= SECRET_POLL_INTERVAL)
+        else {
             return false;
         };
-        let secrets = Api::<Secret>::namespaced(self.around.client.clone(), &key.namespace);
-        let content = identity(&secrets, &judged.secret).await;
+        let secrets = Api::<Secret>::namespaced(self.shared.client.clone(), &key.namespace);
+        let content = client_certificate(&secrets, &judged.secret).await;
         let is_same = content.is_ok_and(|content| content == judged.content);
         if is_same {
             judged.confirmed = Instant::now();
@@ -179,32 +181,34 @@ impl KubeHost {
         !is_same
     }
 
-    fn seen(&self) -> Result<&Seen, Failure> {
-        let unseen = || Failure::Unavailable("nothing was observed yet".to_owned());
+    fn seen(&self) -> Result<&Seen, HostError> {
+        let unseen = || HostError::Unavailable("nothing was observed yet".to_owned());
         self.seen.as_ref().ok_or_else(unseen)
     }
 
-    fn api<K>(&self) -> Result<Api<K>, Failure>
+    fn api<K>(&self) -> Result<Api<K>, HostError>
     where
         K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
     {
         let namespace = &self.seen()?.key.namespace;
-        Ok(Api::namespaced(self.around.client.clone(), namespace))
+        Ok(Api::namespaced(self.shared.client.clone(), namespace))
     }
 
-    async fn mark(
+    async fn annotate_claim(
         &self,
         name: &str,
         uid: &str,
         annotations: &BTreeMap<String, String>,
         owned: bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HostError> {
         let seen = self.seen()?;
         // An apply must repeat all fields that we own, including earlier annotations.
         let claim = seen.claims.get(name);
         let old = claim.and_then(|claim| claim.metadata.annotations.as_ref());
         let marks = old.into_iter().flatten();
-        let mut marks: BTreeMap<_, _> = marks.filter(|(key, _)| key.starts_with(MARKS)).collect();
+        let mut marks: BTreeMap<_, _> = marks
+            .filter(|(key, _)| key.starts_with(ANNOTATION_PREFIX))
+            .collect();
         marks.extend(annotations);
         let owner = owned.then(|| owner_reference(&seen.resource));
         let wanted = json!({
@@ -214,21 +218,21 @@ impl KubeHost {
                 "ownerReferences": owner.into_iter().collect::<Vec<_>>(),
             },
         });
-        self.say::<PersistentVolumeClaim>(CLAIMS, name, &wanted)
+        self.apply_as::<PersistentVolumeClaim>(CLAIMS_MANAGER, name, &wanted)
             .await
     }
 
-    async fn grow(&self, name: &str, uid: &str, size: &str) -> Result<(), Failure> {
+    async fn expand_claim(&self, name: &str, uid: &str, size: &str) -> Result<(), HostError> {
         let wanted = json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
             "metadata": { "name": name, "uid": uid },
             "spec": { "resources": { "requests": { "storage": size } } },
         });
-        self.say::<PersistentVolumeClaim>(SIZES, name, &wanted)
+        self.apply_as::<PersistentVolumeClaim>(SIZES_MANAGER, name, &wanted)
             .await
     }
 
-    async fn own(&self, name: &str, uid: &str, owned: bool) -> Result<(), Failure> {
+    async fn set_pod_owner(&self, name: &str, uid: &str, owned: bool) -> Result<(), HostError> {
         let resource = &self.seen()?.resource;
         let owner = owned.then(|| co_owner_reference(resource));
         let wanted = json!({
@@ -237,11 +241,11 @@ impl KubeHost {
                 "name": name, "uid": uid, "ownerReferences": owner.into_iter().collect::<Vec<_>>(),
             },
         });
-        self.say::<Pod>(OWNERS, name, &wanted).await
+        self.apply_as::<Pod>(OWNERS_MANAGER, name, &wanted).await
     }
 
     /// Applies fields as the field manager `writer`, to the object with that UID.
-    async fn say<K>(&self, writer: &str, name: &str, wanted: &Value) -> Result<(), Failure>
+    async fn apply_as<K>(&self, writer: &str, name: &str, wanted: &Value) -> Result<(), HostError>
     where
         K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
             + Clone
@@ -259,7 +263,7 @@ impl KubeHost {
 
     /// Validates the members' TLS Secret. The operator may not list or watch Secrets, so it polls: periodically, and at every
     /// reconcile while a pod without an address may be waiting for the Secret.
-    async fn judge_secret(
+    async fn validate_secret(
         &mut self,
         name: Option<&str>,
         kind: &dyn AnyKind,
@@ -267,36 +271,36 @@ impl KubeHost {
         pods: &BTreeMap<String, Pod>,
     ) -> Option<CertificateFault> {
         let Some(name) = name else {
-            self.judged = None;
+            self.secret_check = None;
             return None;
         };
         let waits = |pod: &Pod| {
             let status = pod.status.as_ref();
             status.is_none_or(|status| status.pod_ip.is_none())
         };
-        if let Some(judged) = &self.judged
+        if let Some(judged) = &self.secret_check
             && judged.secret == name
-            && judged.at.elapsed() < LOOKS
+            && judged.at.elapsed() < SECRET_POLL_INTERVAL
             && !pods.values().any(waits)
         {
             return judged.fault.clone();
         }
         let namespace = resource["metadata"]["namespace"].as_str()?;
-        let secrets = Api::<Secret>::namespaced(self.around.client.clone(), namespace);
-        let Ok(content) = identity(&secrets, name).await else {
+        let secrets = Api::<Secret>::namespaced(self.shared.client.clone(), namespace);
+        let Ok(content) = client_certificate(&secrets, name).await else {
             // The previous result stands. The next poll must not be skipped.
             self.inputs = None;
-            return self.judged.as_ref()?.fault.clone();
+            return self.secret_check.as_ref()?.fault.clone();
         };
         let fault = match &content {
             Ok(identity) => {
-                let domain = &self.around.env.cluster_domain;
+                let domain = &self.shared.env.cluster_domain;
                 let names = certificate_names(kind, resource, pods, domain);
-                identity.fault(name, &names, self.now())
+                identity.validate(name, &names, self.now())
             }
-            Err(why) => Some(CertificateFault::useless(why.clone())),
+            Err(why) => Some(CertificateFault::fatal(why.clone())),
         };
-        self.judged = Some(Judged {
+        self.secret_check = Some(SecretCheck {
             secret: name.to_owned(),
             at: Instant::now(),
             content,
@@ -308,7 +312,7 @@ impl KubeHost {
 
     /// Whether Argo Rollouts can analyse revisions, and this resource's AnalysisRuns.
     fn argo(&self, key: &Key, resource: &Value) -> Argo {
-        let runs = self.around.caches.analyses.as_ref();
+        let runs = self.shared.caches.analyses.as_ref();
         let named = runs.zip(analysis_run(resource)).and_then(|(runs, name)| {
             runs.get(&Key {
                 namespace: key.namespace.clone(),
@@ -316,31 +320,41 @@ impl KubeHost {
             })
         });
         let uid = resource["metadata"]["uid"].as_str().unwrap_or_default();
-        let own = named.filter(|run| belongs(&run.metadata, uid));
-        self.around.argo.clone().with(own)
+        let own = named.filter(|run| is_owned_by(&run.metadata, uid));
+        self.shared.argo.clone().with_run(own)
     }
 
-    async fn ask(&mut self, name: &str, uid: &str, request: &MemberRequest) -> Result<(), Failure> {
+    async fn admin_request(
+        &mut self,
+        name: &str,
+        uid: &str,
+        request: &MemberRequest,
+    ) -> Result<(), HostError> {
         let seen = self.seen()?;
         let pod = seen.pods.get(name);
         let pod = pod
             .filter(|pod| pod.metadata.uid.as_deref() == Some(uid))
             .cloned()
-            .ok_or_else(|| Failure::Conflict(format!("pod {name}")))?;
+            .ok_or_else(|| HostError::Conflict(format!("pod {name}")))?;
         let identity = match &seen.certificates {
             None => None,
             Some(secret) => {
-                let identity = identity(&self.api::<Secret>()?, secret).await?;
-                Some(identity.map_err(Failure::Unavailable)?)
+                let identity = client_certificate(&self.api::<Secret>()?, secret).await?;
+                Some(identity.map_err(HostError::Unavailable)?)
             }
         };
-        let domain = &self.around.env.cluster_domain;
-        self.admin.ask(&pod, domain, identity, request).await
+        let domain = &self.shared.env.cluster_domain;
+        self.admin.request(&pod, domain, identity, request).await
     }
 }
 
 /// Deletes an object with a UID precondition.
-async fn delete<K>(api: Api<K>, params: DeleteParams, name: &str, uid: &str) -> Result<(), Failure>
+async fn delete<K>(
+    api: Api<K>,
+    params: DeleteParams,
+    name: &str,
+    uid: &str,
+) -> Result<(), HostError>
 where
     K: Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
 {
@@ -362,15 +376,15 @@ fn named<K: Resource>(objects: impl Iterator<Item = K>) -> BTreeMap<String, K> {
 
 impl Host for KubeHost {
     fn env(&self) -> Env {
-        self.around.env.clone()
+        self.shared.env.clone()
     }
 
-    fn rules_as(&self) -> Option<RulesAs> {
-        Some(self.around.rules_as)
+    fn rules_format(&self) -> Option<RulesFormat> {
+        Some(self.shared.rules_as)
     }
 
     fn rule_options(&self) -> RuleOptions {
-        self.around.rule_options.clone()
+        self.shared.rule_options.clone()
     }
 
     fn now(&self) -> Timestamp {
@@ -381,7 +395,7 @@ impl Host for KubeHost {
         &mut self,
         kind: &dyn AnyKind,
         key: &Key,
-    ) -> Result<Option<Snapshot>, Failure> {
+    ) -> Result<Option<Snapshot>, HostError> {
         // Before the caches are read: a change in between then shows at the next poll.
         let cached = self.cached(kind, key);
         let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
@@ -389,22 +403,22 @@ impl Host for KubeHost {
             return Ok(None);
         };
         let mut resource = serde_json::to_value(&*found)
-            .map_err(|error| Failure::Unavailable(error.to_string()))?;
+            .map_err(|error| HostError::Unavailable(error.to_string()))?;
         // List items omit `apiVersion` and `kind`.
         resource["apiVersion"] = json!(self.resource.api_version);
         resource["kind"] = json!(self.resource.kind);
         let uid = found.metadata.uid.clone().unwrap_or_default();
 
-        let caches = &self.around.caches;
+        let caches = &self.shared.caches;
         let owner = Owner {
-            app: kind.marks().app.to_owned(),
+            app: kind.kind_names().app.to_owned(),
             resource: key.clone(),
         };
         let stateful_sets = named(
             caches
                 .stateful_sets
                 .of(&owner)
-                .filter(|set| belongs(&set.metadata, &uid)),
+                .filter(|set| is_owned_by(&set.metadata, &uid)),
         );
         let pods = caches.pods.of(&owner);
         let pods = named(pods.filter(|pod| is_pod_of(pod, &uid, &stateful_sets)));
@@ -415,7 +429,7 @@ impl Host for KubeHost {
         };
         kind.migrate(&mut resource, stored);
         let mut objects = caches.objects(&owner);
-        objects.retain(|object| belongs(object.metadata(), &uid));
+        objects.retain(|object| is_owned_by(object.metadata(), &uid));
         let targets = targets(&pods);
         let polled = self
             .inputs
@@ -423,19 +437,19 @@ impl Host for KubeHost {
             .and_then(|inputs| inputs.into_polled(cached));
         let members = match polled {
             Some(answers) => answers,
-            None => self.around.members.of(&targets).await,
+            None => self.shared.members.poll(&targets).await,
         };
         self.inputs = Some(Inputs::new(cached, targets, &members));
         let shown = match is_analysed(&resource) {
-            true => self.around.members.metrics(&pods).await,
+            true => self.shared.members.metrics(&pods).await,
             false => BTreeMap::new(),
         };
-        let certificates = kind.certificates(&resource);
+        let certificates = kind.tls_secret_name(&resource);
         let named = certificates.as_deref();
-        let secret = self.judge_secret(named, kind, &resource, &pods).await;
+        let secret = self.validate_secret(named, kind, &resource, &pods).await;
         let denials = self
-            .denials
-            .of(&self.around.client, key, &stateful_sets, &pods)
+            .pod_failures
+            .of(&self.shared.client, key, &stateful_sets, &pods)
             .await;
 
         self.seen = Some(Seen {
@@ -452,17 +466,17 @@ impl Host for KubeHost {
             claims,
             objects,
             denials,
-            secret,
+            certificate_fault: secret,
             budget: cached.budget,
             members,
-            shown,
+            metrics: shown,
             argo: self.argo(key, &resource),
             ..Observed::default()
         };
         Ok(Some(Snapshot { resource, observed }))
     }
 
-    async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
+    async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let seen = self.seen()?;
         let (kind, name) = (object.kind(), object.name().to_owned());
         let living = match kind {
@@ -472,7 +486,7 @@ impl Host for KubeHost {
                 .get(&name)
                 .cloned()
                 .map(Object::StatefulSet),
-            _ => self.around.caches.object(
+            _ => self.shared.caches.object(
                 kind,
                 &Key {
                     namespace: seen.key.namespace.clone(),
@@ -481,11 +495,11 @@ impl Host for KubeHost {
             ),
         };
         let existed = seen.was_applied(kind);
-        let (client, namespace) = (&self.around.client, &seen.key.namespace);
-        let task = Task::new(client, namespace, seen.uid(), &object)?;
-        let found = self.ledger.compare(&task, living, existed).await?;
+        let (client, namespace) = (&self.shared.client, &seen.key.namespace);
+        let task = DesiredObject::new(client, namespace, seen.uid(), &object)?;
+        let found = self.drift_tracker.compare(&task, living, existed).await?;
         if let Some(drift) = found.drift {
-            self.around.metrics.drifted(kind, drift);
+            self.shared.metrics.drifted(kind, drift);
             let event = Event {
                 warning: true,
                 reason: "DriftRepaired",
@@ -494,10 +508,10 @@ impl Host for KubeHost {
             // A lost event does not fail the reconcile.
             let _ = self.emit(&event).await;
         }
-        self.ledger.settle(&task, found.todo).await
+        self.drift_tracker.sync(&task, found.todo).await
     }
 
-    async fn act(&mut self, action: &Action) -> Result<(), Failure> {
+    async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
         tracing::info!(?action, "acting");
         match action {
             Action::MarkClaim {
@@ -505,11 +519,11 @@ impl Host for KubeHost {
                 uid,
                 annotations,
                 owned,
-            } => self.mark(name, uid, annotations, *owned).await,
-            Action::GrowClaim { name, uid, size } => self.grow(name, uid, size).await,
-            Action::OwnPod { name, uid, owned } => self.own(name, uid, *owned).await,
+            } => self.annotate_claim(name, uid, annotations, *owned).await,
+            Action::GrowClaim { name, uid, size } => self.expand_claim(name, uid, size).await,
+            Action::OwnPod { name, uid, owned } => self.set_pod_owner(name, uid, *owned).await,
             Action::OrphanSet { name, uid } => {
-                self.ledger.forget("StatefulSet", name);
+                self.drift_tracker.forget("StatefulSet", name);
                 delete(
                     self.api::<StatefulSet>()?,
                     DeleteParams::orphan(),
@@ -525,17 +539,17 @@ impl Host for KubeHost {
             Action::DeletePod { name, uid } => {
                 delete(self.api::<Pod>()?, DeleteParams::default(), name, uid).await
             }
-            Action::Ask {
+            Action::AdminRequest {
                 pod,
                 pod_uid,
                 request,
-            } => self.ask(pod, pod_uid, request).await,
+            } => self.admin_request(pod, pod_uid, request).await,
         }
     }
 
-    async fn analyse(&mut self, run: &AnalysisRun) -> Result<(), Failure> {
+    async fn create_analysis_run(&mut self, run: &AnalysisRun) -> Result<(), HostError> {
         let params = PostParams {
-            field_manager: Some(OBJECTS.to_owned()),
+            field_manager: Some(OBJECTS_MANAGER.to_owned()),
             ..PostParams::default()
         };
         match self.api::<AnalysisRun>()?.create(&params, run).await {
@@ -548,7 +562,7 @@ impl Host for KubeHost {
         }
     }
 
-    async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
+    async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
         let seen = self.seen()?;
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let about = ObjectReference {
@@ -566,14 +580,14 @@ impl Host for KubeHost {
             "{}",
             event.message
         );
-        let told = self.around.reporter.tell(&about, event).await;
+        let told = self.shared.reporter.emit(&about, event).await;
         if let Err(error) = &told {
             tracing::warn!(%error, reason = event.reason, "an event was lost");
         }
         told.map_err(|error| failure("event", error))
     }
 
-    async fn write_status(&mut self, status: Value) -> Result<String, Failure> {
+    async fn write_status(&mut self, status: Value) -> Result<String, HostError> {
         let seen = self.seen()?;
         let wanted = json!({
             "apiVersion": seen.resource["apiVersion"],
@@ -586,11 +600,11 @@ impl Host for KubeHost {
             "status": status,
         });
         let resources: Api<DynamicObject> = Api::namespaced_with(
-            self.around.client.clone(),
+            self.shared.client.clone(),
             &seen.key.namespace,
             &self.resource,
         );
-        let params = PatchParams::apply(STATUS).force();
+        let params = PatchParams::apply(STATUS_MANAGER).force();
         let written = resources
             .patch_status(&seen.key.name, &params, &Patch::Apply(&wanted))
             .await;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use quorate_plan::{Answer, Budget};
+use quorate_plan::{ErrorBudget, StatusResponse};
 
-use crate::members::{Status, Target};
+use crate::members::{StatusClient, Target};
 
 /// The inputs that the operator has in memory.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Cached {
     /// A hash of the versions of the resource and of its objects.
     pub versions: u64,
-    pub budget: Option<Budget>,
+    pub budget: Option<ErrorBudget>,
 }
 
 /// What the last reconcile observed.
@@ -19,13 +19,17 @@ pub(crate) struct Cached {
 pub(crate) struct Inputs {
     cached: Cached,
     targets: Vec<Target>,
-    answers: Vec<Answer>,
+    answers: Vec<StatusResponse>,
     /// Answers that a poll found changed. The reconcile that follows reuses them.
-    polled: Option<BTreeMap<String, Answer>>,
+    polled: Option<BTreeMap<String, StatusResponse>>,
 }
 
 impl Inputs {
-    pub fn new(cached: Cached, targets: Vec<Target>, answers: &BTreeMap<String, Answer>) -> Self {
+    pub fn new(
+        cached: Cached,
+        targets: Vec<Target>,
+        answers: &BTreeMap<String, StatusResponse>,
+    ) -> Self {
         Self {
             cached,
             targets,
@@ -35,11 +39,11 @@ impl Inputs {
     }
 
     /// Whether the cached inputs are the same and every member reports the same status.
-    pub async fn poll(&mut self, cached: Cached, members: &Status) -> bool {
+    pub async fn poll(&mut self, cached: Cached, members: &StatusClient) -> bool {
         if cached != self.cached {
             return false;
         }
-        let answers = members.of(&self.targets).await;
+        let answers = members.poll(&self.targets).await;
         let before = self.answers.iter().map(|answer| &answer.status);
         let is_same = answers.values().map(|answer| &answer.status).eq(before);
         self.polled = (!is_same).then_some(answers);
@@ -47,7 +51,7 @@ impl Inputs {
     }
 
     /// The answers of the last poll, if they differed and no pod has changed since.
-    pub fn into_polled(self, cached: Cached) -> Option<BTreeMap<String, Answer>> {
+    pub fn into_polled(self, cached: Cached) -> Option<BTreeMap<String, StatusResponse>> {
         self.polled.filter(|_| cached == self.cached)
     }
 }
@@ -81,8 +85,8 @@ mod tests {
         }];
         tokio::spawn(axum::serve(listener, router).into_future());
 
-        let members = Status::new().unwrap();
-        let answers = members.of(&targets).await;
+        let members = StatusClient::new().unwrap();
+        let answers = members.poll(&targets).await;
         assert!(answers["a-0"].status.is_ok(), "{answers:?}");
         let cached = Cached {
             versions: 1,
@@ -102,9 +106,9 @@ mod tests {
                 )
                 .await
         );
-        let budget = Some(Budget {
-            left: None,
-            burns: Some(true),
+        let budget = Some(ErrorBudget {
+            remaining: None,
+            is_burning: Some(true),
         });
         assert!(!inputs.poll(Cached { budget, ..cached }, &members).await);
         is_ready.store(false, Ordering::Relaxed);

@@ -12,11 +12,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 /// The lease duration. The renew deadline and the retry period follow from it in client-go's proportions, 15 : 10 : 2.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Term {
+pub(crate) struct LeaseTiming {
     seconds: u8,
 }
 
-impl Term {
+impl LeaseTiming {
     pub fn of(seconds: u8) -> Self {
         Self { seconds }
     }
@@ -26,12 +26,12 @@ impl Term {
     }
 
     /// The renew deadline: a leader that could not renew for this long stops, well before another may start.
-    pub fn deadline(self) -> Duration {
+    pub fn renew_deadline(self) -> Duration {
         self.duration() * 2 / 3
     }
 
     /// The retry period: the time between two attempts to acquire or renew.
-    pub fn period(self) -> Duration {
+    pub fn retry_period(self) -> Duration {
         self.duration() * 2 / 15
     }
 
@@ -66,8 +66,8 @@ pub(crate) enum Step {
 
 /// What one operator has seen of the lease.
 #[derive(Clone, Debug)]
-pub(crate) struct Watch {
-    term: Term,
+pub(crate) struct LeaseObserver {
+    term: LeaseTiming,
     seen: Option<Seen>,
 }
 
@@ -83,24 +83,33 @@ struct Seen {
 
 impl Seen {
     /// Whether its holder may still be leading.
-    fn holds(&self, now: Timestamp) -> bool {
+    fn is_unexpired(&self, now: Timestamp) -> bool {
         let unchanged = now.duration_since(self.since);
         let expired = !unchanged.is_negative() && unchanged.unsigned_abs() >= self.duration;
         !self.holder.is_empty() && !expired
     }
 }
 
-impl Watch {
-    pub fn new(term: Term) -> Self {
+impl LeaseObserver {
+    pub fn new(term: LeaseTiming) -> Self {
         Self { term, seen: None }
     }
 
     /// Decides the next step from the current lease. `is_leader` says whether this operator is leading.
-    pub fn step(&mut self, lease: Option<&Lease>, me: &str, works: bool, now: Timestamp) -> Step {
+    pub fn step(
+        &mut self,
+        lease: Option<&Lease>,
+        me: &str,
+        is_leader: bool,
+        now: Timestamp,
+    ) -> Step {
         let Some(lease) = lease else {
             // The lease was deleted externally. The leader recreates it, and standbys give it time to do so.
-            let held = self.seen.as_ref().is_some_and(|seen| seen.holds(now));
-            return if held && !works {
+            let held = self
+                .seen
+                .as_ref()
+                .is_some_and(|seen| seen.is_unexpired(now));
+            return if held && !is_leader {
                 Step::Wait
             } else {
                 Step::Create(self.term.spec(me, now, now, 0))
@@ -120,7 +129,7 @@ impl Watch {
         let step = if seen.holder == me {
             let since = held.acquire_time.map_or(now, |time| time.0);
             Step::Replace(self.term.spec(me, since, now, transitions))
-        } else if seen.holds(now) {
+        } else if seen.is_unexpired(now) {
             Step::Wait
         } else {
             Step::Replace(self.term.spec(me, now, now, transitions + 1))
@@ -172,42 +181,48 @@ mod tests {
         }
     }
 
-    fn watch() -> Watch {
-        Watch::new(Term::of(8))
+    fn watch() -> LeaseObserver {
+        LeaseObserver::new(LeaseTiming::of(8))
     }
 
     fn at(millis: i64) -> Timestamp {
         Timestamp::from_millisecond(millis).unwrap()
     }
 
-    fn turn(server: &mut Server, watch: &mut Watch, me: &str, now: i64) -> bool {
+    fn turn(server: &mut Server, watch: &mut LeaseObserver, me: &str, now: i64) -> bool {
         look(server, watch, me, false, now)
     }
 
-    fn look(server: &mut Server, watch: &mut Watch, me: &str, works: bool, now: i64) -> bool {
+    fn look(
+        server: &mut Server,
+        watch: &mut LeaseObserver,
+        me: &str,
+        is_leader: bool,
+        now: i64,
+    ) -> bool {
         let seen = server.0.clone();
-        let step = watch.step(seen.as_ref(), me, works, at(now));
+        let step = watch.step(seen.as_ref(), me, is_leader, at(now));
         server.write(seen.as_ref(), &step)
     }
 
     #[test]
-    fn a_holder_looks_twice_before_it_stops_and_stops_before_another_may_begin() {
+    fn a_leader_retries_before_its_deadline_and_stops_before_the_lease_expires() {
         for seconds in 1..=u8::MAX {
-            let term = Term::of(seconds);
-            assert!(2 * term.period() <= term.deadline(), "{term:?}");
-            assert!(term.deadline() < term.duration(), "{term:?}");
+            let term = LeaseTiming::of(seconds);
+            assert!(2 * term.retry_period() <= term.renew_deadline(), "{term:?}");
+            assert!(term.renew_deadline() < term.duration(), "{term:?}");
         }
     }
 
     #[test]
     fn the_defaults_are_those_of_client_go() {
-        let term = Term::of(crate::settings::LEASE_DURATION_SECONDS);
-        let times = [term.duration(), term.deadline(), term.period()];
+        let term = LeaseTiming::of(crate::settings::LEASE_DURATION_SECONDS);
+        let times = [term.duration(), term.renew_deadline(), term.retry_period()];
         assert_eq!(times, [15, 10, 2].map(Duration::from_secs));
     }
 
     #[test]
-    fn one_holds_it_while_it_renews() {
+    fn the_leader_keeps_the_lease_while_it_renews() {
         let (mut server, mut a, mut b) = (Server::default(), watch(), watch());
         for second in 0..60 {
             assert!(turn(&mut server, &mut a, "a", second * 1000));
@@ -245,7 +260,7 @@ mod tests {
     #[test]
     fn two_that_see_the_same_write_once() {
         let (mut server, mut a, mut b) = (Server::default(), watch(), watch());
-        let first = |watch: &mut Watch, me| watch.step(None, me, false, at(0));
+        let first = |watch: &mut LeaseObserver, me| watch.step(None, me, false, at(0));
         let (x, y) = (first(&mut a, "a"), first(&mut b, "b"));
         assert!(server.write(None, &x));
         assert!(!server.write(None, &y));
@@ -253,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_is_deleted_stays_with_whoever_works_by_it() {
+    fn the_leader_recreates_a_deleted_lease() {
         let (mut server, mut a, mut b) = (Server::default(), watch(), watch());
         turn(&mut server, &mut a, "a", 0);
         turn(&mut server, &mut b, "b", 500);
@@ -267,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_lease_is_held_for_its_duration_also_by_whoever_stopped_working() {
+    fn a_former_leader_waits_out_a_deleted_lease() {
         let (mut server, mut a, mut b) = (Server::default(), watch(), watch());
         turn(&mut server, &mut a, "a", 0);
         turn(&mut server, &mut a, "a", 2000);

@@ -8,38 +8,38 @@ mod apply;
 mod budgets;
 mod caches;
 mod check;
-mod denials;
+mod drift;
 mod election;
 mod events;
 mod health;
 mod host;
 mod inputs;
+mod integrations;
 mod lease;
-mod ledger;
 mod listen;
 pub mod manifests;
 mod members;
 mod metrics;
-mod neighbours;
+pub mod monitoring;
 mod operator;
 mod packed;
 mod platform;
+mod pod_failures;
 mod requests;
 mod settings;
 mod timeout;
-pub mod watched;
 mod zones;
 
 pub use operator::{run, run_with};
 pub use settings::{FailurePolicy, LogFormat, Settings};
 
 /// The field manager (server-side apply) of owned objects.
-const OBJECTS: &str = "quorate/objects";
+const OBJECTS_MANAGER: &str = "quorate/objects";
 /// The field manager of claim annotations.
-const CLAIMS: &str = "quorate/claims";
+const CLAIMS_MANAGER: &str = "quorate/claims";
 /// The field manager of claim sizes.
-const SIZES: &str = "quorate/sizes";
+const SIZES_MANAGER: &str = "quorate/sizes";
 /// The field manager of pod owner references.
-const OWNERS: &str = "quorate/owners";
+const OWNERS_MANAGER: &str = "quorate/owners";
 /// The field manager of resource status.
-const STATUS: &str = "quorate/status";
+const STATUS_MANAGER: &str = "quorate/status";

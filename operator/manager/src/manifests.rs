@@ -27,13 +27,13 @@ use serde_json::Value;
 use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG};
 
 pub use metadata::{NAME, NAMESPACE};
-use metadata::{inside, named, selector};
+use metadata::{cluster_scoped, namespaced, selector};
 
 /// The Role for the lease. It has its own name, because a single-namespace install may bind the other rights in the same
 /// namespace.
-const LEASE: &str = "quorate-operator-lease";
+const LEASE_ROLE: &str = "quorate-operator-lease";
 
-const HEALTH: i32 = 8080;
+const HEALTH_PORT: i32 = 8080;
 const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// Everything that an operator of these kinds needs, in the order of application.
@@ -44,17 +44,17 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
     Ok(vec![
         json(namespace())?,
         json(ServiceAccount {
-            metadata: inside(NAME),
+            metadata: namespaced(NAME),
             ..ServiceAccount::default()
         })?,
         json(cluster_role(NAME, rules(kinds)))?,
         json(ClusterRoleBinding {
-            metadata: named(NAME),
+            metadata: cluster_scoped(NAME),
             role_ref: role_ref("ClusterRole", NAME),
             subjects: Some(vec![subject()]),
         })?,
         json(Role {
-            metadata: inside(LEASE),
+            metadata: namespaced(LEASE_ROLE),
             rules: Some(vec![rule(
                 "coordination.k8s.io",
                 &["leases"],
@@ -62,8 +62,8 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
             )]),
         })?,
         json(RoleBinding {
-            metadata: inside(LEASE),
-            role_ref: role_ref("Role", LEASE),
+            metadata: namespaced(LEASE_ROLE),
+            role_ref: role_ref("Role", LEASE_ROLE),
             subjects: Some(vec![subject()]),
         })?,
         json(aggregated("view", &["get", "list", "watch"], kinds))?,
@@ -76,7 +76,7 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
         json(deletion::binding())?,
         json(deployment(image))?,
         json(PodDisruptionBudget {
-            metadata: inside(NAME),
+            metadata: namespaced(NAME),
             spec: Some(PodDisruptionBudgetSpec {
                 max_unavailable: Some(IntOrString::Int(1)),
                 selector: Some(selector()),
@@ -91,7 +91,7 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
 /// Admits the kubelet and Prometheus to the health port under a default-deny policy, and nothing else.
 fn network_policy() -> NetworkPolicy {
     NetworkPolicy {
-        metadata: inside(NAME),
+        metadata: namespaced(NAME),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(selector()),
             policy_types: Some(vec!["Ingress".to_owned()]),
@@ -191,7 +191,7 @@ fn deployment(image: &str) -> Deployment {
             annotations: Some(
                 [
                     ("prometheus.io/scrape", "true".to_owned()),
-                    ("prometheus.io/port", HEALTH.to_string()),
+                    ("prometheus.io/port", HEALTH_PORT.to_string()),
                     ("prometheus.io/path", "/metrics".to_owned()),
                 ]
                 .map(|(key, value)| (key.to_owned(), value))
@@ -223,7 +223,7 @@ fn deployment(image: &str) -> Deployment {
         }),
     };
     Deployment {
-        metadata: inside(NAME),
+        metadata: namespaced(NAME),
         spec: Some(DeploymentSpec {
             // One leader and one standby.
             replicas: Some(2),
@@ -289,7 +289,7 @@ fn container(image: &str) -> Container {
         ]),
         ports: Some(vec![ContainerPort {
             name: Some("health".to_owned()),
-            container_port: HEALTH,
+            container_port: HEALTH_PORT,
             ..ContainerPort::default()
         }]),
         // Well beyond the lease duration: a standby replaces a frozen leader before the kubelet restarts it.
@@ -327,7 +327,7 @@ fn probe(path: &str, period: i32, failures: i32) -> Probe {
 }
 
 fn namespace() -> Namespace {
-    let mut metadata = named(NAMESPACE);
+    let mut metadata = cluster_scoped(NAMESPACE);
     metadata.labels.get_or_insert_default().insert(
         "pod-security.kubernetes.io/enforce".to_owned(),
         "restricted".to_owned(),
@@ -349,7 +349,7 @@ fn rule(group: &str, resources: &[impl ToString], verbs: &[&str]) -> PolicyRule 
 
 fn cluster_role(name: &str, rules: Vec<PolicyRule>) -> ClusterRole {
     ClusterRole {
-        metadata: named(name),
+        metadata: cluster_scoped(name),
         rules: Some(rules),
         aggregation_rule: None,
     }

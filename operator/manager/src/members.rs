@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::Api;
 use quorate_client::{Client, ClientCertificate, Resolver, Timeouts, TlsError};
-use quorate_engine::Failure;
-use quorate_plan::{Answer, admin_address, health_address};
+use quorate_engine::HostError;
+use quorate_plan::{StatusResponse, admin_address, health_address};
 use quorate_wire::MemberRequest;
 
 /// Short, so that an unreachable member does not delay the reconcile.
@@ -19,9 +19,9 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The client for the members' health listeners, which never use TLS. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Status(Client);
+pub(crate) struct StatusClient(Client);
 
-impl Status {
+impl StatusClient {
     pub fn new() -> Result<Self, TlsError> {
         let timeouts = Timeouts {
             connect: TIMEOUT,
@@ -42,10 +42,10 @@ impl Status {
     }
 
     /// Queries all targets concurrently.
-    pub async fn of(&self, targets: &[Target]) -> BTreeMap<String, Answer> {
+    pub async fn poll(&self, targets: &[Target]) -> BTreeMap<String, StatusResponse> {
         let asked = targets.iter().map(|target| async move {
             let status = self.0.status(&target.health).await;
-            let answer = Answer {
+            let answer = StatusResponse {
                 pod_uid: target.pod_uid.clone(),
                 at: Timestamp::now(),
                 status: status.map_err(|error| error.to_string()),
@@ -79,26 +79,26 @@ pub(crate) fn targets(pods: &BTreeMap<String, Pod>) -> Vec<Target> {
 
 /// The members' admin listeners of one resource.
 #[derive(Default)]
-pub(crate) struct Admin {
+pub(crate) struct AdminClient {
     /// Pod addresses by DNS name. Certificates need the name, but cluster DNS may lag or be unreachable.
     addresses: Arc<Mutex<BTreeMap<String, IpAddr>>>,
     /// The client, and the certificate that it was built with.
     client: Option<(Option<ClientCertificate>, Client)>,
 }
 
-impl Admin {
+impl AdminClient {
     /// Sends an admin request to a pod's member.
-    pub async fn ask(
+    pub async fn request(
         &mut self,
         pod: &Pod,
         cluster_domain: &str,
         identity: Option<ClientCertificate>,
         request: &MemberRequest,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HostError> {
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         let (Some(admin), Some(health)) = (admin_address(pod, cluster_domain), health_address(pod))
         else {
-            return Err(Failure::Unavailable(format!(
+            return Err(HostError::Unavailable(format!(
                 "pod {name} has no address or no port `admin` yet"
             )));
         };
@@ -107,13 +107,13 @@ impl Admin {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(host.to_owned(), health.ip());
-        let answer = self.client(identity)?.ask(&admin, request).await;
+        let answer = self.client(identity)?.admin_request(&admin, request).await;
         answer
             .map(drop)
-            .map_err(|error| Failure::of_member(name, error.problem(), &error))
+            .map_err(|error| HostError::of_member(name, error.problem(), &error))
     }
 
-    fn client(&mut self, identity: Option<ClientCertificate>) -> Result<Client, Failure> {
+    fn client(&mut self, identity: Option<ClientCertificate>) -> Result<Client, HostError> {
         if let Some((made_with, client)) = &self.client
             && *made_with == identity
         {
@@ -125,26 +125,26 @@ impl Admin {
             addresses.get(name).copied()
         });
         let client = Client::new(resolver, identity.as_ref(), Timeouts::default())
-            .map_err(|error| Failure::Unavailable(format!("the certificates: {error}")))?;
+            .map_err(|error| HostError::Unavailable(format!("the certificates: {error}")))?;
         self.client = Some((identity, client.clone()));
         Ok(client)
     }
 }
 
 /// Reads the certificates from a Secret, or describes what is missing.
-pub(crate) async fn identity(
+pub(crate) async fn client_certificate(
     secrets: &Api<Secret>,
     name: &str,
-) -> Result<Result<ClientCertificate, String>, Failure> {
+) -> Result<Result<ClientCertificate, String>, HostError> {
     let secret = secrets.get_opt(name).await;
     let secret =
-        secret.map_err(|error| Failure::Unavailable(format!("Secret `{name}`: {error}")))?;
+        secret.map_err(|error| HostError::Unavailable(format!("Secret `{name}`: {error}")))?;
     let Some(secret) = secret else {
         return Ok(Err(format!(
             "there is no Secret `{name}` with the certificates; apply it"
         )));
     };
     let mut data = secret.data.unwrap_or_default();
-    let identity = ClientCertificate::of(|key| data.remove(key).map(|bytes| bytes.0));
+    let identity = ClientCertificate::from_secret_data(|key| data.remove(key).map(|bytes| bytes.0));
     Ok(identity.map_err(|key| format!("Secret `{name}` has no {key}; add it")))
 }

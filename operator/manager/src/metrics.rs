@@ -123,7 +123,7 @@ impl Metrics {
         self.leads.set(is_leader.into());
     }
 
-    pub fn round(&self, kind: &str, result: &str, took: Duration) {
+    pub fn observe_reconcile(&self, kind: &str, result: &str, took: Duration) {
         self.reconcile
             .with_label_values(&[kind, result])
             .observe(took.as_secs_f64());
@@ -152,7 +152,7 @@ impl Metrics {
     }
 
     /// Records whether a resource's rollout awaits a decision.
-    pub fn asks(&self, kind: &str, key: &Key, asks: bool) {
+    pub fn set_awaiting_decision(&self, kind: &str, key: &Key, asks: bool) {
         let resource = resource(kind, key);
         if asks {
             self.rollouts.with_label_values(&[&resource]).set(1);
@@ -163,7 +163,7 @@ impl Metrics {
     }
 
     /// Records what blocks a resource's scheduled experiments, if anything.
-    pub fn refuses_chaos(&self, kind: &str, key: &Key, by: Option<&str>) {
+    pub fn set_chaos_refusal(&self, kind: &str, key: &Key, by: Option<&str>) {
         let resource = resource(kind, key);
         for refusal in [Refusal::BudgetBurns, Refusal::BudgetUnknown].map(Refusal::name) {
             let labels = [&*resource, refusal];
@@ -178,8 +178,8 @@ impl Metrics {
 
     /// Removes a resource's series.
     pub fn forget(&self, kind: &str, key: &Key) {
-        self.asks(kind, key, false);
-        self.refuses_chaos(kind, key, None);
+        self.set_awaiting_decision(kind, key, false);
+        self.set_chaos_refusal(kind, key, None);
     }
 
     /// In Prometheus' text format.

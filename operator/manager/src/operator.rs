@@ -13,7 +13,7 @@ use kube::api::{ApiResource, DynamicObject};
 use kube::client::{Body, ClientBuilder, DynBody};
 use kube::runtime::controller::{self, Action, Config, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
-use quorate_engine::{Failure, Key, Memory, Round, reconcile};
+use quorate_engine::{Expectations, HostError, Key, ReconcileOutcome, reconcile};
 use quorate_plan::{AnyKind, Argo, Registry, kinds};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -22,17 +22,17 @@ use tokio_util::sync::CancellationToken;
 use tower::{BoxError, Service};
 
 use crate::budgets::Budgets;
-use crate::caches::{Caches, Touched, resources};
+use crate::caches::{Caches, ChangedOwners, resources};
 use crate::check::check;
 use crate::election::Election;
 use crate::events::Reporter;
 use crate::health::Health;
-use crate::host::{KubeHost, Surroundings};
-use crate::lease::Term;
-use crate::members::Status;
+use crate::host::{KubeHost, SharedContext};
+use crate::integrations::Integrations;
+use crate::lease::LeaseTiming;
+use crate::members::StatusClient;
 use crate::metrics::Metrics;
-use crate::neighbours::Neighbours;
-use crate::requests::Counted;
+use crate::requests::RequestMetricsLayer;
 use crate::settings::Settings;
 use crate::timeout::{REQUEST_TIMEOUT, TimeoutLayer};
 use crate::{listen, platform, zones};
@@ -40,17 +40,17 @@ use crate::{listen, platform, zones};
 /// Changes within this time trigger one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(50);
 /// How often the status of a resource with an invalid spec is refreshed. A leader change causes no watch event.
-const REPORT: Duration = Duration::from_secs(5);
+const INVALID_SPEC_REQUEUE: Duration = Duration::from_secs(5);
 /// The delay after the first failure. It doubles with each further one.
-const RETRY: Duration = Duration::from_millis(500);
+const INITIAL_RETRY: Duration = Duration::from_millis(500);
 /// The maximum retry delay.
-const LONGEST_RETRY: Duration = Duration::from_secs(30);
+const MAX_RETRY: Duration = Duration::from_secs(30);
 /// Capacity of the queue of changed resources. Watches block when it is full.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 /// Polls of settled resources are batched at this interval.
 const POLL_TICK: Duration = Duration::from_millis(500);
 /// The time allowed for a graceful stop. A reconcile is a few requests, and one to a member takes at most ten seconds.
-const DRAIN: Duration = Duration::from_secs(15);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs the operator until SIGTERM or SIGINT. With `--check` it only checks the installation.
 ///
@@ -94,7 +94,7 @@ where
         .with_context(|| format!("--listen {}", settings.listen))?;
     let client = client
         .with_layer(&TimeoutLayer(REQUEST_TIMEOUT))
-        .with_layer(&Counted(metrics.clone()))
+        .with_layer(&RequestMetricsLayer(metrics.clone()))
         .build();
     let stop = on_signal()?;
     tokio::select! {
@@ -128,18 +128,18 @@ async fn lead(
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let (namespace, me) = (&settings.lease_namespace, &settings.identity);
-    let term = Term::of(settings.lease_duration()?);
+    let term = LeaseTiming::of(settings.lease_duration()?);
     let mut election = Election::new(client.clone(), namespace, me, term);
     loop {
         tracing::info!(%namespace, identity = %me, "waiting for the lease");
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
-            () = election.win(alive) => {}
+            () = election.acquire(alive) => {}
         }
         metrics.set_leader(true);
         tracing::info!("holds the lease: working");
         let worked = tokio::select! {
-            worked = work_on(settings, kinds, &client, metrics, stop) => Some(worked),
+            worked = run_until_stopped(settings, kinds, &client, metrics, stop) => Some(worked),
             // Cancel all running work at once, because another operator may soon lead. In-memory state is dropped with it.
             () = election.hold(alive) => None,
         };
@@ -156,7 +156,7 @@ async fn lead(
 }
 
 /// Runs the controllers until stopped, and restarts them when the Prometheus Operator or Argo Rollouts is installed or removed.
-async fn work_on(
+async fn run_until_stopped(
     settings: &Settings,
     kinds: Registry,
     client: &Client,
@@ -164,13 +164,13 @@ async fn work_on(
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     loop {
-        let neighbours = tokio::select! {
-            found = Neighbours::find(client) => found,
+        let integrations = tokio::select! {
+            found = Integrations::detect(client) => found,
             () = stop.cancelled() => return Ok(()),
         };
         tokio::select! {
-            worked = work(settings, kinds, client.clone(), metrics, stop, neighbours) => return worked,
-            () = neighbours.changed(client) => {}
+            worked = run_controllers(settings, kinds, client.clone(), metrics, stop, integrations) => return worked,
+            () = integrations.changed(client) => {}
         }
         tracing::info!(
             "the Prometheus Operator or Argo Rollouts was installed or removed: restarting the controllers"
@@ -178,33 +178,33 @@ async fn work_on(
     }
 }
 
-async fn work(
+async fn run_controllers(
     settings: &Settings,
     kinds: Registry,
     client: Client,
     metrics: &Metrics,
     stop: &CancellationToken,
-    neighbours: Neighbours,
+    integrations: Integrations,
 ) -> anyhow::Result<()> {
     let namespace = settings.namespace();
     let Some(platform) = stop.run_until_cancelled(platform::detect(&client)).await else {
         return Ok(());
     };
-    let (caches, touched) = Caches::keep(&client, namespace, neighbours);
-    let around = Arc::new(Surroundings {
+    let (caches, touched) = Caches::start(&client, namespace, integrations);
+    let shared = Arc::new(SharedContext {
         reporter: Reporter {
             client: client.clone(),
             instance: settings.identity.clone(),
         },
         client: client.clone(),
         caches,
-        members: Status::new()?,
+        members: StatusClient::new()?,
         metrics: metrics.clone(),
         env: settings.env(platform),
-        rules_as: neighbours.rules_as,
+        rules_as: integrations.rules_as,
         rule_options: settings.rule_options(),
         argo: Argo::of(
-            neighbours.analyses,
+            integrations.analyses,
             settings.prometheus_for_argo(),
             settings.argo_instance_id().map(str::to_owned),
         ),
@@ -212,17 +212,17 @@ async fn work(
     });
     let mut queues = BTreeMap::new();
     let works = kinds.iter().map(|kind| {
-        let (queue, names) = mpsc::channel(QUEUE);
-        queues.insert(kind.marks().app, queue);
+        let (queue, names) = mpsc::channel(QUEUE_CAPACITY);
+        queues.insert(kind.kind_names().app, queue);
         let (store, resource, changed) = resources(&client, namespace, *kind);
         let names = stream::unfold(names, |mut names| async {
             Some((names.recv().await?, names))
         });
-        let work = Arc::new(Work {
+        let work = Arc::new(KindController {
             kind: *kind,
             resource,
             store,
-            around: Arc::clone(&around),
+            shared: Arc::clone(&shared),
             resources: Mutex::default(),
         });
         work.run(
@@ -234,20 +234,23 @@ async fn work(
     let works = future::join_all(works.collect::<Vec<_>>());
     let drained = async {
         stop.cancelled().await;
-        tokio::time::sleep(DRAIN).await;
+        tokio::time::sleep(DRAIN_TIMEOUT).await;
     };
     tokio::select! {
         _ = works => {}
-        () = around.budgets.poll() => {}
-        () = zones::annotate_pods(&client, namespace, &around.caches) => bail!("the watch of EndpointSlices ended"),
-        () = spread(touched, queues) => bail!("the watches ended"),
+        () = shared.budgets.poll() => {}
+        () = zones::annotate_pods(&client, namespace, &shared.caches) => bail!("the watch of EndpointSlices ended"),
+        () = dispatch_changes(touched, queues) => bail!("the watches ended"),
         () = drained => tracing::warn!("reconciles did not finish in time: exiting; the next leader will repeat them"),
     }
     Ok(())
 }
 
 /// Routes each changed owner to its kind's queue.
-async fn spread(mut touched: Touched, queues: BTreeMap<&'static str, mpsc::Sender<Key>>) {
+async fn dispatch_changes(
+    mut touched: ChangedOwners,
+    queues: BTreeMap<&'static str, mpsc::Sender<Key>>,
+) {
     while let Some(owner) = touched.next().await {
         if let Some(queue) = queues.get(owner.app.as_str()) {
             // A closed queue means that its controller has stopped.
@@ -257,18 +260,18 @@ async fn spread(mut touched: Touched, queues: BTreeMap<&'static str, mpsc::Sende
 }
 
 /// The controller of one kind.
-struct Work {
+struct KindController {
     kind: &'static dyn AnyKind,
     resource: ApiResource,
     store: Store<DynamicObject>,
-    around: Arc<Surroundings>,
+    shared: Arc<SharedContext>,
     resources: Mutex<BTreeMap<Key, Arc<tokio::sync::Mutex<State>>>>,
 }
 
 /// Per-resource state that persists between reconciles.
 struct State {
     host: KubeHost,
-    memory: Memory,
+    expectations: Expectations,
     failures: u32,
     /// The last requeue delay, without jitter.
     delay: Duration,
@@ -278,11 +281,11 @@ struct State {
 #[derive(Debug, thiserror::Error)]
 #[error("{failure}")]
 struct Failed {
-    failure: Failure,
+    failure: HostError,
     retry: Duration,
 }
 
-impl Work {
+impl KindController {
     /// Runs until stopped, then finishes the running reconciles.
     async fn run(
         self: Arc<Self>,
@@ -299,7 +302,7 @@ impl Work {
             .debounce(DEBOUNCE)
             .concurrency(concurrency);
         let rounds = applier(
-            |object, work| Work::round(object, work).boxed(),
+            |object, work| KindController::reconcile(object, work).boxed(),
             |_, failed: &Failed, _| Action::requeue(failed.retry),
             Arc::clone(&self),
             self.store.clone(),
@@ -316,8 +319,11 @@ impl Work {
             .await;
     }
 
-    async fn round(object: Arc<DynamicObject>, work: Arc<Work>) -> Result<Action, Failed> {
-        work.around.caches.filled().await;
+    async fn reconcile(
+        object: Arc<DynamicObject>,
+        work: Arc<KindController>,
+    ) -> Result<Action, Failed> {
+        work.shared.caches.wait_until_synced().await;
         let key = Key {
             namespace: object.metadata.namespace.clone().unwrap_or_default(),
             name: object.metadata.name.clone().unwrap_or_default(),
@@ -326,11 +332,11 @@ impl Work {
         let mut state = state.lock().await;
         let State {
             host,
-            memory,
+            expectations: memory,
             failures,
             delay,
         } = &mut *state;
-        let (begun, metrics) = (Instant::now(), &work.around.metrics);
+        let (begun, metrics) = (Instant::now(), &work.shared.metrics);
         let kind = &work.resource.kind;
         if memory.is_settled(Timestamp::now()) && host.is_unchanged(work.kind, &key).await {
             metrics.skipped(kind);
@@ -340,26 +346,26 @@ impl Work {
         // Boxed, because the future is large and most calls return above.
         let round = Box::pin(reconcile(host, work.kind, &key, memory)).await;
         host.end_reconcile();
-        metrics.round(kind, result(&round), begun.elapsed());
+        metrics.observe_reconcile(kind, result_label(&round), begun.elapsed());
         match round {
-            Ok(Round::Gone) => {
+            Ok(ReconcileOutcome::Gone) => {
                 metrics.forget(kind, &key);
                 Ok(Action::await_change())
             }
-            Ok(Round::Rejected(_)) => {
-                (*failures, *delay) = (0, REPORT);
-                Ok(Action::requeue(jittered(REPORT)))
+            Ok(ReconcileOutcome::Rejected(_)) => {
+                (*failures, *delay) = (0, INVALID_SPEC_REQUEUE);
+                Ok(Action::requeue(jittered(INVALID_SPEC_REQUEUE)))
             }
-            Ok(Round::Done {
+            Ok(ReconcileOutcome::Done {
                 requeue_after,
                 refusals,
                 actions,
-                asks,
+                awaits_approval: asks,
                 chaos_refused_by,
             }) => {
                 (*failures, *delay) = (0, requeue_after);
-                metrics.asks(kind, &key, asks);
-                metrics.refuses_chaos(kind, &key, chaos_refused_by.as_deref());
+                metrics.set_awaiting_decision(kind, &key, asks);
+                metrics.set_chaos_refusal(kind, &key, chaos_refused_by.as_deref());
                 for refused in refusals {
                     metrics.refused(kind, refused.refusal.name());
                 }
@@ -369,9 +375,9 @@ impl Work {
                 Ok(Action::requeue(jittered(requeue_after)))
             }
             Err(failure) => {
-                let retry = (RETRY * 2_u32.saturating_pow(*failures)).min(LONGEST_RETRY);
+                let retry = (INITIAL_RETRY * 2_u32.saturating_pow(*failures)).min(MAX_RETRY);
                 *failures = (*failures + 1).min(8);
-                if matches!(failure, Failure::Conflict(_)) {
+                if matches!(failure, HostError::Conflict(_)) {
                     tracing::debug!(namespace = key.namespace, name = key.name, "{failure}");
                 } else {
                     tracing::warn!(namespace = key.namespace, name = key.name, "{failure}");
@@ -389,8 +395,8 @@ impl Work {
             .unwrap_or_else(PoisonError::into_inner);
         let state = resources.entry(key.clone()).or_insert_with(|| {
             Arc::new(tokio::sync::Mutex::new(State {
-                host: KubeHost::new(&self.around, &self.resource, &self.store),
-                memory: Memory::with_backoff(),
+                host: KubeHost::new(&self.shared, &self.resource, &self.store),
+                expectations: Expectations::with_backoff(),
                 failures: 0,
                 delay: Duration::ZERO,
             }))
@@ -407,23 +413,23 @@ impl Work {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
         };
-        let metrics = &self.around.metrics;
+        let metrics = &self.shared.metrics;
         metrics.forget(&self.resource.kind, &key);
         resources.remove(&key);
     }
 }
 
 /// The result of a reconcile, as a metric label.
-fn result(round: &Result<Round, Failure>) -> &'static str {
+fn result_label(round: &Result<ReconcileOutcome, HostError>) -> &'static str {
     match round {
-        Ok(Round::Gone) => "gone",
-        Ok(Round::Rejected(_)) => "rejected",
-        Ok(Round::Done { .. }) => "done",
-        Err(Failure::Conflict(_)) => "conflict",
-        Err(Failure::Foreign(_)) => "foreign",
-        Err(Failure::Denied(_)) => "denied",
-        Err(Failure::Refused(_)) => "refused",
-        Err(Failure::Unavailable(_)) => "unavailable",
+        Ok(ReconcileOutcome::Gone) => "gone",
+        Ok(ReconcileOutcome::Rejected(_)) => "rejected",
+        Ok(ReconcileOutcome::Done { .. }) => "done",
+        Err(HostError::Conflict(_)) => "conflict",
+        Err(HostError::Foreign(_)) => "foreign",
+        Err(HostError::Denied(_)) => "denied",
+        Err(HostError::Refused(_)) => "refused",
+        Err(HostError::Unavailable(_)) => "unavailable",
     }
 }
 

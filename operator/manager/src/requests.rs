@@ -11,13 +11,13 @@ use crate::metrics::Metrics;
 
 /// A layer of the API client.
 #[derive(Clone, Debug)]
-pub(crate) struct Counted(pub Metrics);
+pub(crate) struct RequestMetricsLayer(pub Metrics);
 
-impl<S> Layer<S> for Counted {
-    type Service = Counting<S>;
+impl<S> Layer<S> for RequestMetricsLayer {
+    type Service = RequestMetrics<S>;
 
-    fn layer(&self, inner: S) -> Counting<S> {
-        Counting {
+    fn layer(&self, inner: S) -> RequestMetrics<S> {
+        RequestMetrics {
             inner,
             metrics: self.0.clone(),
         }
@@ -26,12 +26,12 @@ impl<S> Layer<S> for Counted {
 
 /// The service that [`RequestMetricsLayer`] makes.
 #[derive(Clone, Debug)]
-pub(crate) struct Counting<S> {
+pub(crate) struct RequestMetrics<S> {
     inner: S,
     metrics: Metrics,
 }
 
-impl<S, B, R> Service<Request<B>> for Counting<S>
+impl<S, B, R> Service<Request<B>> for RequestMetrics<S>
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Future: Send + 'static,

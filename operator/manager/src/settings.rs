@@ -215,7 +215,7 @@ impl Settings {
     ///
     /// # Errors
     /// If the filter is invalid or a logger is already installed.
-    pub fn begin_to_log(&self) -> anyhow::Result<()> {
+    pub fn init_logging(&self) -> anyhow::Result<()> {
         let filter =
             EnvFilter::try_new(&self.log).map_err(|error| anyhow::anyhow!("--log: {error}"))?;
         let builder = tracing_subscriber::fmt()

@@ -30,7 +30,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Annotates pods for as long as it is polled.
 pub(crate) async fn annotate_pods(client: &Client, namespace: Option<&str>, caches: &Caches) {
-    caches.filled().await;
+    caches.wait_until_synced().await;
     let slices: Api<EndpointSlice> = match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),

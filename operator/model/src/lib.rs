@@ -18,4 +18,4 @@ pub mod testing;
 
 pub use pod::{adopt, claim_name, is_ready, is_terminating, ordinal, pod_name, revision_of};
 pub use revision::{is_synced, newest_revision};
-pub use sync::{Change, Outcome, Rules, Unsupported, sync};
+pub use sync::{Change, FeatureGates, Outcome, Unsupported, sync};

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_nobody_controls_is_adopted_beside_its_other_owner() {
+    fn an_orphan_is_adopted_and_keeps_its_other_owner() {
         let mut set = testing::set(3, "a");
         let mut pod = make(&set, &set.spec.as_ref().unwrap().template, "web-1234", 2);
         assert!(!adopt(&set, &mut pod), "it has a controller");
@@ -205,16 +205,16 @@ mod tests {
         };
         pod.metadata.owner_references = Some(vec![beside.clone()]);
         set.metadata.uid = Some("another".into());
-        let (mut other, mut unlabelled, mut going) = (pod.clone(), pod.clone(), pod.clone());
+        let (mut other, mut unlabelled, mut terminating) = (pod.clone(), pod.clone(), pod.clone());
         assert!(adopt(&set, &mut pod));
         let owners = pod.metadata.owner_references;
         assert_eq!(owners, Some(vec![beside, owner(&set)]));
 
         other.metadata.name = Some("other-2".into());
         unlabelled.metadata.labels = None;
-        going.metadata.deletion_timestamp =
+        terminating.metadata.deletion_timestamp =
             Some(serde_json::from_value("1970-01-01T00:00:00Z".into()).unwrap());
-        for mut pod in [other, unlabelled, going] {
+        for mut pod in [other, unlabelled, terminating] {
             let before = pod.clone();
             assert!(!adopt(&set, &mut pod));
             assert_eq!(pod, before);

@@ -12,7 +12,7 @@ use crate::{claim, pod, revision};
 
 /// The feature gates that differ between Kubernetes releases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rules {
+pub struct FeatureGates {
     /// The feature gate `MaxUnavailableStatefulSet`, on by default since 1.35: an update then waits for any unavailable
     /// pod, those below the partition too, and never replaces an unavailable pod of the old revision itself
     /// (kubernetes#137409).
@@ -61,7 +61,7 @@ pub struct Unsupported {
 /// Syncs one StatefulSet with its revisions, pods and claims. A new pod may have no status yet. The host executes the changes
 /// before the next sync, and must sync again while a Ready pod waits for `minReadySeconds`.
 pub fn sync(
-    rules: Rules,
+    rules: FeatureGates,
     set: &StatefulSet,
     revisions: &[ControllerRevision],
     pods: &BTreeMap<String, Pod>,
@@ -151,7 +151,7 @@ fn supported(set: &StatefulSet) -> Result<&StatefulSetSpec, Unsupported> {
 }
 
 struct Round<'a> {
-    rules: Rules,
+    rules: FeatureGates,
     set: &'a StatefulSet,
     spec: &'a StatefulSetSpec,
     revisions: &'a [ControllerRevision],
@@ -304,15 +304,15 @@ mod tests {
     use super::*;
     use crate::testing::{World, partition, set};
 
-    const OLD: Rules = Rules {
+    const OLD: FeatureGates = FeatureGates {
         max_unavailable_gate: false,
     };
-    const NEW: Rules = Rules {
+    const NEW: FeatureGates = FeatureGates {
         max_unavailable_gate: true,
     };
 
     #[test]
-    fn all_pods_are_made_at_once_each_with_its_claim() {
+    fn all_pods_are_created_at_once_with_their_claims() {
         let mut world = World::new(OLD, set(3, "a"));
         world.round();
         assert_eq!(
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_has_ended_is_made_anew() {
+    fn a_failed_pod_is_recreated() {
         let mut world = World::running(OLD, set(3, "a"));
         let uid = world.pod_uid("web-0");
         world

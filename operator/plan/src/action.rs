@@ -62,7 +62,8 @@ pub enum Action {
         uid: String,
     },
     /// Sends a request to a member's admin listener.
-    Ask {
+    #[serde(rename = "Ask")]
+    AdminRequest {
         /// The pod's name.
         pod: String,
         /// Precondition: the observed pod's UID.
@@ -74,8 +75,12 @@ pub enum Action {
 
 impl Action {
     /// A request to a member, if it has a pod.
-    pub(crate) fn ask(pod: &str, member: &Member<'_>, request: MemberRequest) -> Option<Self> {
-        Some(Action::Ask {
+    pub(crate) fn admin_request(
+        pod: &str,
+        member: &Member<'_>,
+        request: MemberRequest,
+    ) -> Option<Self> {
+        Some(Action::AdminRequest {
             pod: pod.to_owned(),
             pod_uid: member.pod?.metadata.uid.clone()?,
             request,
@@ -91,7 +96,7 @@ impl Action {
             Action::OrphanSet { .. } => "OrphanSet",
             Action::DeleteClaim { .. } => "DeleteClaim",
             Action::DeletePod { .. } => "DeletePod",
-            Action::Ask { request, .. } => request.name,
+            Action::AdminRequest { request, .. } => request.name,
         }
     }
 

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::foreign::foreign;
+use crate::third_party::foreign;
 
 /// Label that assigns a run to an Argo Rollouts controller. A controller without an instance ID takes only unlabelled runs.
 pub const INSTANCE_ID: &str = "argo-rollouts.argoproj.io/controller-instance-id";
@@ -32,9 +32,9 @@ pub enum Argo {
     #[default]
     Absent,
     /// The CRD is installed, but the operator has no Prometheus that runs could query.
-    Blind,
+    NoPrometheus,
     /// AnalysisRuns can be used.
-    Judges {
+    Available {
         /// The URL of the Prometheus to query.
         prometheus: String,
         /// The instance ID of the controller that executes the runs, if it has one.
@@ -49,8 +49,8 @@ impl Argo {
     pub fn of(is_known: bool, prometheus: Option<String>, instance: Option<String>) -> Self {
         match (is_known, prometheus) {
             (false, _) => Argo::Absent,
-            (true, None) => Argo::Blind,
-            (true, Some(prometheus)) => Argo::Judges {
+            (true, None) => Argo::NoPrometheus,
+            (true, Some(prometheus)) => Argo::Available {
                 prometheus,
                 instance,
                 run: None,
@@ -60,8 +60,8 @@ impl Argo {
 
     /// Attaches the observed run.
     #[must_use]
-    pub fn with(mut self, found: Option<AnalysisRun>) -> Self {
-        if let Argo::Judges { run, .. } = &mut self {
+    pub fn with_run(mut self, found: Option<AnalysisRun>) -> Self {
+        if let Argo::Available { run, .. } = &mut self {
             *run = found.map(Box::new);
         }
         self
@@ -102,9 +102,9 @@ impl AnalysisRun {
     /// The metrics in this phase, each with its last measured value.
     pub(crate) fn metrics(&self, phase: &str) -> impl Iterator<Item = (&str, Option<f64>)> {
         let results = self.status["metricResults"].as_array();
-        let such = results.into_iter().flatten();
-        let such = such.filter(move |result| result["phase"] == phase);
-        such.filter_map(|result| {
+        let matching = results.into_iter().flatten();
+        let matching = matching.filter(move |result| result["phase"] == phase);
+        matching.filter_map(|result| {
             let measured = result["measurements"].as_array().and_then(|all| all.last());
             let value = measured.and_then(|measured| measured["value"].as_str());
             let value = value.and_then(|value| value.trim_matches(['[', ']']).parse().ok());

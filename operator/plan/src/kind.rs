@@ -26,9 +26,9 @@ use serde_json::Value;
 use crate::common::claim_owner::adopted_cluster_id;
 use crate::common::names::set_name;
 use crate::history;
-use crate::pool::course::Course;
-use crate::pool::{self, Census, KindNames, Pool, PoolName, revision};
-use crate::slo::{self, Alarm, Class, KindPanels, Slo};
+use crate::pool::rollout_plan::RolloutPlan;
+use crate::pool::{self, KindNames, ObservedMembers, Pool, PoolName, revision};
+use crate::slo::{self, AlertSpec, KindPanels, RequestClass, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
 
 /// One kind of resource.
@@ -71,22 +71,22 @@ pub trait Kind: Send + Sync + 'static {
     /// Validates the resource and returns all errors at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
     /// Checks the CRD's transition rules, for a host without an API server.
-    fn unchangeable(old: &Self::Resource, new: &Self::Resource) -> Result<(), Vec<Invalid>>;
+    fn validate_update(old: &Self::Resource, new: &Self::Resource) -> Result<(), Vec<Invalid>>;
     /// The pools that a spec asks for, in the order of [`Kind::POOLS`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
     fn voters(valid: &Self::Valid) -> Option<Voters>;
     /// For fake members: the kind-specific status after a kind-specific request (path and body), or the initial one for `None`.
     /// Returns `None` for a request that does not belong to this kind.
-    fn own(_asked: Option<(&str, &Value)>) -> Option<Value> {
+    fn fake_kind_status(_asked: Option<(&str, &Value)>) -> Option<Value> {
         None
     }
     /// The request classes that members count. SLOs are defined per class.
-    fn classes() -> Vec<Class>;
+    fn classes() -> Vec<RequestClass>;
     /// The kind's own part of its dashboard.
     fn panels() -> KindPanels;
     /// The kind's alerts, in addition to the common ones.
-    fn alarms(valid: &Self::Valid) -> Vec<Alarm>;
+    fn alerts(valid: &Self::Valid) -> Vec<AlertSpec>;
     /// Decides the next step. Pure.
     fn decide(
         desired: &Desired<Self>,
@@ -94,11 +94,15 @@ pub trait Kind: Send + Sync + 'static {
         now: Timestamp,
     ) -> Decision<Self::Status>;
     /// Writes the status fields that depend only on the observation. The pools are in the order of [`Kind::POOLS`].
-    fn report(resource: &Self::Resource, pools: &[&Census<'_>], status: &mut Self::Status);
+    fn report_status(
+        resource: &Self::Resource,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut Self::Status,
+    );
     /// Example commands that use a ready resource at one of its client endpoints.
-    fn try_next(resource: &Self::Resource, endpoint: &str) -> Vec<String>;
+    fn example_commands(resource: &Self::Resource, endpoint: &str) -> Vec<String>;
     /// The Secret with the members' certificates.
-    fn certificates(resource: &Self::Resource) -> Option<&str>;
+    fn tls_secret_name(resource: &Self::Resource) -> Option<&str>;
 }
 
 /// The objects that hold a resource's data, by name, as in [`Observed`].
@@ -115,7 +119,7 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
     /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
     /// Clears the fields that are valid only while an operator observes the members.
-    fn unlearn(&mut self);
+    fn clear_observed(&mut self);
 }
 
 /// For kinds without status fields of their own.
@@ -124,7 +128,7 @@ impl KindStatus for Status {
         self
     }
 
-    fn unlearn(&mut self) {}
+    fn clear_observed(&mut self) {}
 }
 
 /// A status whose type was erased.
@@ -180,7 +184,7 @@ impl<K: Kind + ?Sized> Desired<K> {
         let status = status.as_mut().map(|status| &*KindStatus::common(status));
         if let Some(status) = status {
             for pool in &mut pools {
-                pool.basics.owner.read_status(status);
+                pool.common.owner.read_status(status);
             }
         }
         let Some(first) = pools.first() else {
@@ -191,22 +195,26 @@ impl<K: Kind + ?Sized> Desired<K> {
             (revision::template(&pools, env), objectives)
         };
         let (spec, release) = (first.rollout.as_ref(), &first.release);
-        let course = Course::of(spec, release, asked, resource.meta(), status);
-        let stable = status.filter(|_| course.as_ref().is_some_and(|course| course.is_rejected));
+        let rollout_plan = RolloutPlan::of(spec, release, asked, resource.meta(), status);
+        let stable = status.filter(|_| {
+            rollout_plan
+                .as_ref()
+                .is_some_and(|rollout_plan| rollout_plan.is_rolled_back)
+        });
         if let Some(stable) = stable {
-            pools = revision::back(pools, stable, |spec| {
-                Self::pools_before(resource, spec, env)
+            pools = revision::rolled_back_pools(pools, stable, |spec| {
+                Self::pools_of_stable_spec(resource, spec, env)
             });
         }
         for pool in &mut pools {
-            pool.course.clone_from(&course);
+            pool.rollout_plan.clone_from(&rollout_plan);
         }
         pools
     }
 
     /// The pools of an earlier spec, with the current storage. `None` if that spec no longer parses, or if an irreversible
     /// change was made since (clients may depend on it).
-    fn pools_before(resource: &K::Resource, spec: &str, env: &Env) -> Option<Vec<Pool>> {
+    fn pools_of_stable_spec(resource: &K::Resource, spec: &str, env: &Env) -> Option<Vec<Pool>> {
         let mut before = serde_json::to_value(resource).ok()?;
         let storage = before["spec"].get("storage").cloned();
         before["spec"] = serde_json::from_str(spec).ok()?;
@@ -214,12 +222,12 @@ impl<K: Kind + ?Sized> Desired<K> {
             before["spec"]["storage"] = storage;
         }
         let before = read::<K>(&before)?;
-        K::unchangeable(resource, &before).ok()?;
+        K::validate_update(resource, &before).ok()?;
         Some(K::pools(&K::validate(&before, env).ok()?))
     }
 
     /// Records the spec once the resource is Ready. A rollback returns to it.
-    fn keep_spec(&self, status: &mut Status) {
+    fn record_stable_spec(&self, status: &mut Status) {
         let ready = condition(&status.conditions, ConditionType::Ready);
         if ready.is_some_and(|ready| ready.status == "True") {
             let resource = serde_json::to_value(&self.resource).unwrap_or_default();
@@ -240,7 +248,7 @@ impl<K: Kind + ?Sized> Desired<K> {
 
     /// The resource's SLOs, alerts and dashboard.
     pub fn slo(&self) -> Slo {
-        Slo::of(&self.pools, K::classes(), K::alarms(&self.valid), K::panels)
+        Slo::of(&self.pools, K::classes(), K::alerts(&self.valid), K::panels)
     }
 }
 
@@ -277,18 +285,18 @@ pub trait AnyKind: Send + Sync {
     /// The CRD.
     fn crd(&self) -> CustomResourceDefinition;
     /// See [`Kind::NAMES`].
-    fn marks(&self) -> KindNames;
+    fn kind_names(&self) -> KindNames;
     /// What the StatefulSets of a new resource of this name are called, in the order of [`Kind::POOLS`].
-    fn sets(&self, resource: &str) -> Vec<String>;
+    fn set_names(&self, resource: &str) -> Vec<String>;
     /// What the StatefulSets of an existing resource are called; see [`Kind::names_of`].
-    fn sets_of(&self, resource: &Value) -> Vec<String>;
+    fn set_names_of(&self, resource: &Value) -> Vec<String>;
     /// Records the cluster ID of adopted claims in the status, then calls [`Kind::migrate`]. The claims decide, so a lost
     /// status loses nothing.
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
     /// Reads and checks a resource.
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected>;
     /// The status of an invalid resource, whose pods keep running. `None` if it does not match the schema.
-    fn invalid(
+    fn invalid_status(
         &self,
         resource: &Value,
         faults: &[Invalid],
@@ -296,15 +304,15 @@ pub trait AnyKind: Send + Sync {
         now: Timestamp,
     ) -> Option<Box<dyn AnyStatus>>;
     /// See [`Kind::validate_update`]. Both resources are valid.
-    fn unchangeable(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
+    fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
     /// See [`Kind::fake_kind_status`].
-    fn own(&self, asked: Option<(&str, &Value)>) -> Option<Value>;
+    fn fake_kind_status(&self, asked: Option<(&str, &Value)>) -> Option<Value>;
     /// See [`Kind::example_commands`].
-    fn try_next(&self, resource: &Value, endpoint: &str) -> Vec<String>;
+    fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String>;
     /// See [`Kind::tls_secret_name`].
-    fn certificates(&self, resource: &Value) -> Option<String>;
+    fn tls_secret_name(&self, resource: &Value) -> Option<String>;
     /// The status after [`KindStatus::clear_observed`].
-    fn unlearned(&self, status: &Value) -> Value;
+    fn without_observed(&self, status: &Value) -> Value;
     /// See [`Kind::VOLATILE`].
     fn volatile(&self) -> &'static [&'static str];
     /// See [`Kind::REFUSALS`].
@@ -337,7 +345,7 @@ pub trait AnyDesired: Send + Sync {
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
     /// Adds the status fields that depend on the applied objects.
-    fn finish(&self, applied: &Objects<Applied>, status: &mut Status);
+    fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status);
 }
 
 /// Adapts a [`Kind`] to [`AnyKind`].
@@ -395,15 +403,15 @@ where
         K::Resource::crd()
     }
 
-    fn marks(&self) -> KindNames {
+    fn kind_names(&self) -> KindNames {
         K::NAMES
     }
 
-    fn sets(&self, resource: &str) -> Vec<String> {
+    fn set_names(&self, resource: &str) -> Vec<String> {
         set_names::<K>(resource, K::NAMES)
     }
 
-    fn sets_of(&self, resource: &Value) -> Vec<String> {
+    fn set_names_of(&self, resource: &Value) -> Vec<String> {
         let names = read::<K>(resource).map_or(K::NAMES, |resource| K::names_of(&resource));
         let name = resource["metadata"]["name"].as_str().unwrap_or_default();
         set_names::<K>(name, names)
@@ -424,7 +432,7 @@ where
         Ok(Box::new(desired))
     }
 
-    fn invalid(
+    fn invalid_status(
         &self,
         resource: &Value,
         faults: &[Invalid],
@@ -439,11 +447,11 @@ where
             let adopted = KindStatus::common(&mut status).adopted_cluster_id.clone();
             let cluster_id = adopted.as_deref().unwrap_or(uid);
             let pools: Vec<_> = sets
-                .map(|set| Census::of(set, uid, cluster_id, observed, now))
+                .map(|set| ObservedMembers::of(set, uid, cluster_id, observed, now))
                 .collect();
-            K::report(&resource, &pools.iter().collect::<Vec<_>>(), &mut status);
+            K::report_status(&resource, &pools.iter().collect::<Vec<_>>(), &mut status);
         }
-        pool::invalid(
+        pool::set_invalid_conditions(
             faults,
             meta.generation,
             now,
@@ -452,33 +460,33 @@ where
         Some(Box::new(status))
     }
 
-    fn unchangeable(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
+    fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
         match (read::<K>(old), read::<K>(new)) {
-            (Some(old), Some(new)) => K::unchangeable(&old, &new),
+            (Some(old), Some(new)) => K::validate_update(&old, &new),
             // Allow any update of a resource that only an older schema accepted, so that it can be fixed.
             _ => Ok(()),
         }
     }
 
-    fn own(&self, asked: Option<(&str, &Value)>) -> Option<Value> {
-        K::own(asked)
+    fn fake_kind_status(&self, asked: Option<(&str, &Value)>) -> Option<Value> {
+        K::fake_kind_status(asked)
     }
 
-    fn try_next(&self, resource: &Value, endpoint: &str) -> Vec<String> {
+    fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String> {
         read::<K>(resource)
-            .map(|resource| K::try_next(&resource, endpoint))
+            .map(|resource| K::example_commands(&resource, endpoint))
             .unwrap_or_default()
     }
 
-    fn certificates(&self, resource: &Value) -> Option<String> {
+    fn tls_secret_name(&self, resource: &Value) -> Option<String> {
         let resource = read::<K>(resource)?;
-        K::certificates(&resource).map(str::to_owned)
+        K::tls_secret_name(&resource).map(str::to_owned)
     }
 
-    fn unlearned(&self, status: &Value) -> Value {
+    fn without_observed(&self, status: &Value) -> Value {
         match <K::Status as serde::Deserialize>::deserialize(status) {
             Ok(mut status) => {
-                status.unlearn();
+                status.clear_observed();
                 AnyStatus::json(&status)
             }
             Err(_) => status.clone(),
@@ -514,7 +522,7 @@ impl<K: Kind> AnyDesired for Desired<K> {
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
         K::decide(self, observed, now).map(|mut status| {
-            self.keep_spec(KindStatus::common(&mut status));
+            self.record_stable_spec(KindStatus::common(&mut status));
             Box::new(status) as Box<dyn AnyStatus>
         })
     }
@@ -531,7 +539,7 @@ impl<K: Kind> AnyDesired for Desired<K> {
         Desired::slo(self)
     }
 
-    fn finish(&self, applied: &Objects<Applied>, status: &mut Status) {
-        pool::finish(&self.pools, applied, status);
+    fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status) {
+        pool::finish_status(&self.pools, applied, status);
     }
 }

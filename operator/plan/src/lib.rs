@@ -7,10 +7,9 @@ mod common;
 mod decision;
 mod defaults;
 mod digest;
-mod foreign;
+pub mod fake;
 mod group;
 mod history;
-pub mod imagined;
 mod kind;
 mod object;
 mod objects;
@@ -25,6 +24,7 @@ pub mod slo;
 mod stage;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod third_party;
 
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
@@ -38,7 +38,8 @@ pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME};
 pub use decision::*;
 pub use defaults::{ConditionalDefault, conditional_defaults};
 pub use group::{
-    FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, Lead, REMOVED, SET_ASIDE, Voters,
+    FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED, REMOVED,
+    Voters,
 };
 pub use kind::*;
 pub use object::Object;

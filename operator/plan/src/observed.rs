@@ -24,32 +24,32 @@ pub struct Observed {
     /// By StatefulSet name: why its controller could not create a pod (a quota, an admission plugin).
     pub denials: BTreeMap<String, String>,
     /// What is wrong with the Secret that holds the members' certificates.
-    pub secret: Option<CertificateFault>,
+    pub certificate_fault: Option<CertificateFault>,
     /// The error budget. `None` if no Prometheus is configured, or if it has no series for this resource.
-    pub budget: Option<Budget>,
+    pub budget: Option<ErrorBudget>,
     /// Each member's status response, by pod name.
-    pub members: BTreeMap<String, Answer>,
+    pub members: BTreeMap<String, StatusResponse>,
     /// Each member's Prometheus metrics text, by pod name. Scraped only during canary analysis.
-    pub shown: BTreeMap<String, String>,
+    pub metrics: BTreeMap<String, String>,
     /// Whether Argo Rollouts is available, and the current AnalysisRun.
     pub argo: Argo,
     /// Descriptions of the operator's writes that this observation does not reflect yet, filled in by the engine.
     /// Nothing disruptive is decided on a stale observation.
-    pub behind: Vec<String>,
+    pub unobserved_writes: Vec<String>,
 }
 
 /// The error budget of a resource's worst objective.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Budget {
+pub struct ErrorBudget {
     /// The remaining share: 1 at first, negative when overspent. `None` if the series is missing.
-    pub left: Option<f64>,
+    pub remaining: Option<f64>,
     /// Whether a burn-rate page is firing. `None` if Prometheus gave no complete answer.
-    pub burns: Option<bool>,
+    pub is_burning: Option<bool>,
 }
 
 /// A member's response to `GET /status`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answer {
+pub struct StatusResponse {
     /// The UID of the queried pod, to tell it from a later pod with the same name.
     pub pod_uid: String,
     /// When the response arrived.

@@ -6,7 +6,7 @@ quorate_planted::bugs! {
     /// The founder is chosen again in each reconcile, and bootstrapped before the choice is durable.
     BootstrapWithoutIntent,
     /// The founder is bootstrapped before status records it, so a second one may be chosen if its disk is lost.
-    AsksBeforeSayingSo,
+    BootstrapsBeforeStatusWrite,
     /// A member is restarted without asking whether the others are a caught-up quorum.
     RestartIgnoresLag,
     /// The next member is restarted before the last one is back.
@@ -28,39 +28,39 @@ quorate_planted::bugs! {
     /// Pods are orphaned before the resource owns them, so they outlive it.
     OrphansUnowned,
     /// A StatefulSet's status is trusted before its controller has observed the latest generation.
-    TrustsUnseenSpec,
+    IgnoresObservedGeneration,
     /// The status of a previous pod is attributed to its replacement.
-    BelievesEarlierPods,
+    TrustsPreviousPodStatus,
     /// A revision that has served is treated as one that never started, because all its members are down.
-    GivesUpWhoIsDown,
+    RecreatesPodsThatServed,
     /// A rollback is forgotten, and the failed revision runs again.
-    ForgetsTheRejected,
+    ForgetsRollback,
     /// A rollback only raises the partition and keeps the failed template.
-    RaisesThePartitionAlone,
+    RollbackKeepsTemplate,
     /// A rollback restores the template but does not replace the pods.
-    KeepsTheRejected,
+    RollbackKeepsPods,
     /// Canary analysis evaluates the stable members.
-    JudgesTheOthers,
+    AnalysesStableMembers,
     /// A rollback waits until the error budget stops burning.
-    BudgetBlocksTheWayBack,
+    BudgetBlocksRollback,
     /// The feature level is raised before the new revision is promoted.
     RaisesBeforePromotion,
     /// A member is restarted although it holds the only copy of some data.
-    RestartsTheNeeded,
+    RestartsSoleCopy,
 }
 
 #[cfg(feature = "planted-bugs")]
 impl Bug {
     /// The bugs that only the pool simulation finds, not the single-group one.
     pub const OF_POOLS: [Bug; 9] = [
-        Bug::BelievesEarlierPods,
-        Bug::GivesUpWhoIsDown,
-        Bug::ForgetsTheRejected,
-        Bug::RaisesThePartitionAlone,
-        Bug::KeepsTheRejected,
-        Bug::JudgesTheOthers,
-        Bug::BudgetBlocksTheWayBack,
+        Bug::TrustsPreviousPodStatus,
+        Bug::RecreatesPodsThatServed,
+        Bug::ForgetsRollback,
+        Bug::RollbackKeepsTemplate,
+        Bug::RollbackKeepsPods,
+        Bug::AnalysesStableMembers,
+        Bug::BudgetBlocksRollback,
         Bug::RaisesBeforePromotion,
-        Bug::RestartsTheNeeded,
+        Bug::RestartsSoleCopy,
     ];
 }

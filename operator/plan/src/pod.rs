@@ -35,7 +35,7 @@ pub fn certificate_names(
     pods: &BTreeMap<String, Pod>,
     cluster_domain: &str,
 ) -> CertificateNames {
-    let sets = kind.sets_of(resource);
+    let sets = kind.set_names_of(resource);
     let namespace = resource["metadata"]["namespace"]
         .as_str()
         .unwrap_or_default();

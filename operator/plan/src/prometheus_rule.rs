@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::foreign::foreign;
+use crate::third_party::foreign;
 
 /// The fields of a `PrometheusRule` that the operator writes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

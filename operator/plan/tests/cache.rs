@@ -3,11 +3,11 @@
 
 use jiff::Timestamp;
 use quorate_plan::cache::{Caches, POOL};
-use quorate_plan::testing::{sound_group, sound_member, sound_voter};
+use quorate_plan::testing::{healthy_group, healthy_member, healthy_voter};
 use quorate_plan::{
-    Action, Answer, Desired, Env, Kind, Object, Observed, PoolStage, Stage, Template,
+    Action, Desired, Env, Kind, Object, Observed, PoolStage, Stage, StatusResponse, Template,
 };
-use quorate_wire::cache::{CacheLayout, CacheMemberStatus, ShareOut};
+use quorate_wire::cache::{CacheLayout, CacheMemberStatus, Reshard};
 use quorate_wire::{MemberState, MemberStatus, Role};
 use serde_json::{Value, json};
 
@@ -71,23 +71,23 @@ fn observed(desired: &Desired<Caches>, members: i32, layout: &CacheLayout) -> Ob
         });
         let pod = serde_json::from_value(pod).unwrap();
         observed.pods.insert(name.clone(), pod);
-        let answer = Answer {
+        let answer = StatusResponse {
             pod_uid: uid,
             at: now(),
-            status: Ok(document(desired, ordinal, layout)),
+            status: Ok(member_status(desired, ordinal, layout)),
         };
         observed.members.insert(name, answer);
     }
     observed
 }
 
-fn document(desired: &Desired<Caches>, ordinal: i32, layout: &CacheLayout) -> MemberStatus {
+fn member_status(desired: &Desired<Caches>, ordinal: i32, layout: &CacheLayout) -> MemberStatus {
     let voters = (0..VOTERS).map(|ordinal| {
         let name = format!("{SET}-{ordinal}");
         let address = desired.pools[0].peer_address(&desired.env, &name).unwrap();
-        sound_voter(&format!("id-{ordinal}"), &name, &address)
+        healthy_voter(&format!("id-{ordinal}"), &name, &address)
     });
-    let mut group = sound_group(voters.collect());
+    let mut group = healthy_group(voters.collect());
     if ordinal == 0 {
         group.role = Role::Leader;
     }
@@ -106,8 +106,8 @@ fn document(desired: &Desired<Caches>, ordinal: i32, layout: &CacheLayout) -> Me
             MemberState::Empty
         },
         groups: if votes { vec![group] } else { Vec::new() },
-        own: serde_json::to_value(own).ok(),
-        ..sound_member()
+        kind_status: serde_json::to_value(own).ok(),
+        ..healthy_member()
     }
 }
 
@@ -116,20 +116,22 @@ fn step(shards: i32, members: i32, layout: &CacheLayout) -> (i32, Option<Value>,
     let desired = desired(shards);
     let observed = observed(&desired, members, layout);
     let decision = Caches::decide(&desired, &observed, now());
-    let asked = decision.actions.iter().find_map(|action| match action {
-        Action::Ask { pod, request, .. } if request.name == ShareOut::NAME => {
+    let request_body = decision.actions.iter().find_map(|action| match action {
+        Action::AdminRequest { pod, request, .. } if request.name == Reshard::NAME => {
             assert_eq!(*pod, format!("{SET}-0"));
             Some(request.body.clone())
         }
         _ => None,
     });
     let conditions = decision.status.common.conditions.iter();
-    let progress = conditions.filter(|told| told.type_ == "Progressing");
-    let words = progress.map(|told| told.message.clone()).collect();
+    let progress = conditions.filter(|condition| condition.type_ == "Progressing");
+    let text = progress
+        .map(|condition| condition.message.clone())
+        .collect();
     (
         decision.stage.unwrap().pools[POOL.name].replicas,
-        asked,
-        words,
+        request_body,
+        text,
     )
 }
 
@@ -146,11 +148,11 @@ fn three() -> CacheLayout {
 
 #[test]
 fn members_are_made_before_slots_move_to_them() {
-    let (pods, asked, _) = step(4, 6, &three());
-    assert_eq!((pods, asked), (7, None));
-    let (pods, asked, _) = step(4, 8, &three());
+    let (pods, request_body, _) = step(4, 6, &three());
+    assert_eq!((pods, request_body), (7, None));
+    let (pods, request_body, _) = step(4, 8, &three());
     let body = json!({ "generation": 2, "shards": 4, "replicas": 1 });
-    assert_eq!((pods, asked), (8, Some(body)));
+    assert_eq!((pods, request_body), (8, Some(body)));
     let moving = CacheLayout {
         generation: 2,
         shards: 4,
@@ -158,16 +160,16 @@ fn members_are_made_before_slots_move_to_them() {
         needed: 8,
         settled: false,
     };
-    let (pods, asked, words) = step(4, 8, &moving);
-    assert_eq!((pods, asked), (8, None));
-    assert!(words.contains("4096 of 16384 slots"), "{words}");
+    let (pods, request_body, text) = step(4, 8, &moving);
+    assert_eq!((pods, request_body), (8, None));
+    assert!(text.contains("4096 of 16384 slots"), "{text}");
 }
 
 #[test]
-fn no_member_goes_before_nothing_rests_on_it() {
-    let (pods, asked, _) = step(2, 6, &three());
+fn a_member_is_removed_only_after_its_slots_have_moved() {
+    let (pods, request_body, _) = step(2, 6, &three());
     let body = json!({ "generation": 2, "shards": 2, "replicas": 1 });
-    assert_eq!((pods, asked), (6, Some(body)));
+    assert_eq!((pods, request_body), (6, Some(body)));
     for needed in [6, 5, 4] {
         let layout = CacheLayout {
             generation: 2,
@@ -187,12 +189,15 @@ fn no_member_goes_before_nothing_rests_on_it() {
 }
 
 #[test]
-fn a_cluster_hears_of_its_first_shards_as_soon_as_somebody_leads() {
-    let (_, asked, words) = step(3, 6, &CacheLayout::default());
-    assert!(asked.is_some() && words.contains("3 shards"), "{words}");
-    let (_, asked, words) = step(3, 6, &three());
-    assert!(asked.is_some(), "another generation of the same");
-    assert_eq!(words, "no change is in progress");
+fn the_first_layout_is_sent_once_there_is_a_leader() {
+    let (_, request_body, text) = step(3, 6, &CacheLayout::default());
+    assert!(
+        request_body.is_some() && text.contains("3 shards"),
+        "{text}"
+    );
+    let (_, request_body, text) = step(3, 6, &three());
+    assert!(request_body.is_some(), "another generation of the same");
+    assert_eq!(text, "no change is in progress");
 }
 
 #[test]
@@ -207,14 +212,14 @@ fn the_feature_level_is_raised_once_non_voters_know_it_too() {
             answer.unwrap().status.as_mut().unwrap().feature_level = 2;
         }
         let actions = Caches::decide(&desired, &observed, now()).actions;
-        let raise = |action: &Action| matches!(action, Action::Ask { request, .. } if request.name == "RaiseLevel");
+        let raise = |action: &Action| matches!(action, Action::AdminRequest { request, .. } if request.name == "RaiseLevel");
         assert_eq!(actions.iter().any(raise), raises, "{actions:?}");
     }
 }
 
 /// Starts an upgrade of three shards in which member 5, the next to restart, and member 4 hold shard 2. Returns whether the
 /// restart is granted, and the progress message.
-fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut Answer)) -> (bool, String) {
+fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut StatusResponse)) -> (bool, String) {
     let mut desired = desired(3);
     desired.resource.spec.replication.acknowledge = quorate_api::Acknowledge::Replica;
     let mut observed = observed(&desired, 6, &three());
@@ -225,7 +230,7 @@ fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut Answer)) -> (bool, String)
     for (ordinal, role) in [5, 4].into_iter().zip(roles) {
         let answer = observed.members.get_mut(&format!("{SET}-{ordinal}"));
         let status = answer.unwrap().status.as_mut().unwrap();
-        status.own.as_mut().unwrap()["role"] = json!(format!("{role} of 2"));
+        status.kind_status.as_mut().unwrap()["role"] = json!(format!("{role} of 2"));
     }
     change(observed.members.get_mut(&format!("{SET}-4")).unwrap());
     let decision = Caches::decide(&desired, &observed, now());
@@ -265,7 +270,7 @@ fn a_resource_that_adopted_a_cluster_outranks_the_layout_of_the_earlier_one() {
     };
     let decision = Caches::decide(&desired, &observed(&desired, 6, &earlier), now());
     let version = decision.actions.iter().find_map(|action| match action {
-        Action::Ask { request, .. } => request.body["generation"].as_u64(),
+        Action::AdminRequest { request, .. } => request.body["generation"].as_u64(),
         _ => None,
     });
     assert_eq!(version, Some(1_000_000_002));

@@ -39,7 +39,7 @@ fn is_amount(schema: &Value) -> bool {
 }
 
 /// The spec with random quantities.
-fn drawn(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value {
+fn with_random_quantities(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value {
     if is_size(path) {
         return json!(rng.choice(SIZES));
     }
@@ -53,7 +53,7 @@ fn drawn(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value {
         let beneath = beneath(schema, name);
         (
             name.clone(),
-            drawn(beneath, &format!("{path}.{name}"), field, rng),
+            with_random_quantities(beneath, &format!("{path}.{name}"), field, rng),
         )
     });
     fields.collect()
@@ -72,14 +72,14 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
     let Value::Object(fields) = value else {
         return value.clone();
     };
-    let mut said = Map::new();
+    let mut result = Map::new();
     for (name, field) in fields {
         let beneath = beneath(schema, name);
         if beneath.get("default") == Some(field) && rng.bool() {
             continue;
         }
         let path = format!("{path}.{name}");
-        said.insert(name.clone(), respelled(beneath, &path, field, rng));
+        result.insert(name.clone(), respelled(beneath, &path, field, rng));
     }
     for (name, unsaid) in schema["properties"].as_object().into_iter().flatten() {
         let holds_nothing = match unsaid["type"].as_str() {
@@ -88,10 +88,10 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
             _ => continue,
         };
         if !fields.contains_key(name) && rng.bool() {
-            said.insert(name.clone(), holds_nothing);
+            result.insert(name.clone(), holds_nothing);
         }
     }
-    Value::Object(said)
+    Value::Object(result)
 }
 
 fn other_units(amount: &str, may_be_number: bool, rng: &mut Rng) -> Value {
@@ -141,7 +141,7 @@ fn two_specs_that_mean_the_same_make_the_same_objects() {
         assert!(whole.as_object().is_some_and(|fields| !fields.is_empty()));
         for seed in 0..ROUNDS {
             let mut rng = Rng::with_seed(seed);
-            let one = drawn(schema, "spec", &whole, &mut rng);
+            let one = with_random_quantities(schema, "spec", &whole, &mut rng);
             let other = respelled(schema, "spec", &one, &mut rng);
             assert_eq!(
                 objects(kind, &one),

@@ -20,7 +20,7 @@ const LONGEST: &str = "abcdefghijklmnopqrstuvwxyz-0123456789-ab";
 fn env(kind: &dyn AnyKind) -> Env {
     Env {
         cluster_domain: "cluster.local".into(),
-        default_image: format!("quorate.dev/{}:0.1.0", kind.marks().app),
+        default_image: format!("quorate.dev/{}:0.1.0", kind.kind_names().app),
         operator_namespace: Some("quorate-system".into()),
         platform: Platform::Kubernetes,
     }
@@ -120,12 +120,12 @@ fn full_names(objects: &[Object]) -> BTreeSet<(&'static str, String)> {
 
 /// Resource names are arbitrary, so `a-duo` of a kind tagged `ctl` must not collide with a Duo named `a`.
 #[test]
-fn tags_are_short_and_no_names_of_two_resources_make_one_of_a_set() {
+fn tags_are_short_and_keep_stateful_set_names_distinct() {
     for kind in all() {
-        let tag = kind.marks().tag;
+        let tag = kind.kind_names().tag;
         assert!((1..=3).contains(&tag.len()), "{tag}");
     }
-    let ends: Vec<_> = all().flat_map(|kind| kind.sets("")).collect();
+    let ends: Vec<_> = all().flat_map(|kind| kind.set_names("")).collect();
     for (at, one) in ends.iter().enumerate() {
         for other in ends.iter().skip(at + 1) {
             let is_one = one.ends_with(other) || other.ends_with(one);
@@ -137,7 +137,7 @@ fn tags_are_short_and_no_names_of_two_resources_make_one_of_a_set() {
 #[test]
 fn members_listen_where_their_kind_says() {
     for kind in all() {
-        let ports = kind.marks().ports.iter();
+        let ports = kind.kind_names().ports.iter();
         let told: BTreeSet<_> = ports
             .map(|port| (port.name.to_owned(), port.number))
             .collect();
@@ -259,7 +259,7 @@ fn ports_are_those_of_the_member_when_a_sidecar_comes_first() {
 fn the_longest_name_leaves_room_for_every_suffix() {
     for kind in all() {
         assert_eq!(LONGEST.len(), 40);
-        for set in kind.sets(LONGEST) {
+        for set in kind.set_names(LONGEST) {
             assert!(set.len() <= 52, "{set}");
         }
         for object in objects(kind, LONGEST) {
@@ -293,7 +293,7 @@ fn each_pool_has_objects_and_pods_of_its_own() {
             .collect();
         let mut names: Vec<_> = sets.iter().map(Object::name).collect();
         names.sort_unstable();
-        let mut expected = kind.sets("demo");
+        let mut expected = kind.set_names("demo");
         expected.sort_unstable();
         assert_eq!(names, expected);
         for (at, one) in sets.chunks(1).enumerate() {
@@ -330,7 +330,7 @@ fn the_smallest_resource_is_valid_and_may_stay_as_it_is() {
     for kind in all() {
         assert_eq!(faults(kind, "demo", json!({})), []);
         let same = resource(kind, "demo", json!({}));
-        assert_eq!(kind.unchangeable(&same, &same), Ok(()));
+        assert_eq!(kind.validate_update(&same, &same), Ok(()));
     }
 }
 
@@ -339,7 +339,7 @@ fn the_smallest_resource_is_valid_and_may_stay_as_it_is() {
 fn the_example_says_what_the_defaults_are() {
     for kind in kinds() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples");
-        let file = format!("{root}/{}.yaml", kind.marks().app);
+        let file = format!("{root}/{}.yaml", kind.kind_names().app);
         let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
         let read = |yaml: &str| -> Value { serde_saphyr::from_str(yaml).unwrap() };
         let mut asked = read(&text);
@@ -374,7 +374,7 @@ fn what_is_built_depends_on_the_resource_alone() {
 }
 
 #[test]
-fn how_far_a_change_has_come_never_restarts_a_member() {
+fn the_stage_does_not_change_the_pod_template() {
     for kind in all() {
         let desired = desired(kind, "demo");
         let templates = |change: &dyn Fn(&mut PoolStage)| {
@@ -395,7 +395,7 @@ fn how_far_a_change_has_come_never_restarts_a_member() {
 }
 
 #[test]
-fn where_nothing_is_yet_pods_are_asked_for_and_the_status_says_so() {
+fn a_new_resource_requests_pods_and_is_not_ready() {
     for kind in all() {
         let sizes = kind.example().pools.iter();
         let most: Vec<_> = sizes.map(|pool| *pool.members.last().unwrap()).collect();
@@ -415,13 +415,13 @@ fn where_nothing_is_yet_pods_are_asked_for_and_the_status_says_so() {
 }
 
 #[test]
-fn a_resource_that_cannot_be_carried_out_says_why() {
+fn an_invalid_resource_reports_why() {
     for kind in all() {
         let fault = Invalid {
             field: "spec.members".into(),
             message: "must be others".into(),
         };
-        let told = kind.invalid(
+        let told = kind.invalid_status(
             &resource(kind, "demo", json!({})),
             &[fault],
             &Observed::default(),
@@ -464,7 +464,7 @@ fn the_cluster_domain_reaches_every_object() {
 
 #[test]
 fn rules_get_the_configured_labels_and_runbook_links() {
-    use quorate_plan::slo::{Rule, RuleOptions, RulesAs};
+    use quorate_plan::slo::{Rule, RuleOptions, RulesFormat};
 
     let options = RuleOptions {
         labels: [("release".to_owned(), "kps".to_owned())].into(),
@@ -474,7 +474,7 @@ fn rules_get_the_configured_labels_and_runbook_links() {
         let plain = desired(*kind, "demo").slo();
         assert!(!json!(plain.rules()).to_string().contains("runbook_url"));
         let slo = plain.with_options(options.clone());
-        for form in [RulesAs::PrometheusRule, RulesAs::ConfigMap] {
+        for form in [RulesFormat::PrometheusRule, RulesFormat::ConfigMap] {
             let labels = json!(slo.object(form).metadata().labels);
             assert_eq!(labels["release"], "kps");
             assert_eq!(labels["app.kubernetes.io/instance"], "demo");

@@ -7,10 +7,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::Status;
-use quorate_plan::testing::{sound_group, sound_member, sound_voter};
+use quorate_plan::testing::{healthy_group, healthy_member, healthy_voter};
 use quorate_plan::{
-    Answer, AnyDesired, AnyKind, AnyStatus, Decision, Env, OWNER_UID, Object, Observed, Refusal,
-    Stage, testing,
+    AnyDesired, AnyKind, AnyStatus, Decision, Env, OWNER_UID, Object, Observed, Refusal, Stage,
+    StatusResponse, testing,
 };
 use quorate_wire::{MemberProblem, MemberState, MemberStatus, RestartBlocker, Role};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 /// The state of a member in a scenario.
 #[derive(Clone, Copy, PartialEq)]
-enum How {
+enum MemberHealth {
     Serves,
     /// Serves, and reports a restart blocker.
     Busy,
@@ -29,26 +29,26 @@ enum How {
     Silent,
     Crashes,
     /// Crashes, and served for a minute before.
-    Fell,
+    CrashesAfterServing,
     /// Was made just now.
     Starts,
     Damaged,
 }
 
-use How::{Busy, Crashes, Damaged, Fell, Serves, Silent, Starts};
+use MemberHealth::{Busy, Crashes, CrashesAfterServing, Damaged, Serves, Silent, Starts};
 
 /// A resource and its observed state.
-struct Situation {
+struct Scenario {
     kind: &'static dyn AnyKind,
     resource: Value,
     observed: Observed,
 }
 
-impl Situation {
+impl Scenario {
     /// As it was built for this spec, without a pod.
     fn of(kind: &str, spec: Value) -> Self {
         let found = testing::KINDS.iter().find(|k| k.names().kind == kind);
-        let mut situation = Situation {
+        let mut situation = Scenario {
             kind: *found.unwrap(),
             resource: json!({
                 "apiVersion": "quorate.dev/v1alpha1", "kind": kind,
@@ -89,22 +89,22 @@ impl Situation {
         }
     }
 
-    fn with(mut self, pool: &str, members: &[How]) -> Self {
+    fn with(mut self, pool: &str, members: &[MemberHealth]) -> Self {
         for (ordinal, how) in members.iter().enumerate() {
             self.add(&format!("{pool}-{ordinal}"), *how);
         }
         self
     }
 
-    fn add(&mut self, pod: &str, how: How) {
+    fn add(&mut self, pod: &str, how: MemberHealth) {
         let ready = matches!(how, Serves | Busy | Silent).to_string();
         let ready = format!("{}{}", ready[..1].to_uppercase(), &ready[1..]);
         let waiting = json!({ "reason": "CrashLoopBackOff" });
         let container = json!({
             "name": "member", "ready": false, "restartCount": 3, "image": "", "imageID": "", "state": { "waiting": waiting },
         });
-        let crashes = matches!(how, Crashes | Fell);
-        let turned = NOW + Duration::from_secs(if how == Fell { 60 } else { 0 });
+        let crashes = matches!(how, Crashes | CrashesAfterServing);
+        let turned = NOW + Duration::from_secs(if how == CrashesAfterServing { 60 } else { 0 });
         let made = json!({
             "metadata": {
                 "name": pod, "uid": format!("uid-{pod}"), "creationTimestamp": NOW,
@@ -133,13 +133,13 @@ impl Situation {
                 MemberState::Running
             },
             restart_blockers: Vec::from_iter((how == Busy).then_some(work)),
-            ..sound_member()
+            ..healthy_member()
         };
         let status = match how {
-            Silent | Crashes | Fell | Starts => Err("it does not answer".to_owned()),
+            Silent | Crashes | CrashesAfterServing | Starts => Err("it does not answer".to_owned()),
             _ => Ok(document),
         };
-        let answer = Answer {
+        let answer = StatusResponse {
             pod_uid: format!("uid-{pod}"),
             at: NOW,
             status,
@@ -152,8 +152,8 @@ impl Situation {
     /// The group among `demo-duo-ctl-0` to `-2`, led by the first.
     fn led(mut self) -> Self {
         let name = |ordinal: i32| format!("demo-duo-ctl-{ordinal}");
-        let voter = |ordinal| sound_voter(&format!("id-{}", name(ordinal)), &name(ordinal), "");
-        let group = sound_group((0..3).map(voter).collect());
+        let voter = |ordinal| healthy_voter(&format!("id-{}", name(ordinal)), &name(ordinal), "");
+        let group = healthy_group((0..3).map(voter).collect());
         for ordinal in 0..3 {
             let answer = self.observed.members.get_mut(&name(ordinal)).unwrap();
             let document = answer.status.as_mut().unwrap();
@@ -166,23 +166,23 @@ impl Situation {
     }
 
     /// Replaces the spec.
-    fn asks(mut self, spec: Value) -> Self {
+    fn with_spec(mut self, spec: Value) -> Self {
         self.resource["spec"] = spec;
         self
     }
 
     /// Applies the new revision with this partition.
-    fn rolls(mut self, partition: i32) -> Self {
+    fn rolling_at(mut self, partition: i32) -> Self {
         let wanted = self.desired().build(&Stage::default());
         for object in wanted {
             if let Object::StatefulSet(set) = object {
-                let living = self
+                let live = self
                     .observed
                     .stateful_sets
                     .get_mut(&object_name(&set.metadata.name));
-                let living = living.unwrap();
-                living.metadata.annotations = set.metadata.annotations;
-                let strategy = living.spec.as_mut().unwrap().update_strategy.as_mut();
+                let live = live.unwrap();
+                live.metadata.annotations = set.metadata.annotations;
+                let strategy = live.spec.as_mut().unwrap().update_strategy.as_mut();
                 strategy.unwrap().rolling_update.as_mut().unwrap().partition = Some(partition);
             }
         }
@@ -232,26 +232,26 @@ fn herd(members: i32, version: &str) -> Value {
 }
 
 /// A Herd that runs version 1.
-fn flock(how: &[How]) -> Situation {
+fn running_herd(how: &[MemberHealth]) -> Scenario {
     let members = i32::try_from(how.len()).unwrap();
-    Situation::of("Herd", herd(members, "1")).with("demo-hrd", how)
+    Scenario::of("Herd", herd(members, "1")).with("demo-hrd", how)
 }
 
 #[test]
 fn all_serve_and_nothing_is_done() {
-    let decided = flock(&[Serves, Serves, Serves]).decide();
+    let decided = running_herd(&[Serves, Serves, Serves]).decide();
     assert_eq!((decided.member(), decided.acts()), ((3, 0), vec![]));
     assert_eq!(decided.refusals(), []);
 }
 
 #[test]
-fn what_only_members_of_this_kind_tell_is_said() {
+fn kind_specific_problems_are_reported() {
     for (code, ready) in [
         ("Ill", "Ill"),
         ("Bored", "AsSpecified"),
         ("Other", "AsSpecified"),
     ] {
-        let mut flock = flock(&[Serves, Serves]);
+        let mut flock = running_herd(&[Serves, Serves]);
         let answer = flock.observed.members.get_mut("demo-hrd-1").unwrap();
         answer.status.as_mut().unwrap().problems = vec![MemberProblem {
             code: code.into(),
@@ -269,32 +269,36 @@ fn what_only_members_of_this_kind_tell_is_said() {
 }
 
 #[test]
-fn who_has_work_in_hand_is_drained_before_it_leaves() {
-    let decided = flock(&[Serves, Serves, Busy]).asks(herd(2, "1")).decide();
+fn a_busy_member_is_drained_before_removal() {
+    let decided = running_herd(&[Serves, Serves, Busy])
+        .with_spec(herd(2, "1"))
+        .decide();
     assert_eq!(decided.acts(), ["Drain"]);
     assert_eq!(decided.member().0, 3);
     assert_eq!(decided.refusals(), [Refusal::RestartBlocked]);
-    let drained = flock(&[Serves, Serves, Serves]).asks(herd(2, "1")).decide();
+    let drained = running_herd(&[Serves, Serves, Serves])
+        .with_spec(herd(2, "1"))
+        .decide();
     assert_eq!((drained.member().0, drained.acts()), (2, vec![]));
 }
 
 #[test]
-fn who_says_nothing_may_have_work_in_hand_unless_it_cannot_run() {
-    let silent = flock(&[Serves, Serves, Silent]).asks(herd(2, "1"));
+fn an_unreachable_member_counts_as_busy_unless_it_cannot_run() {
+    let silent = running_herd(&[Serves, Serves, Silent]).with_spec(herd(2, "1"));
     let decided = silent.decide();
     assert_eq!(decided.refusals(), [Refusal::MemberSilent]);
     assert_eq!(decided.member().0, 3);
-    let crashes = flock(&[Serves, Serves, Crashes]).asks(herd(2, "1"));
+    let crashes = running_herd(&[Serves, Serves, Crashes]).with_spec(herd(2, "1"));
     assert_eq!(crashes.decide().member().0, 2);
-    let mut heedless = silent;
+    let mut overriding = silent;
     let annotation = json!({ quorate_plan::IGNORE_BLOCKERS: "true" });
-    heedless.resource["metadata"]["annotations"] = annotation;
-    assert_eq!(heedless.decide().member().0, 2);
+    overriding.resource["metadata"]["annotations"] = annotation;
+    assert_eq!(overriding.decide().member().0, 2);
 }
 
 #[test]
 fn the_next_leaves_when_the_last_is_gone() {
-    let mut situation = flock(&[Serves, Serves, Serves]).asks(herd(1, "1"));
+    let mut situation = running_herd(&[Serves, Serves, Serves]).with_spec(herd(1, "1"));
     let set = situation.observed.stateful_sets.get_mut("demo-hrd");
     set.unwrap().spec.as_mut().unwrap().replicas = Some(2);
     assert_eq!(situation.decide().member().0, 2);
@@ -304,7 +308,12 @@ fn the_next_leaves_when_the_last_is_gone() {
 
 #[test]
 fn an_upgrade_takes_no_member_while_another_is_missing() {
-    let with = |how: &[How]| flock(how).asks(herd(3, "2")).rolls(3).decide();
+    let with = |how: &[MemberHealth]| {
+        running_herd(how)
+            .with_spec(herd(3, "2"))
+            .rolling_at(3)
+            .decide()
+    };
     assert_eq!(with(&[Serves, Serves, Serves]).member(), (3, 2));
     for missing in [Silent, Crashes] {
         let waits = with(&[missing, Serves, Serves]);
@@ -315,28 +324,41 @@ fn an_upgrade_takes_no_member_while_another_is_missing() {
 
 /// Below a partition pods would come back at the first revision, which never ran.
 #[test]
-fn where_nobody_ever_served_the_pods_are_made_anew() {
-    let given_up = |how: &[How]| flock(how).asks(herd(3, "2")).rolls(3).decide().member();
+fn pods_that_never_served_are_recreated() {
+    let given_up = |how: &[MemberHealth]| {
+        running_herd(how)
+            .with_spec(herd(3, "2"))
+            .rolling_at(3)
+            .decide()
+            .member()
+    };
     assert_eq!(given_up(&[Crashes, Crashes, Crashes]), (0, 0));
     assert_eq!(given_up(&[Crashes, Crashes, Serves]).0, 3);
     // The revision ran: its members are only down.
-    assert_eq!(given_up(&[Fell, Fell, Fell]), (3, 2));
-    assert_eq!(given_up(&[Fell, Crashes, Crashes]), (3, 2));
+    assert_eq!(
+        given_up(&[
+            CrashesAfterServing,
+            CrashesAfterServing,
+            CrashesAfterServing
+        ]),
+        (3, 2)
+    );
+    assert_eq!(given_up(&[CrashesAfterServing, Crashes, Crashes]), (3, 2));
 }
 
 /// They may serve by the time at which the StatefulSet's controller would take them away.
 #[test]
-fn who_has_just_been_made_has_time_to_start_before_the_revision_is_given_up() {
-    let mut starts = flock(&[Starts, Crashes, Crashes])
-        .asks(herd(3, "2"))
-        .rolls(3);
+fn a_new_pod_gets_time_to_start_before_its_revision_is_abandoned() {
+    let mut starts = running_herd(&[Starts, Crashes, Crashes])
+        .with_spec(herd(3, "2"))
+        .rolling_at(3);
     assert_eq!(starts.decide().member(), (3, 3));
     // The pod is not recreated yet.
     starts.observed.pods.remove("demo-hrd-0");
     assert_eq!(starts.decide().member(), (3, 3));
-    let mut late = flock(&[Starts, Crashes, Crashes])
-        .asks(herd(3, "2"))
-        .rolls(3);
+    let mut late = running_herd(&[Starts, Crashes, Crashes])
+        .with_spec(herd(3, "2"))
+        .rolling_at(3);
     for pod in late.observed.pods.values_mut() {
         let made = NOW - Duration::from_secs(60);
         pod.metadata.creation_timestamp = Some(Time(made));
@@ -348,18 +370,23 @@ fn who_has_just_been_made_has_time_to_start_before_the_revision_is_given_up() {
 
 #[test]
 fn members_that_do_not_serve_do_not_wait_for_one_another() {
-    let mut crash = flock(&[Crashes, Crashes, Crashes]).asks(herd(3, "2"));
+    let mut crash = running_herd(&[Crashes, Crashes, Crashes]).with_spec(herd(3, "2"));
     crash.resource["status"] = json!({ "stable": { "image": "member:1" } });
-    assert_eq!(crash.rolls(3).decide().member(), (3, 2));
-    let silent = flock(&[Silent, Silent, Silent]).asks(herd(3, "2"));
-    assert_eq!(silent.rolls(3).decide().refusals(), [Refusal::MemberSilent]);
-    let damaged = flock(&[Damaged, Damaged, Serves]).decide();
+    assert_eq!(crash.rolling_at(3).decide().member(), (3, 2));
+    let silent = running_herd(&[Silent, Silent, Silent]).with_spec(herd(3, "2"));
+    assert_eq!(
+        silent.rolling_at(3).decide().refusals(),
+        [Refusal::MemberSilent]
+    );
+    let damaged = running_herd(&[Damaged, Damaged, Serves]).decide();
     assert_eq!(damaged.acts(), ["DeletePod"]);
 }
 
 #[test]
 fn an_upgrade_does_not_wait_for_pods_that_scaling_has_yet_to_make() {
-    let situation = flock(&[Serves, Serves, Serves]).asks(herd(5, "2")).rolls(3);
+    let situation = running_herd(&[Serves, Serves, Serves])
+        .with_spec(herd(5, "2"))
+        .rolling_at(3);
     assert_eq!(situation.decide().member(), (3, 2));
 }
 
@@ -368,8 +395,8 @@ fn duo(version: &str) -> Value {
 }
 
 /// A Duo that runs version 1.
-fn team() -> Situation {
-    let situation = Situation::of("Duo", duo("1"));
+fn running_duo() -> Scenario {
+    let situation = Scenario::of("Duo", duo("1"));
     let mut situation = situation
         .with("demo-duo-ctl", &[Serves; 3])
         .with("demo-duo-wrk", &[Serves; 3]);
@@ -381,23 +408,27 @@ fn team() -> Situation {
 
 #[test]
 fn controllers_are_upgraded_before_workers() {
-    let decided = team().led().asks(duo("2")).rolls(3).decide();
+    let decided = running_duo()
+        .led()
+        .with_spec(duo("2"))
+        .rolling_at(3)
+        .decide();
     let expected = [("controller", (3, 2)), ("worker", (3, 3))];
     assert_eq!(decided.sets(), expected.into());
 }
 
 /// Its volume holds the only copy of its data.
 #[test]
-fn a_damaged_member_that_keeps_data_is_a_persons_to_give_up() {
-    let mut situation = team().led();
+fn a_damaged_member_with_a_volume_is_not_replaced() {
+    let mut situation = running_duo().led();
     situation.add("demo-duo-wrk-0", Damaged);
     assert_eq!(situation.decide().acts(), [""; 0]);
 }
 
 #[test]
-fn no_worker_goes_while_nobody_leads() {
-    let workers_alone = |situation: Situation| {
-        let mut situation = situation.asks(duo("2")).rolls(3);
+fn no_worker_restarts_without_a_leader() {
+    let workers_alone = |situation: Scenario| {
+        let mut situation = situation.with_spec(duo("2")).rolling_at(3);
         let status = situation.observed.stateful_sets.get_mut("demo-duo-ctl");
         let status = status.unwrap().status.as_mut().unwrap();
         status.current_revision = Some("2".into());
@@ -417,17 +448,17 @@ fn no_worker_goes_while_nobody_leads() {
         }
         situation.decide()
     };
-    let leaderless = workers_alone(team());
+    let leaderless = workers_alone(running_duo());
     assert_eq!(leaderless.sets()["worker"], (3, 3));
     assert_eq!(leaderless.refusals(), [Refusal::NoLeader]);
-    assert_eq!(workers_alone(team().led()).sets()["worker"], (3, 2));
+    assert_eq!(workers_alone(running_duo().led()).sets()["worker"], (3, 2));
 }
 
 /// With `whenDeleted: Delete`, the claims of both pools get an owner reference.
 #[test]
 fn claims_of_both_pools_are_marked() {
     let policy = json!({ "storage": { "retention": { "whenDeleted": "Delete" } } });
-    let mut situation = team().led();
+    let mut situation = running_duo().led();
     for pod in ["demo-duo-ctl-0", "demo-duo-wrk-0"] {
         let claim = json!({
             "metadata": { "name": format!("data-{pod}"), "uid": format!("claim-{pod}"), "labels": { OWNER_UID: UID } },
@@ -438,14 +469,14 @@ fn claims_of_both_pools_are_marked() {
             serde_json::from_value(claim).unwrap(),
         );
     }
-    let decided = situation.asks(policy).decide();
+    let decided = situation.with_spec(policy).decide();
     assert_eq!(decided.acts(), ["MarkClaim", "MarkClaim"]);
 }
 
 /// `kubectl scale` and the printer columns use the first pool.
 #[test]
 fn the_first_pool_is_the_one_that_is_counted() {
-    let situation = team().led();
+    let situation = running_duo().led();
     let mut decided = situation.decide();
     let status: &mut Status = decided.0.status.common();
     assert_eq!((status.replicas, status.ready_replicas), (3, 3));

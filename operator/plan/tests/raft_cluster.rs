@@ -61,7 +61,7 @@ fn template(valid: &Desired<RaftClusters>, pool: PoolStage) -> String {
 }
 
 #[test]
-fn every_fault_is_told_at_once() {
+fn all_errors_are_reported_at_once() {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "Demo" },
         "spec": { "members": 2, "storage": { "size": "1Mi" }, "podOverrides": { "spec": { "hostNetwork": true } } },
@@ -85,8 +85,8 @@ fn faults(spec: Value) -> Vec<String> {
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
         "metadata": { "name": "demo", "uid": UID }, "spec": spec,
     });
-    let judged = validate(&serde_json::from_value(resource).unwrap(), &env());
-    judged
+    let result = validate(&serde_json::from_value(resource).unwrap(), &env());
+    result
         .err()
         .into_iter()
         .flatten()
@@ -96,9 +96,9 @@ fn faults(spec: Value) -> Vec<String> {
 
 /// An API server checks these itself, so a host without one must do the same.
 #[test]
-fn bounds_that_the_schema_sets_without_a_rule_are_told() {
+fn schema_bounds_are_checked() {
     let toleration = json!({ "key": "a", "operator": "In", "effect": "NoEntry" });
-    for (spec, words) in [
+    for (spec, expected) in [
         (
             json!({ "version": "1".repeat(64) }),
             vec!["spec.version: must be at most 63 characters"],
@@ -119,47 +119,51 @@ fn bounds_that_the_schema_sets_without_a_rule_are_told() {
             vec!["spec.pods.imagePullSecrets: must be at most 16 entries"],
         ),
     ] {
-        assert_eq!(faults(spec), words);
+        assert_eq!(faults(spec), expected);
     }
 }
 
 /// The container would fail to start without a useful message.
 #[test]
-fn a_variable_that_is_too_long_is_told() {
-    let told = |bytes: usize| {
+fn an_oversized_variable_is_rejected() {
+    let errors = |bytes: usize| {
         let variable = json!({ "name": "LONG", "value": "x".repeat(bytes) });
         let member = json!({ "name": "member", "env": [variable] });
         faults(json!({ "podOverrides": { "spec": { "containers": [member] } } }))
     };
-    assert_eq!(told(131_066), <[&str; 0]>::default());
-    let words = "spec.podOverrides.spec.containers.member.env.LONG.value: is too long: with its name it has 131072 bytes";
-    assert!(told(131_067)[0].starts_with(words), "{:?}", told(131_067));
+    assert_eq!(errors(131_066), <[&str; 0]>::default());
+    let expected = "spec.podOverrides.spec.containers.member.env.LONG.value: is too long: with its name it has 131072 bytes";
+    assert!(
+        errors(131_067)[0].starts_with(expected),
+        "{:?}",
+        errors(131_067)
+    );
 }
 
 /// The CEL validator's arithmetic would overflow.
 #[test]
 fn a_size_beyond_reason_is_refused() {
     for size in ["1e99", "1e-38", "1e-99", "1e2147483647", " 10Gi"] {
-        let told = faults(json!({ "storage": { "size": size } }));
-        assert_eq!(told.len(), 1, "{told:?}");
+        let errors = faults(json!({ "storage": { "size": size } }));
+        assert_eq!(errors.len(), 1, "{errors:?}");
         assert!(
-            told[0].contains("storage.size must be a quantity"),
-            "{told:?}"
+            errors[0].contains("storage.size must be a quantity"),
+            "{errors:?}"
         );
     }
 }
 
 /// Validation results are cached, and an update has the same UID and generation as the stored resource.
 #[test]
-fn a_changed_resource_is_judged_anew() {
+fn a_changed_resource_is_validated_again() {
     for members in [3, 4, 3, 5, 2] {
-        let told = faults(json!({ "members": members }));
-        assert_eq!(told.is_empty(), members % 2 == 1, "{members}: {told:?}");
+        let errors = faults(json!({ "members": members }));
+        assert_eq!(errors.is_empty(), members % 2 == 1, "{members}: {errors:?}");
     }
 }
 
 #[test]
-fn labels_that_no_api_server_takes_are_told() {
+fn invalid_labels_are_rejected() {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
         "metadata": {
@@ -296,7 +300,7 @@ fn the_stable_stage_yields_the_old_image_and_version() {
 }
 
 #[test]
-fn claim_templates_never_change_on_a_living_set() {
+fn claim_templates_never_change_on_a_live_set() {
     let small = stateful_set(&valid(json!({})), pool(3, 0))
         .spec
         .unwrap()

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kube::core::cel::{CompiledSchema, apply_defaults, compile_schema, validate_compiled};
-use quorate_api::cases::{By, Case};
+use quorate_api::cases::{Case, RejectedBy};
 use quorate_plan::testing::all;
 use quorate_plan::{AnyKind, Env, Invalid, Rejected};
 use quorate_wire::Limit;
@@ -36,29 +36,31 @@ fn schema(kind: &dyn AnyKind) -> Value {
 }
 
 /// The errors that an API server would return: decoding (by the Rust types), then the CEL rules.
-fn refusals(kind: &dyn AnyKind, case: &Case, rules: &CompiledSchema) -> (By, Vec<String>) {
+fn refusals(kind: &dyn AnyKind, case: &Case, rules: &CompiledSchema) -> (RejectedBy, Vec<String>) {
     let object = resource(kind, case, &case.spec);
-    if let Err(Rejected::Schema(words)) = kind.validate(&object, &env()) {
-        return (By::Schema, vec![words]);
+    if let Err(Rejected::Schema(text)) = kind.validate(&object, &env()) {
+        return (RejectedBy::Schema, vec![text]);
     }
     let old = case.old.as_ref().map(|old| resource(kind, case, old));
     let broken = validate_compiled(rules, &object, old.as_ref()).err();
     let messages = broken.into_iter().flatten().map(|error| error.message);
-    (By::Rule, messages.collect())
+    (RejectedBy::Rule, messages.collect())
 }
 
 #[test]
-fn every_case_is_judged_as_its_table_says() {
+fn the_cel_rules_give_each_case_its_expected_result() {
     for kind in all() {
         let rules = compile_schema(&schema(kind));
         for case in cases(kind) {
             let (by, messages) = refusals(kind, &case, &rules);
-            let told = format!("{}, {}: {messages:?}", kind.names().kind, case.case);
+            let report = format!("{}, {}: {messages:?}", kind.names().kind, case.case);
             match (&case.error, case.by) {
-                (None, _) | (Some(_), By::Guard) => assert!(messages.is_empty(), "{told}"),
+                (None, _) | (Some(_), RejectedBy::Guard) => {
+                    assert!(messages.is_empty(), "{report}")
+                }
                 (Some(error), expected) => {
-                    assert_eq!((by, messages.len()), (expected, 1), "{told}");
-                    assert!(messages[0].contains(error.as_str()), "{told}");
+                    assert_eq!((by, messages.len()), (expected, 1), "{report}");
+                    assert!(messages[0].contains(error.as_str()), "{report}");
                 }
             }
         }
@@ -66,28 +68,28 @@ fn every_case_is_judged_as_its_table_says() {
 }
 
 #[test]
-fn validation_refuses_every_case_in_the_words_of_its_table() {
+fn validation_gives_each_case_its_expected_error() {
     for kind in all() {
         for case in cases(kind) {
             let new = resource(kind, &case, &case.spec);
-            let judged = match kind.validate(&new, &env()) {
-                Err(Rejected::Schema(_)) if case.by == By::Schema => continue,
-                Err(Rejected::Schema(words)) => panic!("{}: {words}", case.case),
+            let errors = match kind.validate(&new, &env()) {
+                Err(Rejected::Schema(_)) if case.by == RejectedBy::Schema => continue,
+                Err(Rejected::Schema(text)) => panic!("{}: {text}", case.case),
                 Err(Rejected::Invalid(faults)) => faults,
                 Ok(_) => Vec::new(),
             };
             let old = case.old.as_ref().map(|old| resource(kind, &case, old));
-            let changed = old.and_then(|old| kind.unchangeable(&old, &new).err());
-            let faults = judged.into_iter().chain(changed.into_iter().flatten());
+            let changed = old.and_then(|old| kind.validate_update(&old, &new).err());
+            let faults = errors.into_iter().chain(changed.into_iter().flatten());
             let faults: Vec<_> = faults.map(|fault: Invalid| fault.to_string()).collect();
-            let told = format!("{}, {}: {faults:?}", kind.names().kind, case.case);
+            let report = format!("{}, {}: {faults:?}", kind.names().kind, case.case);
             match &case.error {
-                None => assert!(faults.is_empty(), "{told}"),
+                None => assert!(faults.is_empty(), "{report}"),
                 // Schema errors are worded differently.
-                Some(_) if case.by == By::Schema => assert!(!faults.is_empty(), "{told}"),
+                Some(_) if case.by == RejectedBy::Schema => assert!(!faults.is_empty(), "{report}"),
                 Some(error) => {
-                    assert_eq!(faults.len(), 1, "{told}");
-                    assert!(faults[0].contains(error.as_str()), "{told}");
+                    assert_eq!(faults.len(), 1, "{report}");
+                    assert!(faults[0].contains(error.as_str()), "{report}");
                 }
             }
         }
@@ -106,7 +108,7 @@ fn every_rule_compiles_and_some_case_breaks_it() {
         messages(&schema, &mut rules);
         assert!(rules.len() > before, "{} has no rule", kind.names().kind);
         let below = kind.example().limits.iter();
-        let below = below.map(|limit| with(limit, limit.least - 1));
+        let below = below.map(|limit| with(limit, limit.min - 1));
         let tried = cases(kind).into_iter().chain(below);
         broken.extend(tried.flat_map(|case| refusals(kind, &case, &compiled).1));
     }
@@ -132,14 +134,14 @@ fn every_limit_is_the_one_of_its_row() {
         for limit in limits {
             assert_eq!(spec[limit.block()][limit.key()], limit.default, "{limit:?}");
             let refused = |value| {
-                let told = refusals(kind, &with(limit, value), &rules).1;
-                let words = format!("{} {};", limit.field, limit.demand());
-                told.iter().any(|told| told.starts_with(&words))
+                let report = refusals(kind, &with(limit, value), &rules).1;
+                let text = format!("{} {};", limit.field, limit.requirement());
+                report.iter().any(|report| report.starts_with(&text))
             };
-            assert!(refused(limit.least - 1), "{limit:?}");
-            assert!(!refused(limit.least), "{limit:?}");
-            assert!(!refused(limit.most), "{limit:?}");
-            if let Some(beyond) = limit.most.checked_add(1) {
+            assert!(refused(limit.min - 1), "{limit:?}");
+            assert!(!refused(limit.min), "{limit:?}");
+            assert!(!refused(limit.max), "{limit:?}");
+            if let Some(beyond) = limit.max.checked_add(1) {
                 assert!(refused(beyond), "{limit:?}");
             }
         }

@@ -16,15 +16,15 @@ pub struct CertificateFault {
     /// Names the certificate, the problem and the expiry date.
     pub message: String,
     /// Whether a member cannot work with these certificates.
-    pub useless: bool,
+    pub is_fatal: bool,
 }
 
 impl CertificateFault {
     /// An error that would keep members from starting.
-    pub fn useless(message: impl ToString) -> Self {
+    pub fn fatal(message: impl ToString) -> Self {
         Self {
             message: message.to_string(),
-            useless: true,
+            is_fatal: true,
         }
     }
 }

@@ -51,8 +51,8 @@ impl GroupStatus {
         vec![
             SummaryPair::steady("role", format!("{:?}", self.role)),
             SummaryPair::steady("term", self.term),
-            SummaryPair::moving("commit", self.commit),
-            SummaryPair::moving("lag", self.commit.saturating_sub(self.applied)),
+            SummaryPair::volatile("commit", self.commit),
+            SummaryPair::volatile("lag", self.commit.saturating_sub(self.applied)),
         ]
     }
 }
@@ -97,7 +97,8 @@ pub struct ConfiguredMember {
     /// Where its peer listener is: a DNS name and a port.
     pub address: String,
     /// Whether it votes.
-    pub part: Part,
+    #[serde(rename = "part")]
+    pub suffrage: Suffrage,
     /// The highest index it is known to hold; only the leader knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub match_index: Option<u64>,
@@ -108,7 +109,7 @@ pub struct ConfiguredMember {
 
 /// A member's voting status in a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Part {
+pub enum Suffrage {
     /// Votes, in the only or in both halves.
     Voter,
     /// Votes in the new half only: it is being promoted.

@@ -1,17 +1,17 @@
 //! Numeric settings shared by all kinds that run Raft groups. Each kind's table includes them.
 
-use crate::{Least, Limit, Relation, Unit};
+use crate::{Limit, Margin, Relation, Unit};
 
 const MIB: i64 = 1 << 20;
 const MINUTE_MS: i64 = 60_000;
-const ANY: i64 = i64::MAX;
+const UNBOUNDED: i64 = i64::MAX;
 
 /// The election timeout. Outside these bounds elections never settle or take too long.
 pub const ELECTION_TIMEOUT_MS: Limit = Limit {
     field: "timing.electionTimeoutMs",
     default: 1000,
-    least: 50,
-    most: 60_000,
+    min: 50,
+    max: 60_000,
     unit: Unit::Milliseconds,
 };
 
@@ -19,8 +19,8 @@ pub const ELECTION_TIMEOUT_MS: Limit = Limit {
 pub const HEARTBEAT_INTERVAL_MS: Limit = Limit {
     field: "timing.heartbeatIntervalMs",
     default: 100,
-    least: 10,
-    most: 10_000,
+    min: 10,
+    max: 10_000,
     unit: Unit::Milliseconds,
 };
 
@@ -28,17 +28,17 @@ pub const HEARTBEAT_INTERVAL_MS: Limit = Limit {
 pub const COMPACT_AFTER_ENTRIES: Limit = Limit {
     field: "snapshots.compactAfterEntries",
     default: 10_000,
-    least: 100,
-    most: ANY,
-    unit: Unit::Things,
+    min: 100,
+    max: UNBOUNDED,
+    unit: Unit::Count,
 };
 
 /// Log size that triggers compaction.
 pub const COMPACT_AFTER_BYTES: Limit = Limit {
     field: "snapshots.compactAfterBytes",
     default: 64 * MIB,
-    least: MIB,
-    most: ANY,
+    min: MIB,
+    max: UNBOUNDED,
     unit: Unit::Bytes,
 };
 
@@ -46,17 +46,17 @@ pub const COMPACT_AFTER_BYTES: Limit = Limit {
 pub const KEEP_ENTRIES: Limit = Limit {
     field: "snapshots.keepEntries",
     default: 5_000,
-    least: 0,
-    most: ANY,
-    unit: Unit::Things,
+    min: 0,
+    max: UNBOUNDED,
+    unit: Unit::Count,
 };
 
 /// Maximum bytes of pending writes.
 pub const MAX_PENDING_BYTES: Limit = Limit {
     field: "limits.maxPendingBytes",
     default: 64 * MIB,
-    least: 1,
-    most: u32::MAX as i64,
+    min: 1,
+    max: u32::MAX as i64,
     unit: Unit::Bytes,
 };
 
@@ -64,18 +64,18 @@ pub const MAX_PENDING_BYTES: Limit = Limit {
 pub const MAX_PENDING_REQUESTS: Limit = Limit {
     field: "limits.maxPendingRequests",
     default: 10_000,
-    least: 1,
-    most: i32::MAX as i64,
-    unit: Unit::Things,
+    min: 1,
+    max: i32::MAX as i64,
+    unit: Unit::Count,
 };
 
 /// The client sessions of the group.
 pub const MAX_SESSIONS: Limit = Limit {
     field: "limits.maxSessions",
     default: 10_000,
-    least: 1,
-    most: i32::MAX as i64,
-    unit: Unit::Things,
+    min: 1,
+    max: i32::MAX as i64,
+    unit: Unit::Count,
 };
 
 /// How long a session lives after its last write: a shorter one would end between two writes, a longer one outlives
@@ -83,8 +83,8 @@ pub const MAX_SESSIONS: Limit = Limit {
 pub const SESSION_LIFETIME_MS: Limit = Limit {
     field: "limits.sessionLifetimeMs",
     default: MINUTE_MS,
-    least: 1000,
-    most: 24 * 60 * MINUTE_MS,
+    min: 1000,
+    max: 24 * 60 * MINUTE_MS,
     unit: Unit::Milliseconds,
 };
 
@@ -92,8 +92,8 @@ pub const SESSION_LIFETIME_MS: Limit = Limit {
 pub const REQUEST_TIMEOUT_MS: Limit = Limit {
     field: "limits.requestTimeoutMs",
     default: 5000,
-    least: 1,
-    most: 10 * MINUTE_MS,
+    min: 1,
+    max: 10 * MINUTE_MS,
     unit: Unit::Milliseconds,
 };
 
@@ -101,32 +101,32 @@ pub const REQUEST_TIMEOUT_MS: Limit = Limit {
 pub const LAG_BOUND_ENTRIES: Limit = Limit {
     field: "limits.lagBoundEntries",
     default: 1000,
-    least: 1,
-    most: ANY,
-    unit: Unit::Things,
+    min: 1,
+    max: UNBOUNDED,
+    unit: Unit::Count,
 };
 
 /// The free bytes of disk below which client writes are refused.
 pub const FREE_SPACE_RESERVE_BYTES: Limit = Limit {
     field: "limits.freeSpaceReserveBytes",
     default: 64 * MIB,
-    least: 0,
-    most: ANY,
+    min: 0,
+    max: UNBOUNDED,
     unit: Unit::Bytes,
 };
 
 /// A follower must miss several heartbeats, not one, before it calls an election.
-pub const ELECTION_OUTLASTS_HEARTBEATS: Relation = Relation {
+pub const ELECTION_TIMEOUT_EXCEEDS_HEARTBEATS: Relation = Relation {
     larger: ELECTION_TIMEOUT_MS,
-    least: Least::Times(5),
+    margin: Margin::Times(5),
     smaller: HEARTBEAT_INTERVAL_MS,
     why: "one lost or late heartbeat must not start an election",
 };
 
 /// Kept entries count towards the compaction threshold.
-pub const MORE_IS_COMPACTED_THAN_KEPT: Relation = Relation {
+pub const COMPACTION_THRESHOLD_EXCEEDS_KEPT: Relation = Relation {
     larger: COMPACT_AFTER_ENTRIES,
-    least: Least::More,
+    margin: Margin::Greater,
     smaller: KEEP_ENTRIES,
     why: "compaction cannot keep more entries than the log holds",
 };

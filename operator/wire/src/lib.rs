@@ -11,6 +11,7 @@ mod certificates;
 pub mod commit_log;
 mod group;
 pub mod group_limits;
+mod leadership;
 mod limit;
 mod member;
 mod membership;
@@ -18,17 +19,16 @@ pub mod raft_cluster;
 pub mod rate_limiter;
 mod relation;
 mod request;
-mod share;
 mod summary;
 #[cfg(test)]
 mod tests;
 
 pub use certificates::*;
 pub use group::*;
+pub use leadership::*;
 pub use limit::*;
 pub use member::*;
 pub use membership::*;
 pub use relation::*;
 pub use request::*;
-pub use share::*;
 pub use summary::*;

@@ -11,9 +11,9 @@ pub struct Limit {
     /// The default value.
     pub default: i64,
     /// The minimum; never negative.
-    pub least: i64,
+    pub min: i64,
     /// The maximum; `i64::MAX` if unbounded.
-    pub most: i64,
+    pub max: i64,
     /// What is counted.
     pub unit: Unit,
 }
@@ -26,7 +26,7 @@ pub enum Unit {
     /// Milliseconds.
     Milliseconds,
     /// A plain count.
-    Things,
+    Count,
 }
 
 impl Limit {
@@ -56,26 +56,26 @@ impl Limit {
 
     /// The allowed range, unsigned.
     pub const fn range(&self) -> RangeInclusive<u64> {
-        let most = match self.most {
+        let max = match self.max {
             i64::MAX => u64::MAX,
-            most => most.unsigned_abs(),
+            max => max.unsigned_abs(),
         };
-        RangeInclusive::new(self.least.unsigned_abs(), most)
+        RangeInclusive::new(self.min.unsigned_abs(), max)
     }
 
     /// The allowed range as text that follows the field name: `must be 1 to 32768 (32 KiB)`.
-    pub fn demand(&self) -> String {
-        let least = self.unit.amount(self.least);
-        match self.most {
-            i64::MAX => format!("must be at least {least}"),
-            most => format!("must be {least} to {}", self.unit.amount(most)),
+    pub fn requirement(&self) -> String {
+        let min = self.unit.format_amount(self.min);
+        match self.max {
+            i64::MAX => format!("must be at least {min}"),
+            max => format!("must be {min} to {}", self.unit.format_amount(max)),
         }
     }
 }
 
 impl Unit {
     /// Formats a number, followed by its human-readable form in parentheses.
-    pub fn amount(self, number: i64) -> String {
+    pub fn format_amount(self, number: i64) -> String {
         let names: &[(i64, &str)] = match self {
             Self::Bytes => &[(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")],
             Self::Milliseconds => &[
@@ -84,7 +84,7 @@ impl Unit {
                 (60_000, "minutes"),
                 (1000, "seconds"),
             ],
-            Self::Things => &[],
+            Self::Count => &[],
         };
         let whole = names
             .iter()
@@ -104,8 +104,8 @@ mod tests {
     const LIMIT: Limit = Limit {
         field: "limits.maxKeyBytes",
         default: 4096,
-        least: 1,
-        most: 32 << 10,
+        min: 1,
+        max: 32 << 10,
         unit: Unit::Bytes,
     };
 
@@ -116,13 +116,13 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_told_in_the_words_of_people() {
-        assert_eq!(LIMIT.demand(), "must be 1 to 32768 (32 KiB)");
+    fn amounts_are_formatted_with_units() {
+        assert_eq!(LIMIT.requirement(), "must be 1 to 32768 (32 KiB)");
         let open = Limit {
-            most: i64::MAX,
+            max: i64::MAX,
             ..LIMIT
         };
-        assert_eq!(open.demand(), "must be at least 1");
+        assert_eq!(open.requirement(), "must be at least 1");
         assert_eq!(open.range(), 1..=u64::MAX);
         for (unit, number, words) in [
             (Unit::Bytes, 1 << 20, "1048576 (1 MiB)"),
@@ -130,9 +130,9 @@ mod tests {
             (Unit::Milliseconds, 1000, "1000 (1 second)"),
             (Unit::Milliseconds, 600_000, "600000 (10 minutes)"),
             (Unit::Milliseconds, 1, "1"),
-            (Unit::Things, 4096, "4096"),
+            (Unit::Count, 4096, "4096"),
         ] {
-            assert_eq!(unit.amount(number), words);
+            assert_eq!(unit.format_amount(number), words);
         }
     }
 }

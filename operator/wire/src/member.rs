@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{GroupStatus, LackingShare, SummaryPair};
+use crate::{GroupStatus, LeadershipDeficit, SummaryPair};
 
 /// The version of [`MemberStatus`] that this code writes.
 pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
@@ -34,7 +34,8 @@ pub struct MemberStatus {
     /// Whether `POST /admin/set-aside` can quarantine a damaged member's data, so that it rejoins with a new identity on the same
     /// disk.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub can_set_aside: bool,
+    #[serde(rename = "canSetAside")]
+    pub can_quarantine: bool,
     /// Whether it can serve: `/readyz` answers the same.
     pub ready: bool,
     /// True when any listener that should be protected is not (no certificates were given).
@@ -47,7 +48,8 @@ pub struct MemberStatus {
     pub restart_blockers: Vec<RestartBlocker>,
     /// In kinds with many leaders: the leadership that this member should have but lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lacking_share: Option<LackingShare>,
+    #[serde(rename = "lackingShare")]
+    pub leadership_deficit: Option<LeadershipDeficit>,
     /// Kind-specific values to show to users, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub summary: Vec<SummaryPair>,
@@ -56,7 +58,8 @@ pub struct MemberStatus {
     pub groups: Vec<GroupStatus>,
     /// Kind-specific status, defined in the kind's module of this crate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub own: Option<Value>,
+    #[serde(rename = "own")]
+    pub kind_status: Option<Value>,
 }
 
 /// Maximum number of groups in a [`MemberStatus`]. The operator needs only the first ones, and the document is built and read

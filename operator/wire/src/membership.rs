@@ -63,7 +63,7 @@ pub struct RaiseLevel {
 /// identity. Idempotent; 409 if the member is healthy, has another identity, or lacks the disk space to rejoin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct SetAside {
+pub struct Quarantine {
     /// The identity that must be on the disk.
     pub incarnation: String,
 }
@@ -92,7 +92,7 @@ pub enum GroupRequest {
     /// `POST /admin/leader`.
     TransferLeader(TransferLeader),
     /// `POST /admin/set-aside`.
-    SetAside(SetAside),
+    Quarantine(Quarantine),
     /// `POST /admin/feature-level`.
     RaiseLevel(RaiseLevel),
 }
@@ -110,7 +110,7 @@ impl GroupRequest {
     ];
 
     /// Parses a request from its path and body, for fake members. `None` if it is not a group request.
-    pub fn read(path: &str, body: &Value) -> Option<Self> {
+    pub fn parse(path: &str, body: &Value) -> Option<Self> {
         fn of<T: DeserializeOwned>(body: &Value) -> Option<T> {
             serde_json::from_value(body.clone()).ok()
         }
@@ -127,7 +127,7 @@ impl GroupRequest {
                 change: of(body)?,
             }),
             ["leader"] => of(body).map(Self::TransferLeader),
-            ["set-aside"] => of(body).map(Self::SetAside),
+            ["set-aside"] => of(body).map(Self::Quarantine),
             ["feature-level"] => of(body).map(Self::RaiseLevel),
             _ => None,
         }
@@ -146,7 +146,7 @@ impl From<GroupRequest> for MemberRequest {
                 Self::new("Remove", &format!("members/{id}/remove"), &change)
             }
             GroupRequest::TransferLeader(body) => Self::new("TransferLeader", "leader", &body),
-            GroupRequest::SetAside(body) => Self::new("SetAside", "set-aside", &body),
+            GroupRequest::Quarantine(body) => Self::new("SetAside", "set-aside", &body),
             GroupRequest::RaiseLevel(body) => Self::new("RaiseLevel", "feature-level", &body),
         }
     }

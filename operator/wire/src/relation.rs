@@ -8,7 +8,7 @@ pub struct Relation {
     /// The one that a refusal names first.
     pub larger: Limit,
     /// How much larger.
-    pub least: Least,
+    pub margin: Margin,
     /// The limit that it is compared with.
     pub smaller: Limit,
     /// The reason, appended to the error message.
@@ -17,61 +17,66 @@ pub struct Relation {
 
 /// How much larger a limit is than another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Least {
+pub enum Margin {
     /// At least this many times as large.
     Times(u32),
     /// Strictly greater.
-    More,
+    Greater,
 }
 
 impl Relation {
     /// Whether two values satisfy the constraint.
     pub fn holds(&self, larger: u64, smaller: u64) -> bool {
-        match self.least {
-            Least::Times(times) => larger >= smaller.saturating_mul(times.into()),
-            Least::More => larger > smaller,
+        match self.margin {
+            Margin::Times(times) => larger >= smaller.saturating_mul(times.into()),
+            Margin::Greater => larger > smaller,
         }
     }
 
     /// The same as a CEL expression on their block.
     pub fn rule(&self) -> String {
         let (larger, smaller) = (self.larger.key(), self.smaller.key());
-        match self.least {
-            Least::Times(1) => format!("self.{larger} >= self.{smaller}"),
-            Least::Times(times) => format!("self.{larger} >= {times} * self.{smaller}"),
-            Least::More => format!("self.{larger} > self.{smaller}"),
+        match self.margin {
+            Margin::Times(1) => format!("self.{larger} >= self.{smaller}"),
+            Margin::Times(times) => format!("self.{larger} >= {times} * self.{smaller}"),
+            Margin::Greater => format!("self.{larger} > self.{smaller}"),
         }
     }
 
     /// The constraint as text that follows the larger field's name: `must be at least maxValueBytes: ...`.
-    pub fn demand(&self) -> String {
+    pub fn requirement(&self) -> String {
         let (smaller, why) = (self.smaller.key(), self.why);
-        match self.least {
-            Least::Times(1) => format!("must be at least {smaller}: {why}"),
-            Least::Times(times) => format!("must be at least {times} times {smaller}: {why}"),
-            Least::More => format!("must be more than {smaller}: {why}"),
+        match self.margin {
+            Margin::Times(1) => format!("must be at least {smaller}: {why}"),
+            Margin::Times(times) => format!("must be at least {times} times {smaller}: {why}"),
+            Margin::Greater => format!("must be more than {smaller}: {why}"),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::group_limits::{ELECTION_OUTLASTS_HEARTBEATS, MORE_IS_COMPACTED_THAN_KEPT};
+    use crate::group_limits::{
+        COMPACTION_THRESHOLD_EXCEEDS_KEPT, ELECTION_TIMEOUT_EXCEEDS_HEARTBEATS,
+    };
 
     #[test]
-    fn a_relation_is_one_to_all_readers() {
-        let five_times = ELECTION_OUTLASTS_HEARTBEATS;
+    fn check_cel_rule_and_message_agree() {
+        let five_times = ELECTION_TIMEOUT_EXCEEDS_HEARTBEATS;
         assert!(five_times.holds(500, 100) && !five_times.holds(499, 100));
         assert!(!five_times.holds(u64::MAX - 1, u64::MAX));
         assert_eq!(
             five_times.rule(),
             "self.electionTimeoutMs >= 5 * self.heartbeatIntervalMs"
         );
-        let demand = five_times.demand();
+        let demand = five_times.requirement();
         assert!(demand.starts_with("must be at least 5 times heartbeatIntervalMs: "));
-        let more = MORE_IS_COMPACTED_THAN_KEPT;
+        let more = COMPACTION_THRESHOLD_EXCEEDS_KEPT;
         assert!(more.holds(2, 1) && !more.holds(1, 1));
         assert_eq!(more.rule(), "self.compactAfterEntries > self.keepEntries");
-        assert!(more.demand().starts_with("must be more than keepEntries: "));
+        assert!(
+            more.requirement()
+                .starts_with("must be more than keepEntries: ")
+        );
     }
 }

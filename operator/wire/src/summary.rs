@@ -12,7 +12,8 @@ pub struct SummaryPair {
     pub value: String,
     /// Whether it changes constantly, so that a change alone is not worth reporting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub moves: bool,
+    #[serde(rename = "moves")]
+    pub is_volatile: bool,
 }
 
 impl SummaryPair {
@@ -21,14 +22,14 @@ impl SummaryPair {
         Self {
             name: name.to_owned(),
             value: value.to_string(),
-            moves: false,
+            is_volatile: false,
         }
     }
 
     /// A value that changes constantly.
-    pub fn moving(name: &str, value: impl ToString) -> Self {
+    pub fn volatile(name: &str, value: impl ToString) -> Self {
         Self {
-            moves: true,
+            is_volatile: true,
             ..Self::steady(name, value)
         }
     }

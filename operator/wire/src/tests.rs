@@ -19,19 +19,19 @@ fn status() -> MemberStatus {
         reason: Some("why".into()),
         ready: true,
         insecure: false,
-        can_set_aside: false,
+        can_quarantine: false,
         problems: vec![MemberProblem {
             code: DISK_FULL.into(),
             message: "words".into(),
         }],
-        lacking_share: None,
+        leadership_deficit: None,
         restart_blockers: vec![RestartBlocker {
             code: "Leader".into(),
             message: "words".into(),
             is_needed: false,
         }],
         summary: Vec::new(),
-        own: None,
+        kind_status: None,
         groups: vec![GroupStatus {
             group: 1,
             role: Role::PreCandidate,
@@ -50,7 +50,7 @@ fn status() -> MemberStatus {
                     id: "00000000000000aa".into(),
                     name: "a-0".into(),
                     address: "a-0.a-peers.default.svc:7071".into(),
-                    part: Part::Voter,
+                    suffrage: Suffrage::Voter,
                     match_index: Some(5),
                     caught_up: Some(true),
                 }],
@@ -60,7 +60,7 @@ fn status() -> MemberStatus {
 }
 
 /// `status()` as it was first served, and must be for as long as its schema is v1.
-fn written() -> Value {
+fn v1_json() -> Value {
     json!({
         "schema": "quorate.dev/member-status/v1",
         "kind": "RaftCluster",
@@ -102,11 +102,11 @@ fn written() -> Value {
 }
 
 /// Adds a field to every object.
-fn with_news(value: &mut Value) {
+fn add_unknown_fields(value: &mut Value) {
     match value {
-        Value::Array(values) => values.iter_mut().for_each(with_news),
+        Value::Array(values) => values.iter_mut().for_each(add_unknown_fields),
         Value::Object(fields) => {
-            fields.values_mut().for_each(with_news);
+            fields.values_mut().for_each(add_unknown_fields);
             fields.insert("somethingNew".into(), json!({"of": ["a later version"]}));
         }
         _ => {}
@@ -126,13 +126,13 @@ fn without(value: &mut Value, name: &str) {
 }
 
 #[test]
-fn a_status_looks_as_it_always_did() {
-    assert_eq!(serde_json::to_value(status()).unwrap(), written());
-    let read: MemberStatus = serde_json::from_value(written()).unwrap();
+fn status_json_is_stable() {
+    assert_eq!(serde_json::to_value(status()).unwrap(), v1_json());
+    let read: MemberStatus = serde_json::from_value(v1_json()).unwrap();
     assert_eq!(read, status());
     let mut damaged = status();
-    damaged.can_set_aside = true;
-    let mut since = written();
+    damaged.can_quarantine = true;
+    let mut since = v1_json();
     since["canSetAside"] = json!(true);
     assert_eq!(serde_json::to_value(damaged).unwrap(), since);
 }
@@ -141,7 +141,7 @@ proptest! {
     /// A corrupted status that still parses must round-trip.
     #[test]
     fn no_bytes_make_it_panic(damage in prop::collection::vec((any::<Index>(), b' '..=b'~'), 1..4)) {
-        let mut text = written().to_string().into_bytes();
+        let mut text = v1_json().to_string().into_bytes();
         for (at, byte) in damage {
             let at = at.index(text.len());
             text[at] = byte;
@@ -154,9 +154,9 @@ proptest! {
 }
 
 #[test]
-fn what_a_later_version_adds_is_ignored() {
-    let mut later = written();
-    with_news(&mut later);
+fn unknown_fields_are_ignored() {
+    let mut later = v1_json();
+    add_unknown_fields(&mut later);
     let read: MemberStatus = serde_json::from_value(later).unwrap();
     assert_eq!(read, status());
     let problem =
@@ -166,8 +166,8 @@ fn what_a_later_version_adds_is_ignored() {
 }
 
 #[test]
-fn what_an_earlier_version_does_not_say_has_a_default() {
-    let mut earlier = written();
+fn missing_optional_fields_have_defaults() {
+    let mut earlier = v1_json();
     let optional = [
         "reason",
         "problems",
@@ -194,7 +194,7 @@ fn what_an_earlier_version_does_not_say_has_a_default() {
 }
 
 #[test]
-fn a_change_with_an_unknown_field_is_no_change() {
+fn a_change_with_an_unknown_field_is_rejected() {
     let body = json!({"configurationIndex": 7});
     let read: ChangeMember = serde_json::from_value(body.clone()).unwrap();
     assert_eq!(read.configuration_index, 7);

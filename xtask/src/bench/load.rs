@@ -12,7 +12,7 @@ use super::usage;
 /// A kind's client, on a connection of its own.
 pub trait Client: Send + 'static {
     /// Sends one request, waits for the response, and returns whether it succeeded.
-    fn ask(&mut self, rng: &mut Rng) -> impl Future<Output = Result<bool>> + Send;
+    fn request(&mut self, rng: &mut Rng) -> impl Future<Output = Result<bool>> + Send;
 }
 
 /// When the next request is sent.
@@ -58,7 +58,7 @@ impl Load {
             .into_iter()
             .enumerate()
             .map(|(number, client)| {
-                let turn = Turn {
+                let turn = Worker {
                     number,
                     of: count,
                     pace: self.pace,
@@ -93,7 +93,7 @@ impl Load {
 }
 
 /// One client's part in a run.
-struct Turn {
+struct Worker {
     number: usize,
     of: usize,
     pace: Pace,
@@ -101,7 +101,7 @@ struct Turn {
     end: Instant,
 }
 
-impl Turn {
+impl Worker {
     async fn run(self, mut client: impl Client) -> Result<(Histogram<u64>, u64)> {
         let mut rng = Rng::with_seed(self.number as u64);
         let mut latency = Histogram::<u64>::new(3)?;
@@ -119,7 +119,7 @@ impl Turn {
                 return Ok((latency, failed));
             }
             sent += 1;
-            let ok = client.ask(&mut rng).await?;
+            let ok = client.request(&mut rng).await?;
             // Every request sent within the run is awaited, so that the slowest count too.
             if from >= self.start {
                 if ok {

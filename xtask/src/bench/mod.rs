@@ -4,7 +4,7 @@
 mod cache;
 mod commit_log;
 mod load;
-mod out;
+mod output;
 mod probe;
 mod raft_cluster;
 mod rate_limiter;
@@ -40,7 +40,7 @@ impl Bench {
 }
 
 /// The median.
-fn middle(figures: impl Iterator<Item = f64>) -> f64 {
+fn median(figures: impl Iterator<Item = f64>) -> f64 {
     let mut figures: Vec<f64> = figures.collect();
     figures.sort_by(f64::total_cmp);
     figures.get(figures.len() / 2).copied().unwrap_or_default()

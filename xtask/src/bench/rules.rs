@@ -14,7 +14,7 @@ use quorate_plan::{AnyKind, kinds};
 use quorate_world::{Up, query_prometheus};
 use serde_json::{Value, json};
 
-use super::out::Out;
+use super::output::Output;
 use super::usage;
 use crate::generate::slo;
 
@@ -22,7 +22,7 @@ const NAME: &str = "demo";
 const ADDRESS: &str = "127.0.0.1:19097";
 const DEADLINE: Duration = Duration::from_secs(60);
 /// How long its CPU time is sampled.
-const WATCHED: Duration = Duration::from_secs(60);
+const CPU_SAMPLE_TIME: Duration = Duration::from_secs(60);
 
 /// Measures Prometheus with the shipped rules of many resources, each with the series of the first kind's example.
 #[derive(Debug, Args)]
@@ -43,14 +43,14 @@ impl Bench {
     /// Runs it.
     pub fn run(&self, root: &Path) -> Result<()> {
         let kind = *kinds().first().context("a kind")?;
-        let example = root.join(format!("examples/{}.yaml", kind.marks().app));
-        let members = Arc::new(shown(kind, &example)?);
+        let example = root.join(format!("examples/{}.yaml", kind.kind_names().app));
+        let members = Arc::new(real_metrics(kind, &example)?);
         let example = std::fs::read_to_string(example)?;
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let members_at = listener.local_addr()?.to_string();
         let count = members.len();
         std::thread::spawn(move || serve(&listener, &members));
-        let mut out = Out::default();
+        let mut out = Output::default();
         out.line(&format!("scraped every 15 s, {} s of data", self.seconds))?;
         out.line("resources   series   rules: ms a round   share of a core   whole process   memory   budgets asked in")?;
         for resources in &self.resources {
@@ -63,15 +63,15 @@ impl Bench {
                 &members_at,
             )?;
             let prometheus = Prometheus::start(folder.path())?;
-            std::thread::sleep(Duration::from_secs(self.seconds).saturating_sub(WATCHED));
+            std::thread::sleep(Duration::from_secs(self.seconds).saturating_sub(CPU_SAMPLE_TIME));
             out.line(&prometheus.figures(*resources)?)?;
         }
-        out.keep(self.output.as_deref())
+        out.save(self.output.as_deref())
     }
 }
 
 /// The metrics of a real resource's members after some requests.
-fn shown(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
+fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     // Prometheus is measured, not the members, so the fast profile is enough.
     let built = crate::shipped::Profile::Fast.build(&crate::workspace()?)?;
     let folder = tempfile::Builder::new()
@@ -84,7 +84,7 @@ fn shown(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     up.wait_ready(plural, NAME, DEADLINE)?;
     let resource = up.get(plural, NAME)?;
     for endpoint in up.endpoints(plural, NAME)? {
-        for line in kind.try_next(&resource, &endpoint) {
+        for line in kind.example_commands(&resource, &endpoint) {
             sh(&line)?;
         }
     }
@@ -107,12 +107,12 @@ fn serve(listener: &TcpListener, members: &Arc<Vec<String>>) {
         let members = Arc::clone(members);
         std::thread::spawn(move || {
             // Prometheus retries a failed scrape.
-            let _ = answer(&connection, &members, begun.elapsed().as_secs_f64() / 15.0);
+            let _ = respond(&connection, &members, begun.elapsed().as_secs_f64() / 15.0);
         });
     }
 }
 
-fn answer(mut connection: &TcpStream, members: &[String], times: f64) -> Result<()> {
+fn respond(mut connection: &TcpStream, members: &[String], times: f64) -> Result<()> {
     let mut lines = BufReader::new(connection).lines();
     while let Some(request) = lines.next().transpose()? {
         let path = request.split(' ').nth(1).unwrap_or_default();
@@ -122,7 +122,7 @@ fn answer(mut connection: &TcpStream, members: &[String], times: f64) -> Result<
             .is_some_and(|line| !line.is_empty())
         {}
         let at: usize = path.trim_start_matches('/').parse()?;
-        let body = later(members.get(at).context("a member")?, times);
+        let body = scale_counters(members.get(at).context("a member")?, times);
         let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length";
         write!(connection, "{head}: {}\r\n\r\n{body}", body.len())?;
     }
@@ -130,7 +130,7 @@ fn answer(mut connection: &TcpStream, members: &[String], times: f64) -> Result<
 }
 
 /// Multiplies the counters.
-fn later(shown: &str, times: f64) -> String {
+fn scale_counters(shown: &str, times: f64) -> String {
     let line = |line: &str| {
         let name = line.split(['{', ' ']).next().unwrap_or_default();
         let counts = ["_total", "_count", "_sum", "_bucket"];
@@ -157,7 +157,7 @@ fn configure(
         let name = format!("{NAME}-{number}");
         let resource = example.replacen(&format!("name: {NAME}\n"), &format!("name: {name}\n"), 1);
         groups.extend(slo::of(kind, &resource)?.rules().groups);
-        let set = kind.sets(&name).into_iter().next().context("a pool")?;
+        let set = kind.set_names(&name).into_iter().next().context("a pool")?;
         targets.extend((0..members).map(|at| {
             let pod = format!("{set}-{at}");
             let labels =
@@ -206,7 +206,7 @@ impl Prometheus {
     fn figures(&self, resources: usize) -> Result<String> {
         let pid = [i32::try_from(self.0.id())?];
         let before = usage::cpu(&pid)?;
-        std::thread::sleep(WATCHED);
+        std::thread::sleep(CPU_SAMPLE_TIME);
         let used = usage::cpu(&pid)? - before;
         let round = "prometheus_rule_group_last_duration_seconds";
         let every = "prometheus_rule_group_interval_seconds";
@@ -220,7 +220,7 @@ impl Prometheus {
             number("prometheus_tsdb_head_series")?,
             1e3 * number(&format!("sum({round})"))?,
             1e2 * number(&format!("sum({round} / {every})"))?,
-            1e2 * used.as_secs_f64() / WATCHED.as_secs_f64(),
+            1e2 * used.as_secs_f64() / CPU_SAMPLE_TIME.as_secs_f64(),
             usage::rss_max(&pid)? as f64 / 1e6,
             1e3 * budgets.as_secs_f64(),
         ))

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_node_is_told_which_there_are() {
+    fn an_unknown_node_name_lists_the_valid_ones() {
         assert!("node4".parse::<Node>().unwrap_err().contains("node3"));
     }
 

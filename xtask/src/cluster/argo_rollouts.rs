@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use super::build::{Binaries, sources};
-use super::place::Place;
+use super::paths::ClusterPaths;
 use super::{Kubectl, process};
 use crate::say::say;
 
@@ -21,7 +21,7 @@ pub struct Options {
 }
 
 /// Installs it, and waits until it runs analyses.
-pub fn install(root: &Path, place: &Place, options: &Options) -> Result<()> {
+pub fn install(root: &Path, place: &ClusterPaths, options: &Options) -> Result<()> {
     let binaries = Binaries::found(root, place)?
         .context("it is not built: `cargo xtask cluster build` does so")?;
     let definitions = format!("{}/manifests/crds", sources(root, NAME, MODULE)?);

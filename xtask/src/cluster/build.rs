@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 
 use super::conda;
-use super::place::Place;
+use super::paths::ClusterPaths;
 use crate::tool;
 
 /// The version that xtask/modules/kubernetes pins.
@@ -100,7 +100,7 @@ pub struct Binaries(Vec<PathBuf>);
 
 impl Binaries {
     /// Those that are there; `None` when something is still to be built.
-    pub fn found(root: &Path, place: &Place) -> Result<Option<Self>> {
+    pub fn found(root: &Path, place: &ClusterPaths) -> Result<Option<Self>> {
         let mut folders = Vec::new();
         for module in &MODULES {
             let candidates = [module.conda_folder(place), module.folder(root, place)?];
@@ -113,7 +113,7 @@ impl Binaries {
     }
 
     /// Installs or builds what is missing, then removes the binaries of other versions.
-    pub fn build(root: &Path, place: &Place) -> Result<Self> {
+    pub fn build(root: &Path, place: &ClusterPaths) -> Result<Self> {
         let mut folders = Vec::new();
         for module in &MODULES {
             if let Some(folder) = module.install(place)? {
@@ -152,12 +152,12 @@ impl Module {
         binaries.all(|(name, _)| folder.join(name).exists())
     }
 
-    fn conda_folder(&self, place: &Place) -> PathBuf {
+    fn conda_folder(&self, place: &ClusterPaths) -> PathBuf {
         self.cache_folder(place, Sha256::new_with_prefix(self.conda.join(" ")))
     }
 
     /// Installs the binaries from conda-forge unless they are cached. Returns `None` if they have to be built instead.
-    fn install(&self, place: &Place) -> Result<Option<PathBuf>> {
+    fn install(&self, place: &ClusterPaths) -> Result<Option<PathBuf>> {
         let folder = self.conda_folder(place);
         if self.is_complete(&folder) {
             return Ok(Some(folder));
@@ -181,7 +181,7 @@ impl Module {
     }
 
     /// Where the binaries that are built from source go.
-    fn folder(&self, root: &Path, place: &Place) -> Result<PathBuf> {
+    fn folder(&self, root: &Path, place: &ClusterPaths) -> Result<PathBuf> {
         let module = self.source(root);
         let mut hash = Sha256::new();
         for file in ["go.mod", "go.sum", "main.go"] {
@@ -196,7 +196,7 @@ impl Module {
         Ok(self.cache_folder(place, hash))
     }
 
-    fn cache_folder(&self, place: &Place, inputs: Sha256) -> PathBuf {
+    fn cache_folder(&self, place: &ClusterPaths, inputs: Sha256) -> PathBuf {
         let key: String = inputs.finalize()[..6]
             .iter()
             .map(|b| format!("{b:02x}"))

@@ -10,7 +10,7 @@ use rcgen::{
 use serde_json::json;
 
 use super::addresses::{API_SERVICE, HOST, Node};
-use super::place::{Place, write};
+use super::paths::{ClusterPaths, write};
 
 pub const API: &str = "https://198.18.255.1:6443";
 
@@ -25,7 +25,7 @@ const USERS: [(&str, &str, &str); 6] = [
 ];
 
 /// Writes them all, and a kubeconfig for each user and node.
-pub fn write_all(place: &Place) -> Result<()> {
+pub fn write_all(place: &ClusterPaths) -> Result<()> {
     let folder = place.certificates();
     let mut params = named("quorate cluster", "")?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

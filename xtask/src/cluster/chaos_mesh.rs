@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use super::addresses::Node;
 use super::build::{Binaries, sources};
 use super::node::{self, PAUSE};
-use super::place::{Place, write};
+use super::paths::{ClusterPaths, write};
 use super::{Kubectl, process};
 use crate::image::{File, Image};
 use crate::say::say;
@@ -19,7 +19,7 @@ const CONTROLLER: &str = "chaos-controller-manager";
 const NAMESPACE: &str = "chaos-mesh";
 
 /// Installs it and waits until its webhook accepts experiments.
-pub fn install(root: &Path, place: &Place) -> Result<()> {
+pub fn install(root: &Path, place: &ClusterPaths) -> Result<()> {
     let binaries = Binaries::found(root, place)?
         .context("it is not built: `cargo xtask cluster build` does so")?;
     let image = Image {

@@ -7,10 +7,10 @@ mod certificates;
 mod cgroups;
 mod chaos_mesh;
 mod conda;
-mod control;
+mod control_plane;
 mod network;
 mod node;
-mod place;
+mod paths;
 pub mod process;
 mod status;
 mod volumes;
@@ -25,8 +25,8 @@ use clap::Subcommand;
 
 use addresses::Node;
 use build::Binaries;
-use control::Options;
-use place::Place;
+use control_plane::Options;
+use paths::ClusterPaths;
 
 use crate::say::say;
 use crate::tool;
@@ -50,16 +50,16 @@ pub enum Cluster {
     Status,
     /// Disconnects a node from the network. It keeps running.
     #[command(after_help = "Example:\n  cargo xtask cluster cut node2")]
-    Cut(OfNode),
+    Cut(NodeArgs),
     /// Reconnects a node.
     #[command(after_help = "Example:\n  cargo xtask cluster heal node2")]
-    Heal(OfNode),
+    Heal(NodeArgs),
     /// Kills a node with everything on it, as a power cut does.
     #[command(after_help = "Example:\n  cargo xtask cluster kill node2")]
-    Kill(OfNode),
+    Kill(NodeArgs),
     /// Starts a killed node again, as after a reboot.
     #[command(after_help = "Example:\n  cargo xtask cluster restore node2")]
-    Restore(OfNode),
+    Restore(NodeArgs),
     /// Installs Chaos Mesh, which runs the experiments in `chaos-mesh/`.
     #[command(
         after_help = "Example:\n  cargo xtask cluster chaos-mesh\n  kubectl apply --dry-run=server --recursive -f chaos-mesh"
@@ -77,7 +77,7 @@ pub enum Cluster {
 
 /// Which node.
 #[derive(Debug, clap::Args)]
-pub struct OfNode {
+pub struct NodeArgs {
     /// node1, node2 or node3.
     node: Node,
 }
@@ -89,7 +89,7 @@ impl Cluster {
             return provision.run();
         }
         let root = &root()?;
-        let place = Place::of_user()?;
+        let place = ClusterPaths::for_user()?;
         if let Self::Status = self {
             return status::show(root, &place);
         }
@@ -97,18 +97,22 @@ impl Cluster {
             let _lock = place.lock()?;
             return Binaries::build(root, &place).map(drop);
         }
-        as_root()?;
+        require_root()?;
         let _lock = place.lock()?;
         match self {
             Self::Up(options) => up(root, &place, options),
             Self::Down => down(&place),
-            Self::Cut(of) => running(&place).and_then(|()| network::plug(of.node, false)),
+            Self::Cut(of) => {
+                require_running(&place).and_then(|()| network::set_connected(of.node, false))
+            }
             Self::Heal(of) => heal(&place, of.node),
             Self::Kill(of) => kill(&place, of.node),
             Self::Restore(of) => restore(root, &place, of.node),
-            Self::ChaosMesh => running(&place).and_then(|()| chaos_mesh::install(root, &place)),
+            Self::ChaosMesh => {
+                require_running(&place).and_then(|()| chaos_mesh::install(root, &place))
+            }
             Self::ArgoRollouts(options) => {
-                running(&place).and_then(|()| argo_rollouts::install(root, &place, options))
+                require_running(&place).and_then(|()| argo_rollouts::install(root, &place, options))
             }
             Self::Status | Self::Build | Self::Provision(_) => Ok(()),
         }
@@ -117,14 +121,14 @@ impl Cluster {
 
 /// The running cluster, for loading images.
 #[derive(Debug)]
-pub struct Running(Place);
+pub struct Running(ClusterPaths);
 
 impl Running {
     /// Finds it.
     pub fn find() -> Result<Self> {
-        as_root()?;
-        let place = Place::of_user()?;
-        running(&place)?;
+        require_root()?;
+        let place = ClusterPaths::for_user()?;
+        require_running(&place)?;
         Ok(Self(place))
     }
 
@@ -137,14 +141,14 @@ impl Running {
     }
 }
 
-fn up(root: &Path, place: &Place, options: &Options) -> Result<()> {
-    tools()?;
+fn up(root: &Path, place: &ClusterPaths, options: &Options) -> Result<()> {
+    require_tools()?;
     let binaries = Binaries::build(root, place)?;
     if place.state().exists() || !process::running(place)?.is_empty() {
         bail!("a cluster or its leftovers already exist: run `cargo xtask cluster down`");
     }
     let begun = Instant::now();
-    let options = options.keep(place)?;
+    let options = options.save(place)?;
     start(place, &binaries, &options).with_context(|| {
         let logs = place.state().join("logs");
         format!(
@@ -166,10 +170,10 @@ fn up(root: &Path, place: &Place, options: &Options) -> Result<()> {
     ))
 }
 
-fn start(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
+fn start(place: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
     certificates::write_all(place)?;
-    network::lay()?;
-    control::start_api(place, binaries, options)?;
+    network::create()?;
+    control_plane::start_api(place, binaries, options)?;
     node::write_pause(place, binaries)?;
     let mut runtimes = Vec::new();
     for node in Node::ALL {
@@ -184,7 +188,7 @@ fn start(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
     })?;
     say("the API server is ready")?;
     kubectl.apply(&volumes::objects())?;
-    control::start_rest(place, binaries, options)?;
+    control_plane::start_rest(place, binaries, options)?;
     for (node, runtime) in runtimes {
         node::start_rest(place, node, runtime, binaries, options)?;
     }
@@ -197,7 +201,7 @@ fn start(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
 }
 
 /// Kills everything, since no state is kept. Processes that would restart others are killed first.
-fn down(place: &Place) -> Result<()> {
+fn down(place: &ClusterPaths) -> Result<()> {
     for node in Node::ALL {
         node::kill(place, node)?;
     }
@@ -217,43 +221,43 @@ fn down(place: &Place) -> Result<()> {
     say("the cluster is down; only its binaries are kept")
 }
 
-fn heal(place: &Place, node: Node) -> Result<()> {
-    running(place)?;
+fn heal(place: &ClusterPaths, node: Node) -> Result<()> {
+    require_running(place)?;
     ensure!(
-        status::is_whole(place, node)?,
+        status::is_running(place, node)?,
         "{node} is dead, not only cut off: `cargo xtask cluster restore {node}` starts it again"
     );
-    network::plug(node, true)
+    network::set_connected(node, true)
 }
 
-fn kill(place: &Place, node: Node) -> Result<()> {
-    running(place)?;
+fn kill(place: &ClusterPaths, node: Node) -> Result<()> {
+    require_running(place)?;
     // Disconnect first: a machine that loses power closes no connections.
-    network::plug(node, false)?;
+    network::set_connected(node, false)?;
     node::kill(place, node)
 }
 
-fn restore(root: &Path, place: &Place, node: Node) -> Result<()> {
-    running(place)?;
-    let options = Options::kept(place)?;
+fn restore(root: &Path, place: &ClusterPaths, node: Node) -> Result<()> {
+    require_running(place)?;
+    let options = Options::load(place)?;
     let binaries = Binaries::found(root, place)?
         .context("its binaries have gone: `cluster down`, then `up`")?;
     ensure!(
-        !status::is_whole(place, node)?,
+        !status::is_running(place, node)?,
         "{node} runs: `cargo xtask cluster kill {node}` comes first, or `heal {node}` if it was cut off"
     );
     // Some of its processes may still run if it was killed externally.
     node::kill(place, node)?;
     cgroups::remove(node)?;
-    node::forget(place, node)?;
-    network::forget_pods(node)?;
-    network::plug(node, true)?;
+    node::clear_run_dir(place, node)?;
+    network::delete_pod_links(node)?;
+    network::set_connected(node, true)?;
     let runtime = node::start_runtime(place, node, &options)?;
     node::load_pause(place, node)?;
     node::start_rest(place, node, runtime, &binaries, &options)
 }
 
-fn as_root() -> Result<()> {
+fn require_root() -> Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
         "a cluster needs network namespaces and cgroups: please run this as root"
@@ -261,7 +265,7 @@ fn as_root() -> Result<()> {
     Ok(())
 }
 
-fn running(place: &Place) -> Result<()> {
+fn require_running(place: &ClusterPaths) -> Result<()> {
     ensure!(
         place.state().exists(),
         "there is no cluster: `cargo xtask cluster up` starts one"
@@ -270,7 +274,7 @@ fn running(place: &Place) -> Result<()> {
 }
 
 /// Checks for one program of each required Debian package.
-fn tools() -> Result<()> {
+fn require_tools() -> Result<()> {
     let needed = [
         ("/usr/bin/containerd", "containerd"),
         ("/usr/sbin/runc", "runc"),
@@ -300,7 +304,7 @@ struct Kubectl {
 }
 
 impl Kubectl {
-    fn new(place: &Place, binaries: &Binaries) -> Result<Self> {
+    fn new(place: &ClusterPaths, binaries: &Binaries) -> Result<Self> {
         let kubeconfig = place.kubeconfig("admin").display().to_string();
         Ok(Self {
             program: binaries.path("kubectl")?,

@@ -10,19 +10,19 @@ use crate::tool::run;
 const NAMESPACES: &str = "/run/netns";
 
 /// Creates the network.
-pub fn lay() -> Result<()> {
+pub fn create() -> Result<()> {
     // First, so that packets to unassigned addresses never leave this machine.
     ip(&format!("route add unreachable {RANGE} metric 999"))?;
     ip(&format!("link add {BRIDGE} type bridge"))?;
     ip(&format!("address add {HOST}/24 dev {BRIDGE}"))?;
     ip(&format!("link set {BRIDGE} up"))?;
     for node in Node::ALL {
-        lay_node(node)?;
+        create_node(node)?;
     }
     Ok(())
 }
 
-fn lay_node(node: Node) -> Result<()> {
+fn create_node(node: Node) -> Result<()> {
     let (machine, link) = (node.machine(), node.link());
     ip(&format!("netns add {machine}"))?;
     ip(&format!(
@@ -73,7 +73,7 @@ pub fn remove() -> Result<()> {
 }
 
 /// Sets a node's link up or down.
-pub fn plug(node: Node, plugged: bool) -> Result<()> {
+pub fn set_connected(node: Node, plugged: bool) -> Result<()> {
     let state = if plugged { "up" } else { "down" };
     ip(&format!("link set {} {state}", node.link()))?;
     Ok(())
@@ -81,7 +81,7 @@ pub fn plug(node: Node, plugged: bool) -> Result<()> {
 
 /// Deletes the links of a node's pods. Sockets of dead processes can keep them alive, and would respond at an address that is
 /// given to a new pod.
-pub fn forget_pods(node: Node) -> Result<()> {
+pub fn delete_pod_links(node: Node) -> Result<()> {
     let machine = node.machine();
     let links = ip(&format!("-n {machine} -o link show type veth"))?;
     // As `7: veth1a2b@if2: <BROADCAST...`.
@@ -94,7 +94,7 @@ pub fn forget_pods(node: Node) -> Result<()> {
 }
 
 /// Whether a node's link is up.
-pub fn is_plugged(node: Node) -> bool {
+pub fn is_connected(node: Node) -> bool {
     let state = std::fs::read_to_string(format!("/sys/class/net/{}/operstate", node.link()));
     state.is_ok_and(|state| state.trim() == "up")
 }

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use super::addresses::{HOST, Node};
 use super::build::Binaries;
 use super::cgroups;
-use super::control::Options;
+use super::control_plane::Options;
 use super::network;
-use super::place::{Place, write};
+use super::paths::{ClusterPaths, write};
 use super::process;
 use crate::image::{File, Image};
 use crate::tool;
@@ -34,7 +34,7 @@ exec "$@"
 "#;
 
 /// Starts a node's containerd in a new mount namespace, which the other components enter by its pid.
-pub fn start_runtime(place: &Place, node: Node, options: &Options) -> Result<Pid> {
+pub fn start_runtime(place: &ClusterPaths, node: Node, options: &Options) -> Result<Pid> {
     let folder = place.node(node);
     for name in ["run", "lib", "log"] {
         std::fs::create_dir_all(folder.join(name))?;
@@ -68,14 +68,14 @@ pub fn start_runtime(place: &Place, node: Node, options: &Options) -> Result<Pid
 }
 
 /// Waits for containerd and gives it the pause image.
-pub fn load_pause(place: &Place, node: Node) -> Result<()> {
+pub fn load_pause(place: &ClusterPaths, node: Node) -> Result<()> {
     let socket = place.containerd(node);
     process::wait(&format!("containerd of {node}"), 20, || Ok(socket.exists()))?;
     load(place, node, &pause_archive(place))
 }
 
 /// Makes the pause image.
-pub fn write_pause(place: &Place, binaries: &Binaries) -> Result<()> {
+pub fn write_pause(place: &ClusterPaths, binaries: &Binaries) -> Result<()> {
     let program = File {
         path: "/pause".into(),
         mode: 0o755,
@@ -90,12 +90,12 @@ pub fn write_pause(place: &Place, binaries: &Binaries) -> Result<()> {
     write(&pause_archive(place), image.archive()?.0)
 }
 
-fn pause_archive(place: &Place) -> PathBuf {
+fn pause_archive(place: &ClusterPaths) -> PathBuf {
     place.state().join("pause.tar")
 }
 
 /// Loads an image's archive into a node.
-pub fn load(place: &Place, node: Node, archive: &Path) -> Result<()> {
+pub fn load(place: &ClusterPaths, node: Node, archive: &Path) -> Result<()> {
     let socket = place.containerd(node).display().to_string();
     let archive = archive.display().to_string();
     let line = ["-a", &socket, "-n", "k8s.io", "images", "import", &archive];
@@ -107,7 +107,7 @@ pub fn load(place: &Place, node: Node, archive: &Path) -> Result<()> {
 
 /// Starts its kubelet and service proxy.
 pub fn start_rest(
-    place: &Place,
+    place: &ClusterPaths,
     node: Node,
     runtime: Pid,
     binaries: &Binaries,
@@ -159,7 +159,7 @@ pub fn start_rest(
     Ok(())
 }
 
-fn start(place: &Place, node: Node, part: &str, line: &[&str]) -> Result<Pid> {
+fn start(place: &ClusterPaths, node: Node, part: &str, line: &[&str]) -> Result<Pid> {
     let line: Vec<String> = line.iter().map(|s| (*s).to_owned()).collect();
     process::start(
         place,
@@ -170,7 +170,7 @@ fn start(place: &Place, node: Node, part: &str, line: &[&str]) -> Result<Pid> {
 }
 
 /// Ends everything that runs on a node, at once.
-pub fn kill(place: &Place, node: Node) -> Result<()> {
+pub fn kill(place: &ClusterPaths, node: Node) -> Result<()> {
     let prefix = format!("{node}/");
     process::kill_all(|| {
         let mut pids = cgroups::processes(node)?;
@@ -186,7 +186,7 @@ pub fn kill(place: &Place, node: Node) -> Result<()> {
 
 /// Clears /run, as a reboot does. IP allocations stay in /var/lib, so that a dead pod's address is not reused while clients still
 /// call it.
-pub fn forget(place: &Place, node: Node) -> Result<()> {
+pub fn clear_run_dir(place: &ClusterPaths, node: Node) -> Result<()> {
     std::fs::remove_dir_all(place.node(node).join("run")).context("cannot empty /run")
 }
 
@@ -257,7 +257,7 @@ fn containerd(folder: &Path) -> String {
     )
 }
 
-fn kubelet(place: &Place, node: Node, node_grace: u8) -> Value {
+fn kubelet(place: &ClusterPaths, node: Node, node_grace: u8) -> Value {
     let file = |name: String| place.certificates().join(name);
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn containerd_takes_images_of_ours_alone() {
+    fn containerd_uses_only_local_images() {
         assert!(containerd(Path::new("/c")).contains("sandbox_image = \"quorate.local/pause:1\""));
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::place::Place;
+use super::paths::ClusterPaths;
 use crate::tool;
 
 const CLUSTER: &str = "QUORATE_CLUSTER";
@@ -33,7 +33,12 @@ impl Process {
 }
 
 /// Starts a part in the background; it outlives us. Its log is truncated only by `down`.
-pub fn start(place: &Place, part: &str, program: &Path, arguments: &[String]) -> Result<Pid> {
+pub fn start(
+    place: &ClusterPaths,
+    part: &str,
+    program: &Path,
+    arguments: &[String],
+) -> Result<Pid> {
     let log = place.log(part);
     std::fs::create_dir_all(log.parent().context("a folder of logs")?)?;
     let log = File::options().create(true).append(true).open(log)?;
@@ -56,7 +61,7 @@ pub fn start(place: &Place, part: &str, program: &Path, arguments: &[String]) ->
 }
 
 /// The cluster's processes, with their parts.
-pub fn running(place: &Place) -> Result<Vec<Process>> {
+pub fn running(place: &ClusterPaths) -> Result<Vec<Process>> {
     let mark = format!("{CLUSTER}={}", place.state().display());
     let mut found = Vec::new();
     for (pid, environment) in environments()? {
@@ -70,7 +75,7 @@ pub fn running(place: &Place) -> Result<Vec<Process>> {
 }
 
 /// The processes whose environment names a folder, or something in it.
-pub fn that_are_told_of(folder: &str) -> Result<Vec<Pid>> {
+pub fn with_folder_in_env(folder: &str) -> Result<Vec<Pid>> {
     let mut found = environments()?;
     found.retain(|(_, environment)| String::from_utf8_lossy(environment).contains(folder));
     Ok(found.into_iter().map(|(pid, _)| pid).collect())
@@ -144,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_carries_our_mark_is_ours() {
+    fn only_marked_processes_belong_to_the_cluster() {
         let ours = b"A=b\0QUORATE_CLUSTER=/c/state\0QUORATE_CLUSTER_PART=node1/kubelet\0";
         let mark = "QUORATE_CLUSTER=/c/state";
         assert_eq!(part(ours, mark).unwrap(), "node1/kubelet");

@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use super::addresses::Node;
 use super::build::Binaries;
-use super::place::Place;
+use super::paths::ClusterPaths;
 use super::process::{self, Process};
 use super::{Kubectl, network};
 use crate::say::say;
@@ -22,7 +22,7 @@ const HOST: [&str; 6] = [
 const NODE: [&str; 3] = ["containerd", "kubelet", "proxy"];
 
 /// Whether all components of a node are running.
-pub fn is_whole(place: &Place, node: Node) -> Result<bool> {
+pub fn is_running(place: &ClusterPaths, node: Node) -> Result<bool> {
     let running = process::running(place)?;
     let mut parts = NODE.map(|part| format!("{node}/{part}")).into_iter();
     Ok(parts.all(|part| runs(&running, &part)))
@@ -34,7 +34,7 @@ fn runs(running: &[Process], part: &str) -> bool {
 }
 
 /// Shows it.
-pub fn show(root: &Path, place: &Place) -> Result<()> {
+pub fn show(root: &Path, place: &ClusterPaths) -> Result<()> {
     let Some(binaries) = Binaries::found(root, place)? else {
         return say("not built: `cargo xtask cluster up` builds and starts it");
     };
@@ -53,7 +53,7 @@ pub fn show(root: &Path, place: &Place) -> Result<()> {
     say(format!("host: {}", HOST.map(runs).join(", ")))?;
     for node in Node::ALL {
         let parts = NODE.map(|part| runs(&format!("{node}/{part}")));
-        let cable = if network::is_plugged(node) {
+        let cable = if network::is_connected(node) {
             ""
         } else {
             ", CUT off"

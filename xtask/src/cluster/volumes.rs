@@ -26,7 +26,7 @@ pub struct Provision {
 
 /// The action that a claim or volume needs.
 #[derive(Debug, PartialEq)]
-enum Act {
+enum VolumeAction {
     /// A volume for a new claim.
     Make,
     /// Expand the volume to this size.
@@ -56,9 +56,9 @@ impl Provision {
         Ok(())
     }
 
-    fn act(&self, object: &Value, act: &Act) -> Result<()> {
+    fn act(&self, object: &Value, act: &VolumeAction) -> Result<()> {
         match act {
-            Act::Make => {
+            VolumeAction::Make => {
                 let volume = volume(object, &self.state.join("volumes"));
                 let folder = volume["spec"]["hostPath"]["path"]
                     .as_str()
@@ -69,7 +69,7 @@ impl Provision {
                 // The volume may already exist: a claim stays Pending until it is bound.
                 self.kubectl_with(&["apply", "--server-side", "-f", "-"], &volume)
             }
-            Act::Grow(size) => {
+            VolumeAction::Grow(size) => {
                 let volume = object["spec"]["volumeName"].as_str().context("a volume")?;
                 let patch = json!({"spec": {"capacity": {"storage": size}}});
                 self.patch(&["pv", volume], &patch)?;
@@ -83,7 +83,7 @@ impl Provision {
                     &patch,
                 )
             }
-            Act::Remove => {
+            VolumeAction::Remove => {
                 let name = object["metadata"]["name"].as_str().context("a name")?;
                 self.kubectl_with(&["delete", "--wait=false", "pv", name], &Value::Null)?;
                 std::fs::remove_dir_all(self.state.join("volumes").join(name))?;
@@ -146,7 +146,7 @@ fn watch(mut kubectl: Command, kind: &str, changed: &mpsc::Sender<Value>) {
     }
 }
 
-fn decide(object: &Value) -> Option<Act> {
+fn decide(object: &Value) -> Option<VolumeAction> {
     let (spec, status) = (&object["spec"], &object["status"]);
     if spec["storageClassName"] != CLASS {
         return None;
@@ -155,14 +155,14 @@ fn decide(object: &Value) -> Option<Act> {
         let free = status["phase"] == "Released"
             && spec["persistentVolumeReclaimPolicy"] == "Delete"
             && object["metadata"]["deletionTimestamp"].is_null();
-        return free.then_some(Act::Remove);
+        return free.then_some(VolumeAction::Remove);
     }
     let asked = &spec["resources"]["requests"]["storage"];
     match status["phase"].as_str()? {
-        "Pending" if spec["volumeName"].is_null() => Some(Act::Make),
+        "Pending" if spec["volumeName"].is_null() => Some(VolumeAction::Make),
         // The API server rejects shrinking and canonicalizes both quantities, so a difference means growth.
         "Bound" if *asked != status["capacity"]["storage"] => {
-            Some(Act::Grow(asked.as_str()?.into()))
+            Some(VolumeAction::Grow(asked.as_str()?.into()))
         }
         _ => None,
     }
@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn a_claim_gets_a_volume_that_is_its_own() {
         let claim = claim("Pending", "1Gi", None);
-        assert_eq!(decide(&claim), Some(Act::Make));
+        assert_eq!(decide(&claim), Some(VolumeAction::Make));
         let volume = volume(&claim, Path::new("/v"));
         assert_eq!(volume["spec"]["claimRef"]["uid"], "1");
         assert_eq!(volume["spec"]["hostPath"]["path"], "/v/pvc-1");
@@ -259,11 +259,11 @@ mod tests {
     fn a_bound_claim_is_left_alone_until_it_asks_for_more() {
         assert_eq!(decide(&claim("Bound", "1Gi", Some("1Gi"))), None);
         let grown = claim("Bound", "2Gi", Some("1Gi"));
-        assert_eq!(decide(&grown), Some(Act::Grow("2Gi".into())));
+        assert_eq!(decide(&grown), Some(VolumeAction::Grow("2Gi".into())));
     }
 
     #[test]
-    fn a_claim_of_another_class_is_none_of_ours() {
+    fn a_claim_of_another_class_is_ignored() {
         let mut claim = claim("Pending", "1Gi", None);
         claim["spec"]["storageClassName"] = json!("fast");
         assert_eq!(decide(&claim), None);
@@ -274,7 +274,7 @@ mod tests {
         let mut volume = volume(&claim("Pending", "1Gi", None), Path::new("/v"));
         assert_eq!(decide(&volume), None);
         volume["status"]["phase"] = json!("Released");
-        assert_eq!(decide(&volume), Some(Act::Remove));
+        assert_eq!(decide(&volume), Some(VolumeAction::Remove));
         volume["spec"]["persistentVolumeReclaimPolicy"] = json!("Retain");
         assert_eq!(decide(&volume), None);
     }

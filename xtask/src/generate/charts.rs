@@ -8,12 +8,12 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use quorate_manager::manifests::{NAME, NAMESPACE};
-use quorate_manager::watched;
+use quorate_manager::monitoring;
 use quorate_plan::Registry;
 use quorate_plan::slo::{REVISION, RUNBOOKS};
 use serde_json::{Value, json};
 
-use settings::{expression, helper, include_helpers, settings, taken_out};
+use settings::{expression, helper, include_helpers, insert_placeholders, settings};
 
 use super::Files;
 
@@ -28,7 +28,7 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
     let deployment = objects.iter_mut().find(|it| it["kind"] == "Deployment");
     let deployment = deployment.context("the operator has a Deployment")?;
     let mut settings = settings();
-    taken_out(&mut settings, deployment)?;
+    insert_placeholders(&mut settings, deployment)?;
     let named_templates = settings::defaults(&settings) + &include_helpers(deployment)?;
     let check = check(deployment)?;
     objects.iter_mut().for_each(add_scope_to_names);
@@ -203,7 +203,7 @@ fn check(deployment: &Value) -> Result<Value> {
 
 /// One PodMonitor for the operator and all members, which serve metrics on their `health` port.
 fn monitor(kinds: Registry) -> Value {
-    let members = kinds.iter().map(|kind| kind.marks().app);
+    let members = kinds.iter().map(|kind| kind.kind_names().app);
     let pods: Vec<_> = std::iter::once(NAME).chain(members).collect();
     json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor",
@@ -227,6 +227,6 @@ fn rules() -> Value {
     json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PrometheusRule",
         "metadata": { "name": "quorate", "namespace": NAMESPACE, "labels": helper("ruleLabels") },
-        "spec": watched::slo().rules(),
+        "spec": monitoring::slo().rules(),
     })
 }

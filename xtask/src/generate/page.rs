@@ -198,7 +198,7 @@ fn overrides(page: &mut String, kind: &dyn AnyKind) -> Result<()> {
         page,
         "## What podOverrides must leave alone\n\n| path | why |\n|---|---|"
     )?;
-    for (path, reason) in forbidden_overrides(kind.marks()) {
+    for (path, reason) in forbidden_overrides(kind.kind_names()) {
         writeln!(page, "| `{}` | {reason} |", path.join("."))?;
     }
     Ok(())

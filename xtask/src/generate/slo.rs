@@ -23,7 +23,7 @@ pub fn of(kind: &dyn AnyKind, resource: &str) -> Result<Slo> {
 /// The files of its rules and of their tests, whose names begin with `name`.
 pub fn files(slo: &Slo, name: &str, mark: &str) -> Result<[(String, String); 2]> {
     let rules = format!("{name}.yaml");
-    let tests = yaml(&slo.trials(&rules), mark)?;
+    let tests = yaml(&slo.rule_tests(&rules), mark)?;
     Ok([
         (rules, yaml(&slo.rules(), mark)?),
         (format!("{name}.test.yaml"), tests),

@@ -89,7 +89,7 @@ fn from_sources(workspace: &Metadata) -> Result<BTreeSet<String>> {
     entries.extend(status::entries(&wire)?);
 
     for kind in quorate_plan::kinds() {
-        let component = kind.marks().app;
+        let component = kind.kind_names().app;
         let modules = sources.with_dependencies(&Path::new("workloads").join(component));
         entries.extend(served(component, &Index::new(&modules))?);
         let refusals = kind.refusals().iter();

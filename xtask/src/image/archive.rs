@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_starts_nowhere_is_refused() {
+    fn a_relative_path_is_rejected() {
         let error = tar_of(&image(&[("a", "1")]).layers[0]).unwrap_err();
         assert!(error.to_string().contains("absolute"));
     }

@@ -28,7 +28,7 @@ pub const NAME: &str = "quorate.local/quorate:dev";
 
 /// Options of `cargo xtask image`.
 #[derive(Debug, clap::Args)]
-pub struct Make {
+pub struct BuildImage {
     /// The image's name.
     #[arg(long, value_name = "NAME", default_value = NAME)]
     tag: String,
@@ -65,7 +65,7 @@ fn replacement(text: &str) -> Result<(String, PathBuf), String> {
     Ok((name.to_owned(), path.into()))
 }
 
-impl Make {
+impl BuildImage {
     /// Makes it.
     pub fn run(&self, workspace: &Metadata) -> Result<()> {
         let load = !self.no_load && self.directory.is_none();
@@ -198,7 +198,7 @@ mod tests {
         #[derive(clap::Parser)]
         struct Line {
             #[command(flatten)]
-            make: Make,
+            make: BuildImage,
         }
         let line = [&["image"], arguments].concat();
         let line = <Line as clap::Parser>::try_parse_from(line)?;
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said_with_what_to_do() {
+    fn errors_name_the_missing_binary_and_the_fix() {
         let unknown = made(&["--bin", "quorate-radio=/bin/true"]).unwrap_err();
         assert!(
             unknown.to_string().contains("quorate-raft-cluster"),

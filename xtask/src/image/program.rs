@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_library_that_is_nowhere_is_named() {
+    fn a_missing_library_is_named() {
         let error = parse("\tlibx.so.1 => not found\n").unwrap_err();
         assert!(error.to_string().contains("libx.so.1"));
     }

@@ -102,11 +102,11 @@ fn tilt_forwards_ports_of_what_it_applies() {
         .find(|kind| resource["kind"] == kind.names().kind)
         .unwrap();
     let labels = json!({
-        "app.kubernetes.io/name": kind.marks().app, "app.kubernetes.io/instance": resource["metadata"]["name"],
+        "app.kubernetes.io/name": kind.kind_names().app, "app.kubernetes.io/instance": resource["metadata"]["name"],
     });
     let selectors = &demo["DeployTarget"]["kubernetesDiscoveryTemplateSpec"]["extraSelectors"];
     assert_eq!(*selectors, json!([{ "matchLabels": labels }]));
-    let ports = kind.marks().ports.iter();
+    let ports = kind.kind_names().ports.iter();
     let ports: Vec<_> = ports.map(|port| json!(port.number)).collect();
     assert_forwards_only(&demo, &ports);
 }

@@ -44,19 +44,19 @@ static SUBJECTS: [Subject; 4] = [
 ];
 
 /// A simulation starts no new seed after this long.
-const LONGEST: Duration = Duration::from_mins(1);
+const MAX_SIMULATION_TIME: Duration = Duration::from_mins(1);
 
 /// The minimum timeout of a seed, which allows for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(10);
+const MIN_SEED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout of a crate's tests.
-const TESTS: Duration = Duration::from_mins(2);
+const TEST_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// One in this many mutants may survive, because a sample includes unreviewed ones.
-const ONE_MISSED_OF: usize = 10;
+const MUTANTS_PER_ALLOWED_MISS: usize = 10;
 
 /// A simulation's memory limit in bytes. Some mutants make queues grow without bound.
-const MEMORY: &str = "4294967296";
+const MEMORY_LIMIT: &str = "4294967296";
 
 struct Subject {
     package: &'static str,
@@ -119,11 +119,11 @@ impl Mutants {
         mutants.truncate(self.sample);
         say(format!("the sample of `--seed {seed}`"))?;
         let simulator = build(&tree)?;
-        let mut sound = BTreeMap::new();
+        let mut baseline = BTreeMap::new();
         for world in ["raft", "operator", "pools"] {
             let begun = Instant::now();
             let ended = self
-                .simulate(&simulator, world, usize::MAX, LONGEST)
+                .simulate(&simulator, world, usize::MAX, MAX_SIMULATION_TIME)
                 .with_context(|| format!("the world {world} fails without a mutant"))?;
             ensure!(
                 ended == Ended::Itself,
@@ -131,7 +131,7 @@ impl Mutants {
             );
             let taken = begun.elapsed();
             say(format!("baseline: {world} in {} s", taken.as_secs()))?;
-            sound.insert(world, taken);
+            baseline.insert(world, taken);
         }
         for subject in &SUBJECTS {
             build_tests(&tree, subject)?;
@@ -152,7 +152,7 @@ impl Mutants {
                 .subject
                 .worlds
                 .iter()
-                .map(|world| self.simulate(&simulator, world, mutant.number, sound[world]));
+                .map(|world| self.simulate(&simulator, world, mutant.number, baseline[world]));
             let noticed = worlds.find(|ended| !matches!(ended, Ok(Ended::Itself)));
             match noticed {
                 Some(Err(_)) => seen += 1,
@@ -180,8 +180,8 @@ impl Mutants {
             begun.elapsed().as_secs(),
         ))?;
         ensure!(
-            missed * ONE_MISSED_OF <= tried,
-            "more than one of {ONE_MISSED_OF} was missed: each needs a check, a test or a reason in {}",
+            missed * MUTANTS_PER_ALLOWED_MISS <= tried,
+            "more than one of {MUTANTS_PER_ALLOWED_MISS} was missed: each needs a check, a test or a reason in {}",
             known::FILE
         );
         Ok(())
@@ -194,12 +194,14 @@ impl Mutants {
         simulator: &Path,
         world: &str,
         number: usize,
-        sound: Duration,
+        baseline: Duration,
     ) -> Result<Ended> {
-        let seconds = LONGEST.min(2 * sound + PATIENCE).as_secs();
+        let seconds = MAX_SIMULATION_TIME
+            .min(2 * baseline + MIN_SEED_TIMEOUT)
+            .as_secs();
         let mut command = Command::new("prlimit");
         command
-            .arg(format!("--as={MEMORY}"))
+            .arg(format!("--as={MEMORY_LIMIT}"))
             .arg(simulator)
             .args([world, "--seeds", &self.seeds.to_string()])
             .args(["--seconds", &seconds.to_string()])
@@ -207,7 +209,7 @@ impl Mutants {
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         let begun = Instant::now();
-        let hangs = Duration::from_secs(seconds) + sound.max(PATIENCE);
+        let hangs = Duration::from_secs(seconds) + baseline.max(MIN_SEED_TIMEOUT);
         bounded::run(command, || begun.elapsed() > hangs)
     }
 }
@@ -278,7 +280,7 @@ fn name(file: &str, source: &str, site: &Site) -> String {
         }
     };
     let (was, function) = (short(&source[site.range.clone()]), &site.function);
-    match &site.instead {
+    match &site.replacement {
         Some(instead) => format!("{file} {function}: `{was}` -> `{}`", short(instead)),
         None => format!("{file} {function}: without `{was}`"),
     }
@@ -330,7 +332,7 @@ fn test(tree: &Path, subject: &Subject, number: usize) -> Result<Ended> {
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     let begun = Instant::now();
-    bounded::run(cargo, || begun.elapsed() > TESTS)
+    bounded::run(cargo, || begun.elapsed() > TEST_TIMEOUT)
 }
 
 fn build(tree: &Path) -> Result<PathBuf> {

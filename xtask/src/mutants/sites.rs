@@ -13,7 +13,7 @@ pub struct Site {
     /// The byte range to replace.
     pub range: Range<usize>,
     /// The replacement; `None` deletes a statement.
-    pub instead: Option<String>,
+    pub replacement: Option<String>,
     /// The function that it is in.
     pub function: String,
 }
@@ -43,7 +43,7 @@ impl Finder<'_> {
     fn add(&mut self, part: &impl Spanned, instead: Option<String>) {
         self.found.push(Site {
             range: part.span().byte_range(),
-            instead,
+            replacement: instead,
             function: self.function.clone(),
         });
     }
@@ -90,10 +90,10 @@ fn is_one(expression: &Expr) -> bool {
 }
 
 /// Whether a statement runs only for its side effect.
-fn only_acts(expression: &Expr) -> bool {
+fn is_side_effect_only(expression: &Expr) -> bool {
     match expression {
         Expr::Call(_) | Expr::MethodCall(_) => true,
-        Expr::Try(tried) => only_acts(&tried.expr),
+        Expr::Try(tried) => is_side_effect_only(&tried.expr),
         // It may be a variable's initialization.
         Expr::Assign(assigned) => !matches!(*assigned.left, Expr::Path(_) | Expr::Tuple(_)),
         Expr::Binary(both) => matches!(
@@ -183,7 +183,7 @@ impl<'a> Visit<'a> for Finder<'_> {
 
     fn visit_stmt(&mut self, statement: &'a Stmt) {
         if let Stmt::Expr(expression, Some(_)) = statement
-            && only_acts(expression)
+            && is_side_effect_only(expression)
         {
             self.add(statement, None);
         }
@@ -210,7 +210,7 @@ mod tests {
         let found = sites(source).unwrap();
         let found: Vec<_> = found
             .iter()
-            .map(|site| (&source[site.range.clone()], site.instead.as_deref()))
+            .map(|site| (&source[site.range.clone()], site.replacement.as_deref()))
             .collect();
         assert_eq!(
             found,

@@ -30,7 +30,7 @@ pub fn weave(source: &str, sites: &[Site], first: usize) -> String {
     });
     let mut added: BTreeMap<usize, (String, String)> = BTreeMap::new();
     for (number, site) in order {
-        let (begin, end) = match &site.instead {
+        let (begin, end) = match &site.replacement {
             Some(instead) => (
                 format!("(if crate::mutant::is({number}) {{ {instead} }} else {{ "),
                 " })",

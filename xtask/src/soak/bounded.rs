@@ -32,7 +32,7 @@ pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Ended> {
             return Ok(Ended::Itself);
         }
         if is_over() {
-            process::kill_all(|| process::that_are_told_of(&path))?;
+            process::kill_all(|| process::with_folder_in_env(&path))?;
             child.wait()?;
             return Ok(Ended::ByUs);
         }
@@ -45,14 +45,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_takes_too_long_is_ended_with_what_it_started() {
+    fn a_timeout_kills_the_command_and_its_descendants() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let told = || std::fs::read_to_string(file.path()).unwrap();
         let mut command = Command::new("sh");
         let orphan = "env -i FILE=$TMPDIR/x setsid sleep 1000 & echo $TMPDIR > $0; wait";
         command.args(["-c", orphan]).arg(file.path());
         assert_eq!(run(command, || !told().is_empty()).unwrap(), Ended::ByUs);
-        assert!(process::that_are_told_of(told().trim()).unwrap().is_empty());
+        assert!(
+            process::with_folder_in_env(told().trim())
+                .unwrap()
+                .is_empty()
+        );
         let never = || false;
         assert_eq!(run(Command::new("true"), never).unwrap(), Ended::Itself);
         assert!(run(Command::new("false"), never).is_err());

@@ -24,7 +24,7 @@ use passed::Passed;
 const CASES: &str = "200000";
 
 /// The timeout of a part. A part that exceeds it hangs or should be split.
-const PART: Duration = Duration::from_mins(40);
+const PART_TIMEOUT: Duration = Duration::from_mins(40);
 
 /// Options of `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
@@ -93,7 +93,7 @@ fn row(part: &str, result: &str, seconds: impl std::fmt::Display) -> String {
 
 /// One part, until a step fails.
 fn soak(root: &Path, part: &Part) -> Result<()> {
-    let end = Instant::now() + PART;
+    let end = Instant::now() + PART_TIMEOUT;
     for step in part.steps {
         for mut command in commands(root, step)? {
             // Our tests read one variable, and proptest the other.

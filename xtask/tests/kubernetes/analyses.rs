@@ -5,17 +5,17 @@ use quorate_world::Load;
 use quorate_world::raft_cluster::canary::{Canary, CanaryHost, KillPoint};
 use serde_json::{Value, json};
 
-use crate::cluster::{cluster as controlled, foreign, run, skipped};
-use crate::demo::{Demo, kill_operators};
+use crate::cluster::{cluster as cluster_command, external_loader, run, skipped};
+use crate::demo::{RaftFixture, kill_operators};
 use crate::install::ARGO_INSTANCE;
-use crate::watched::under_prometheus;
+use crate::monitoring::under_prometheus;
 
 /// Call it before the operator is installed, which would otherwise take 30 s to discover it.
-pub fn argo_rollouts_is_installed() -> Result<()> {
+pub fn install_argo_rollouts() -> Result<()> {
     if !skipped("Argo Rollouts") {
         println!(
             "{}",
-            run(controlled(&[
+            run(cluster_command(&[
                 "argo-rollouts",
                 "--instance-id",
                 ARGO_INSTANCE
@@ -26,27 +26,27 @@ pub fn argo_rollouts_is_installed() -> Result<()> {
 }
 
 /// Rolls builds out to a resource, and checks that exactly `failed_analyses` AnalysisRuns failed.
-pub fn builds_are_judged(
-    demo: &Demo,
+pub fn analyse_builds(
+    demo: &RaftFixture,
     load: &Load,
     kills: KillPoint,
     failed_analyses: usize,
-    give: impl FnOnce(&mut Canary<'_>) -> Result<()>,
+    roll_out: impl FnOnce(&mut Canary<'_>) -> Result<()>,
 ) -> Result<()> {
     let site = &mut &*demo;
-    let judged = || {
+    let run_canary = || {
         demo.window(load, "builds are analysed", || {
-            give(&mut Canary {
+            roll_out(&mut Canary {
                 host: site,
                 load,
                 kill_at: kills,
             })
         })
     };
-    if foreign().is_some() {
-        return judged().map(drop);
+    if external_loader().is_some() {
+        return run_canary().map(drop);
     }
-    under_prometheus(demo, json!({ "groups": [] }), |_| judged())?;
+    under_prometheus(demo, json!({ "groups": [] }), |_| run_canary())?;
     let listed = ["get", "analysisruns", "-l", &demo.selector()];
     let table = demo.cluster.kubectl(&listed)?;
     println!("{table}");
@@ -57,7 +57,7 @@ pub fn builds_are_judged(
     Ok(())
 }
 
-impl CanaryHost for &Demo {
+impl CanaryHost for &RaftFixture {
     fn resource(&self) -> Result<Value> {
         self.cluster.get(&[self.kind, self.name])
     }

@@ -26,7 +26,7 @@ const USED_IN_SOAK: [(&str, &str); 4] = [
 ];
 
 /// An RBAC permission: API group, resource with subresource, and verb.
-type Right = (String, String, String);
+type Permission = (String, String, String);
 
 /// The entries that contain `word`. Filtering before parsing is faster, because the log is long.
 fn entries(cluster: &Cluster, word: &str) -> Result<Vec<Value>> {
@@ -40,7 +40,7 @@ fn entries(cluster: &Cluster, word: &str) -> Result<Vec<Value>> {
         .collect())
 }
 
-fn right(entry: &Value) -> Right {
+fn permission(entry: &Value) -> Permission {
     let at = |field: &str| entry["objectRef"][field].as_str().unwrap_or_default();
     let resource = match at("subresource") {
         "" => at("resource").to_owned(),
@@ -51,7 +51,7 @@ fn right(entry: &Value) -> Right {
 }
 
 /// The permissions that a role grants.
-fn granted(role: &Value) -> BTreeSet<Right> {
+fn granted(role: &Value) -> BTreeSet<Permission> {
     let list = |value: &Value| -> Vec<String> {
         let items = value.as_array().into_iter().flatten();
         items
@@ -87,13 +87,13 @@ pub fn evictions(cluster: &Cluster, pod: &str) -> Result<Vec<i64>> {
 }
 
 /// Follows the writes in a namespace, except those to leases and events.
-pub struct Writes {
+pub struct WriteCounter {
     log: PathBuf,
     namespace: String,
     read: u64,
 }
 
-impl Writes {
+impl WriteCounter {
     /// Starts at the current end of the log.
     pub fn begin(log: &Path, namespace: &str) -> Result<Self> {
         Ok(Self {
@@ -104,7 +104,7 @@ impl Writes {
     }
 
     /// The number of writes since the last call.
-    pub fn more(&mut self) -> Result<usize> {
+    pub fn take_count(&mut self) -> Result<usize> {
         let mut file = std::fs::File::open(&self.log)?;
         file.seek(SeekFrom::Start(self.read))?;
         let mut text = Vec::new();
@@ -142,7 +142,7 @@ pub fn mutations_by_agent(cluster: &Cluster, word: &str) -> Result<BTreeMap<Stri
 }
 
 /// Checks that the operator was denied nothing, and used every permission expected in this tier. The two tiers cover all.
-pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
+pub fn check_least_privilege(cluster: &Cluster, tier: Tier) -> Result<()> {
     let entries = entries(cluster, OPERATOR)?;
     let of_operator = || {
         entries
@@ -152,11 +152,11 @@ pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
     let denied: Vec<_> = of_operator()
         // Only RBAC denials: a request that a quota or a storage class refuses was authorized.
         .filter(|entry| entry["annotations"]["authorization.k8s.io/decision"] == "forbid")
-        .map(right)
+        .map(permission)
         .collect();
     ensure!(denied.is_empty(), "the operator was denied {denied:?}");
 
-    let used: BTreeSet<_> = of_operator().map(right).collect();
+    let used: BTreeSet<_> = of_operator().map(permission).collect();
     let mut rights = granted(&cluster.get(&["clusterrole", NAME])?);
     rights.extend(granted(&cluster.within(SYSTEM).get(&["role", LEASE])?));
     rights.retain(|(_, resource, verb)| {
@@ -171,7 +171,7 @@ pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
 }
 
 /// Checks that only the operator, and the users in `others`, create or change the objects that it owns.
-pub fn only_the_operator_writes(cluster: &Cluster, instance: &str, others: &[&str]) -> Result<()> {
+pub fn check_sole_writer(cluster: &Cluster, instance: &str, others: &[&str]) -> Result<()> {
     let kinds = [
         "statefulsets",
         "configmaps",

@@ -8,7 +8,7 @@ use quorate_world::cache::Clients;
 use serde_json::json;
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, run, wait};
-use crate::resident::{Resident, Ways};
+use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::resource::Resource;
 
 /// The namespace of these resources.
@@ -17,23 +17,23 @@ const KIND: &str = "cache";
 const EXAMPLE: &str = "examples/cache.yaml";
 
 /// Creates the Cache in a namespace with the restricted pod security profile, and starts its clients.
-pub fn begin(cluster: &Cluster) -> Result<Resident> {
+pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     let demo = Resource {
-        cluster: cluster.make(NAMESPACE)?,
+        cluster: cluster.create_namespace(NAMESPACE)?,
         kind: KIND,
         name: "demo",
     };
     let spec = json!({
         "mode": "Cluster", "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
-    let demo = demo.of_example(EXAMPLE, spec)?;
+    let demo = demo.create_from_example(EXAMPLE, spec)?;
     let host = format!("demo-che-client.{NAMESPACE}.svc.cluster.local");
     let set = ["-c", "-h", &host, "set", "greeting", "hello"];
-    a_pod_hears(&demo.cluster, "reader", &set, "OK\n")?;
-    let ways = Ways {
+    expect_redis_reply(&demo.cluster, "reader", &set, "OK\n")?;
+    let hooks = KindHooks {
         program: "quorate-cache",
         sizes: [(2, 6), (1, 3)],
-        suffer: |demo| one_by_itself_forgets_scales_and_goes(&demo.resource.cluster),
+        run_own_faults: |demo| check_standalone(&demo.resource.cluster),
         delete: Resource::delete,
     };
     let clients = Clients {
@@ -41,17 +41,17 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         pause: Duration::from_millis(40),
         nameserver: Some(NAMESERVER.into()),
     };
-    Resident::begin(demo, ways, clients)
+    KindFixture::start(demo, hooks, clients)
 }
 
 /// Runs the unchanged example, with redis-cli from outside the cluster.
-fn one_by_itself_forgets_scales_and_goes(cluster: &Cluster) -> Result<()> {
+fn check_standalone(cluster: &Cluster) -> Result<()> {
     let alone = Resource {
         cluster: cluster.clone(),
         kind: KIND,
         name: "alone",
     };
-    let alone = alone.of_example(EXAMPLE, json!({}))?;
+    let alone = alone.create_from_example(EXAMPLE, json!({}))?;
     let before = alone.served_by(1)?.remove(0);
     ensure!(redis(&before, &["set", "greeting", "hello"])? == "OK\n");
     alone.replace("alone-che-0")?;
@@ -76,7 +76,12 @@ fn redis(endpoint: &str, command: &[&str]) -> Result<String> {
 }
 
 /// Runs redis-cli in a pod, and waits until its output ends with `expected`. The image has redis-cli as the member binary.
-pub fn a_pod_hears(cluster: &Cluster, pod: &str, arguments: &[&str], answer: &str) -> Result<()> {
+pub fn expect_redis_reply(
+    cluster: &Cluster,
+    pod: &str,
+    arguments: &[&str],
+    expected: &str,
+) -> Result<()> {
     let image = "quorate.local/redis-cli:1";
     load_image(&[
         "--tag",
@@ -100,8 +105,8 @@ pub fn a_pod_hears(cluster: &Cluster, pod: &str, arguments: &[&str], answer: &st
     });
     cluster.apply(&reader)?;
     wait("a pod is answered by DNS name", || {
-        let said = cluster.kubectl(&["logs", pod])?;
-        ensure!(said.ends_with(answer), "{said}");
+        let printed = cluster.kubectl(&["logs", pod])?;
+        ensure!(printed.ends_with(expected), "{printed}");
         Ok(Some(()))
     })
 }

@@ -9,13 +9,13 @@ use quorate_world::{Authority, Load, Trust};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, run, wait};
-use crate::demo::Demo;
-use crate::install::deleted_with_its_data;
+use crate::demo::RaftFixture;
+use crate::install::delete_with_data;
 
 const SECRET: &str = "certificates";
 
 /// Both CAs are trusted while the certificates are replaced, and then the old one is dropped.
-pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
+pub fn rotate_ca_under_load(cluster: &Cluster) -> Result<()> {
     // The lab's certificates are issued for this namespace.
     let cluster = &cluster.within("default");
     let folder = tempfile::tempdir()?;
@@ -32,7 +32,7 @@ pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
         },
     });
     cluster.apply(&resource)?;
-    let secure = Demo::new(cluster.clone(), "secure");
+    let secure = RaftFixture::new(cluster.clone(), "secure");
     secure.wait_ready()?;
     ensure!(secure.resource()?["status"]["insecure"] == false);
 
@@ -56,18 +56,18 @@ pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
             of(&new, &[&old, &new])?,
             of(&new, &[&new])?,
         ] {
-            every_member_shows_what_is_new(&secure, &secret)?;
+            rotate_certificate(&secure, &secret)?;
         }
         Ok(())
     })?;
     ensure!(secure.members()? == before, "no container was restarted");
     load.finish(&secure.endpoints()?)?;
-    it_takes_its_claims_along(&secure)?;
+    check_claims_are_deleted(&secure)?;
     cluster.kubectl(&["delete", "secret", SECRET]).map(drop)
 }
 
 /// Replaces the Secret, and waits until every client listener presents its certificate.
-fn every_member_shows_what_is_new(secure: &Demo, secret: &Value) -> Result<()> {
+fn rotate_certificate(secure: &RaftFixture, secret: &Value) -> Result<()> {
     let certificate = secret["stringData"]["tls.crt"].as_str();
     let certificate = certificate.context("a certificate")?.trim();
     secure.cluster.apply(secret)?;
@@ -84,7 +84,7 @@ fn every_member_shows_what_is_new(secure: &Demo, secret: &Value) -> Result<()> {
 }
 
 /// Checks that the `Delete` retention policy deletes claims on scale-in and on deletion.
-fn it_takes_its_claims_along(secure: &Demo) -> Result<()> {
+fn check_claims_are_deleted(secure: &RaftFixture) -> Result<()> {
     secure.scale(1)?;
     secure.wait_ready()?;
     let claims = ["pvc", "-l", "app.kubernetes.io/instance=secure"];
@@ -95,6 +95,6 @@ fn it_takes_its_claims_along(secure: &Demo) -> Result<()> {
         })
     };
     kept(1)?;
-    deleted_with_its_data(&secure.cluster, "raftcluster", secure.name)?;
+    delete_with_data(&secure.cluster, "raftcluster", secure.name)?;
     kept(0)
 }

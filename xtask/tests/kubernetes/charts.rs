@@ -11,7 +11,7 @@ use crate::install::{SYSTEM, path};
 /// Objects by their kind and name.
 type Objects = BTreeMap<String, Value>;
 
-pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
+pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     let [operator, definitions] = ["charts/quorate", "charts/quorate-crds"].map(path);
     let lint = ["lint", "--strict", &operator, &definitions];
     println!("{}", run(cluster.helm(&lint))?);
@@ -19,7 +19,7 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
     let mut expected = objects(&std::fs::read_to_string(path("examples/operator.yaml"))?)?;
     let made_by_helm = expected.remove(&format!("Namespace {SYSTEM}"));
     ensure!(made_by_helm.is_some());
-    same(&rendered(cluster, &operator, "")?, &expected)?;
+    ensure_same(&rendered(cluster, &operator, "")?, &expected)?;
 
     let mut expected = Objects::new();
     for file in std::fs::read_dir(path("crds"))? {
@@ -32,7 +32,7 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
         let policy = &annotations.context("annotations")?["helm.sh/resource-policy"];
         ensure!(policy == "keep", "{name} would be deleted with the chart");
     }
-    same(&kept, &expected)?;
+    ensure_same(&kept, &expected)?;
 
     let more = "namespace=team,podMonitor.enabled=true,dashboards=true,nodeSelector.disk=fast";
     let more = rendered(cluster, &operator, more)?;
@@ -52,7 +52,7 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
     let rules: Value =
         serde_saphyr::from_str(&std::fs::read_to_string(path("slo/operator.yaml"))?)?;
     let rendered = &more["PrometheusRule quorate"]["spec"];
-    ensure!(*rendered == meant(rules), "{rendered}");
+    ensure!(*rendered == without_empty(rules), "{rendered}");
 
     values_reach_their_objects(cluster, &operator)?;
     let refused = [
@@ -65,10 +65,10 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
     ];
     for wrong in refused {
         let output = cluster.helm(&template(&operator, wrong)).output()?;
-        let said = String::from_utf8(output.stderr)?;
+        let printed = String::from_utf8(output.stderr)?;
         let name = wrong.split(['=', '[']).next().unwrap_or_default();
-        let is_told = !output.status.success() && said.contains(name);
-        ensure!(is_told, "{wrong}: {said}");
+        let is_rejected = !output.status.success() && printed.contains(name);
+        ensure!(is_rejected, "{wrong}: {printed}");
     }
     Ok(())
 }
@@ -171,7 +171,9 @@ fn objects(text: &str) -> Result<Objects> {
             text(&object["metadata"]["name"])
         );
         ensure!(
-            objects.insert(name.clone(), meant(object)).is_none(),
+            objects
+                .insert(name.clone(), without_empty(object))
+                .is_none(),
             "duplicate object {name}"
         );
     }
@@ -179,7 +181,7 @@ fn objects(text: &str) -> Result<Objects> {
 }
 
 /// Removes empty strings, lists and maps, which are equivalent to absent ones.
-fn meant(value: Value) -> Value {
+fn without_empty(value: Value) -> Value {
     let is_empty = |value: &Value| {
         value.as_str().is_some_and(str::is_empty)
             || value.as_array().is_some_and(Vec::is_empty)
@@ -187,7 +189,9 @@ fn meant(value: Value) -> Value {
     };
     match value {
         Value::Object(fields) => {
-            let fields = fields.into_iter().map(|(name, field)| (name, meant(field)));
+            let fields = fields
+                .into_iter()
+                .map(|(name, field)| (name, without_empty(field)));
             fields.filter(|(_, field)| !is_empty(field)).collect()
         }
         Value::Array(items) => items.into_iter().map(meant).collect(),
@@ -195,7 +199,7 @@ fn meant(value: Value) -> Value {
     }
 }
 
-fn same(found: &Objects, expected: &Objects) -> Result<()> {
+fn ensure_same(found: &Objects, expected: &Objects) -> Result<()> {
     let names = |objects: &Objects| objects.keys().cloned().collect::<Vec<_>>();
     ensure!(
         names(found) == names(expected),

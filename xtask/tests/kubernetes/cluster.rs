@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use http::Method;
 use serde_json::Value;
 
-use crate::objects::{self, Objects};
+use crate::objects::{self, ApiClient};
 
 /// Guards against hangs. Two members joining while operators are killed have taken over half of it, next to other scenarios.
 const DEADLINE: Duration = Duration::from_secs(180);
@@ -31,7 +31,7 @@ pub const NAMESERVER: Ipv4Addr = Ipv4Addr::new(198, 18, 255, 1);
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// The lock that the running test holds.
-pub fn turn() -> MutexGuard<'static, ()> {
+pub fn lock_machine() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -49,13 +49,13 @@ pub fn cluster(arguments: &[&str]) -> Command {
 
 pub fn run(mut command: Command) -> Result<String> {
     let output = command.stderr(Stdio::inherit()).output()?;
-    let said = String::from_utf8(output.stdout)?;
-    ensure!(output.status.success(), "{command:?}: {said}");
-    Ok(said)
+    let printed = String::from_utf8(output.stdout)?;
+    ensure!(output.status.success(), "{command:?}: {printed}");
+    Ok(printed)
 }
 
 /// The folder of a Go module, downloaded if necessary.
-pub fn module(name: &str) -> Result<String> {
+pub fn go_module(name: &str) -> Result<String> {
     let mut go = Command::new("go");
     go.args(["mod", "download", "-json", name])
         .current_dir(std::env::temp_dir());
@@ -64,15 +64,15 @@ pub fn module(name: &str) -> Result<String> {
     Ok(folder.context("its folder")?.to_owned())
 }
 
-pub fn wait<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let begun = Instant::now();
+pub fn wait<T>(what: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    let started = Instant::now();
     loop {
-        let found = look();
+        let found = poll();
         if let Ok(Some(found)) = found {
-            println!("{what}: {:.1} s", begun.elapsed().as_secs_f64());
+            println!("{what}: {:.1} s", started.elapsed().as_secs_f64());
             return Ok(found);
         }
-        if begun.elapsed() > DEADLINE {
+        if started.elapsed() > DEADLINE {
             let why = found.err().map(|error| format!(": {error:#}"));
             bail!("timed out waiting until {what}{}", why.unwrap_or_default());
         }
@@ -82,7 +82,7 @@ pub fn wait<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Resul
 
 /// Whether to skip a step that needs access to the nodes' machine, because the cluster is external. Prints the step if so.
 pub fn skipped(step: &str) -> bool {
-    let is_foreign = foreign().is_some();
+    let is_foreign = external_loader().is_some();
     if is_foreign {
         println!("skipped on an external cluster: {step}");
     }
@@ -91,14 +91,14 @@ pub fn skipped(step: &str) -> bool {
 
 /// The image load command if the tests use the cluster that KUBECONFIG names, or `None` if they start their own.
 /// KUBECONFIG alone does not select a cluster, because it may be set in any shell.
-pub fn foreign() -> Option<String> {
+pub fn external_loader() -> Option<String> {
     std::env::var(LOAD).ok().filter(|load| !load.is_empty())
 }
 
 /// Builds an image from the compiled binaries, and loads it into every node.
 pub fn load_image(arguments: &[&str]) -> Result<()> {
     let make = [&["image", "--profile=fast", "--no-build"], arguments].concat();
-    let Some(load) = foreign() else {
+    let Some(load) = external_loader() else {
         println!("{}", run(xtask(&make))?);
         return Ok(());
     };
@@ -120,13 +120,13 @@ pub struct Cluster {
     /// The PATH prefix for kubectl and helm.
     tools: String,
     pub namespace: String,
-    objects: Objects,
+    objects: ApiClient,
 }
 
 /// A cluster that is torn down on drop, unless it is external.
-pub struct Running(Cluster);
+pub struct RunningCluster(Cluster);
 
-impl Deref for Running {
+impl Deref for RunningCluster {
     type Target = Cluster;
 
     fn deref(&self) -> &Cluster {
@@ -134,9 +134,9 @@ impl Deref for Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningCluster {
     fn drop(&mut self) {
-        if foreign().is_some() {
+        if external_loader().is_some() {
             return;
         }
         if let Err(error) = run(cluster(&["down"])) {
@@ -145,7 +145,7 @@ impl Drop for Running {
     }
 }
 
-impl Running {
+impl RunningCluster {
     /// Starts a cluster, or uses the external one. Quorate must not be installed on it.
     pub fn up() -> Result<Self> {
         Self::up_with(&[])
@@ -153,7 +153,7 @@ impl Running {
 
     /// Like [`RunningCluster::up`], with more options for `cluster up`.
     pub fn up_with(options: &[&str]) -> Result<Self> {
-        let it = match foreign() {
+        let it = match external_loader() {
             None => Self::start(options)?,
             Some(_) => {
                 let kubeconfig = std::env::var_os("KUBECONFIG");
@@ -171,15 +171,15 @@ impl Running {
 
     fn start(options: &[&str]) -> Result<Self> {
         let up = [&["up", "--node-grace", NODE_GRACE], options].concat();
-        let said = run(cluster(&up))?;
+        let printed = run(cluster(&up))?;
         let value = |before: &str, after: &str| -> Result<String> {
-            let line = said.lines().find_map(|line| line.strip_prefix(before));
+            let line = printed.lines().find_map(|line| line.strip_prefix(before));
             let value = line.and_then(|line| line.strip_suffix(after));
             Ok(value
-                .with_context(|| format!("no {before} in {said}"))?
+                .with_context(|| format!("no {before} in {printed}"))?
                 .to_owned())
         };
-        println!("{said}");
+        println!("{printed}");
         Ok(Self(Cluster::at(
             value("export KUBECONFIG=", "")?.into(),
             value("export PATH=", "$PATH")?,
@@ -190,7 +190,7 @@ impl Running {
 impl Cluster {
     fn at(kubeconfig: PathBuf, tools: String) -> Result<Self> {
         Ok(Self {
-            objects: Objects::new(&kubeconfig)?,
+            objects: ApiClient::new(&kubeconfig)?,
             kubeconfig,
             tools,
             namespace: "default".into(),
@@ -205,7 +205,7 @@ impl Cluster {
     }
 
     /// Creates a namespace that enforces the restricted pod security profile.
-    pub fn make(&self, namespace: &str) -> Result<Self> {
+    pub fn create_namespace(&self, namespace: &str) -> Result<Self> {
         self.kubectl(&["create", "namespace", namespace])?;
         let restricted = "pod-security.kubernetes.io/enforce=restricted";
         self.kubectl(&["label", "namespace", namespace, restricted])?;
@@ -270,11 +270,13 @@ impl Cluster {
     }
 
     /// Starts kubectl in the background, with all output in this file.
-    pub fn spawn(&self, arguments: &[&str], says: &Path) -> Result<Child> {
-        let says = File::create(says)?;
+    pub fn spawn(&self, arguments: &[&str], output_file: &Path) -> Result<Child> {
+        let output_file = File::create(output_file)?;
         let mut command = self.command(arguments);
-        command.stdin(Stdio::null()).stdout(says.try_clone()?);
-        Ok(command.stderr(says).spawn()?)
+        command
+            .stdin(Stdio::null())
+            .stdout(output_file.try_clone()?);
+        Ok(command.stderr(output_file).spawn()?)
     }
 
     /// helm, in this namespace.

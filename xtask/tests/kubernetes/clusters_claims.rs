@@ -7,27 +7,27 @@ use quorate_plan::ADOPT_CLAIMS;
 use quorate_world::condition;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Running, turn, wait};
-use crate::commit_log::{self, a_pod_writes, another_pod_reads};
+use crate::cluster::{Cluster, RunningCluster, lock_machine, wait};
+use crate::commit_log::{self, consume_from_pod, produce_from_pod};
 use crate::demo::curl;
-use crate::install::{definitions_are_installed, the_operator_is_installed};
-use crate::mistakes::what_keeps_pods_from_running_is_told;
+use crate::install::{install_crds, install_operator_chart};
+use crate::mistakes::check_mistakes_are_reported;
 use crate::resource::Resource;
 
 #[test]
 #[ignore = "make soak PART=clusters"]
 fn claims_are_adopted_and_a_cache_scales_by_shards() -> Result<()> {
-    let _turn = turn();
-    let cluster = Running::up()?;
-    definitions_are_installed(&cluster)?;
-    the_operator_is_installed(&cluster)?;
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
     let cluster = &*cluster;
     let scenarios: [fn(&Cluster) -> Result<()>; 5] = [
         a_raft_cluster_serves_its_keys_again,
         a_commit_log_serves_its_records_again,
         the_scale_subresource_counts_shards,
         a_thousand_rules_are_applied,
-        what_keeps_pods_from_running_is_told,
+        check_mistakes_are_reported,
     ];
     std::thread::scope(|scope| {
         let threads = scenarios.map(|scenario| scope.spawn(move || scenario(cluster)));
@@ -43,7 +43,7 @@ fn claims_are_adopted_and_a_cache_scales_by_shards() -> Result<()> {
 
 fn demo(cluster: &Cluster, namespace: &str, kind: &'static str) -> Result<Resource> {
     Ok(Resource {
-        cluster: cluster.make(namespace)?,
+        cluster: cluster.create_namespace(namespace)?,
         kind,
         name: "demo",
     })
@@ -80,7 +80,7 @@ fn adopt(demo: &Resource) -> Result<()> {
 /// The second restore has the annotation in its manifest from the start.
 fn a_raft_cluster_serves_its_keys_again(cluster: &Cluster) -> Result<()> {
     let demo = demo(cluster, "adoption", "raftcluster")?;
-    let demo = demo.of_example("examples/raft-cluster.yaml", json!({ "members": 3 }))?;
+    let demo = demo.create_from_example("examples/raft-cluster.yaml", json!({ "members": 3 }))?;
     let first_uid = demo.resource()?["metadata"]["uid"].take();
     let key = || Ok::<_, anyhow::Error>(format!("{}/kv/greeting", demo.served_by(3)?[0]));
     for (value, is_annotated) in [("hello", false), ("again", true)] {
@@ -98,17 +98,18 @@ fn a_raft_cluster_serves_its_keys_again(cluster: &Cluster) -> Result<()> {
 
 fn a_commit_log_serves_its_records_again(cluster: &Cluster) -> Result<()> {
     let demo = demo(cluster, commit_log::NAMESPACE, "commitlog")?;
-    let demo = demo.of_example("examples/commit-log.yaml", json!({ "brokers": 3 }))?;
-    a_pod_writes(&demo.cluster)?;
+    let demo = demo.create_from_example("examples/commit-log.yaml", json!({ "brokers": 3 }))?;
+    produce_from_pod(&demo.cluster)?;
     recreate(&demo)?;
     adopt(&demo)?;
-    another_pod_reads(&demo.cluster)?;
+    consume_from_pod(&demo.cluster)?;
     demo.delete()
 }
 
 fn the_scale_subresource_counts_shards(cluster: &Cluster) -> Result<()> {
     let spec = json!({ "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi" });
-    let demo = demo(cluster, "shards", "cache")?.of_example("examples/cache.yaml", spec)?;
+    let demo =
+        demo(cluster, "shards", "cache")?.create_from_example("examples/cache.yaml", spec)?;
     let before = demo.members()?;
     for shards in [2, 3] {
         demo.scale(shards)?;

@@ -4,10 +4,10 @@ use anyhow::{Result, ensure};
 use quorate_world::condition;
 use serde_json::{Value, json};
 
-use crate::charts::charts_hold_what_the_files_hold;
-use crate::cluster::{Cluster, Running, load_image, run, skipped, turn, wait};
-use crate::install::{PROMETHEUS, SYSTEM, definitions_are_installed, path};
-use crate::watched::prometheus_has_an_operator;
+use crate::charts::check_charts_match_manifests;
+use crate::cluster::{Cluster, RunningCluster, load_image, lock_machine, run, skipped, wait};
+use crate::install::{PROMETHEUS, SYSTEM, install_crds, path};
+use crate::monitoring::install_prometheus_crds;
 
 const CHART: &str = "charts/quorate";
 const OLDER_CHART: &str = "xtask/tests/kubernetes/older/quorate-0.1.0.tgz";
@@ -19,14 +19,20 @@ fn two_releases_work_side_by_side_with_their_own_settings() -> Result<()> {
     if skipped("two releases") {
         return Ok(());
     }
-    let _turn = turn();
-    let cluster = Running::up()?;
-    charts_hold_what_the_files_hold(&cluster)?;
-    definitions_are_installed(&cluster)?;
-    prometheus_has_an_operator(&cluster)?;
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    check_charts_match_manifests(&cluster)?;
+    install_crds(&cluster)?;
+    install_prometheus_crds(&cluster)?;
     load_image(&[])?;
-    let (red, blue) = (cluster.make("red")?, cluster.make("blue")?);
-    let (first, second) = (cluster.within(SYSTEM), cluster.make(SECOND_SYSTEM)?);
+    let (red, blue) = (
+        cluster.create_namespace("red")?,
+        cluster.create_namespace("blue")?,
+    );
+    let (first, second) = (
+        cluster.within(SYSTEM),
+        cluster.create_namespace(SECOND_SYSTEM)?,
+    );
 
     an_older_release_is_upgraded(&first)?;
     an_overlapping_release_is_refused(&second)?;

@@ -12,11 +12,11 @@ use quorate_plan::{ZONE, ZONE_ANNOTATION};
 use quorate_world::condition;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Running, skipped, turn, wait};
-use crate::install::{SYSTEM, definitions_are_installed, the_operator_is_installed};
+use crate::cluster::{Cluster, RunningCluster, lock_machine, skipped, wait};
+use crate::install::{SYSTEM, install_crds, install_operator_chart};
 use crate::pods::process;
 use crate::resource::Resource;
-use crate::together::stage;
+use crate::stages::stage;
 
 const RAFT_EXAMPLE: &str = "examples/raft-cluster.yaml";
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,11 +40,11 @@ fn pods_are_reachable_placed_and_restarted_as_documented() -> Result<()> {
     if skipped("pods on known nodes") {
         return Ok(());
     }
-    let _turn = turn();
-    let cluster = Running::up_with(&["--enforce-owner-references"])?;
-    definitions_are_installed(&cluster)?;
-    the_operator_is_installed(&cluster)?;
-    let cluster = cluster.make("pods")?;
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up_with(&["--enforce-owner-references"])?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
+    let cluster = cluster.create_namespace("pods")?;
     stage("every kind", || every_kind_answers_on_loopback(&cluster))?;
     stage("restarts", || restarts_refuse_no_connection(&cluster))?;
     stage("spread", || required_spread_is_enforced(&cluster))?;
@@ -60,7 +60,8 @@ fn resource(cluster: &Cluster, kind: &'static str, name: &'static str) -> Resour
 }
 
 fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
-    let raft = resource(cluster, "raftcluster", "demo").of_example(RAFT_EXAMPLE, json!({}))?;
+    let raft =
+        resource(cluster, "raftcluster", "demo").create_from_example(RAFT_EXAMPLE, json!({}))?;
     forwards(cluster, "service/demo-rcl-client", 7070, HTTP)?;
     forwards(cluster, "demo-rcl-0", 7073, HTTP)?;
     let admin = PortForward::start(cluster, "demo-rcl-0", 7072)?.exchange(HTTP);
@@ -76,14 +77,15 @@ fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
     raft.delete()?;
 
     let limiter = resource(cluster, "ratelimiter", "demo");
-    let limiter = limiter.of_example("examples/rate-limiter.yaml", json!({}))?;
+    let limiter = limiter.create_from_example("examples/rate-limiter.yaml", json!({}))?;
     for (port, exchange) in [(8081, HTTP), (6379, REDIS), (7073, HTTP)] {
         forwards(cluster, "demo-rlm-0", port, exchange)?;
     }
     limiter.delete()?;
 
     let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": "64Mi" });
-    let cache = resource(cluster, "cache", "demo").of_example("examples/cache.yaml", spec)?;
+    let cache =
+        resource(cluster, "cache", "demo").create_from_example("examples/cache.yaml", spec)?;
     let client_info = (&b"CLIENT INFO\r\n"[..], "laddr=127.0.0.1:6379");
     for (port, exchange) in [(6379, client_info), (7070, HTTP), (7073, HTTP)] {
         forwards(cluster, "demo-che-0", port, exchange)?;
@@ -92,7 +94,7 @@ fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
     cache.delete()?;
 
     let log = resource(cluster, "commitlog", "demo");
-    let log = log.of_example("examples/commit-log.yaml", json!({ "brokers": 3 }))?;
+    let log = log.create_from_example("examples/commit-log.yaml", json!({ "brokers": 3 }))?;
     for port in [7070, 7073] {
         forwards(cluster, "demo-clg-0", port, HTTP)?;
     }
@@ -138,7 +140,8 @@ fn a_node_without_a_zone_ends_the_wait(resource: &Resource) -> Result<()> {
 fn restarts_refuse_no_connection(cluster: &Cluster) -> Result<()> {
     // The test reaches the Service proxy only through a node port.
     let spec = json!({ "service": { "type": "NodePort" } });
-    let raft = resource(cluster, "raftcluster", "restarts").of_example(RAFT_EXAMPLE, spec)?;
+    let raft =
+        resource(cluster, "raftcluster", "restarts").create_from_example(RAFT_EXAMPLE, spec)?;
     let service = cluster.get(&["service", "restarts-rcl-client"])?;
     let node = cluster.get(&["node", "node1"])?;
     let ip = node["status"]["addresses"][0]["address"].as_str();
@@ -192,8 +195,8 @@ fn required_spread_is_enforced(cluster: &Cluster) -> Result<()> {
     let placed = nodes(&new)?;
     ensure!(placed.iter().eq(["", "node1", "node2"]), "{placed:?}");
 
-    let old =
-        resource(cluster, "raftcluster", "old").of_example(RAFT_EXAMPLE, pods("Preferred"))?;
+    let old = resource(cluster, "raftcluster", "old")
+        .create_from_example(RAFT_EXAMPLE, pods("Preferred"))?;
     old.patch(&pods("Required"))?;
     let message = wait_degraded(&old, "SpreadViolated")?;
     old.wait_ready()?;
@@ -245,7 +248,7 @@ fn openshift_gets_no_fixed_ids(cluster: &Cluster) -> Result<()> {
         .within(SYSTEM)
         .kubectl(&["delete", "pods", operators])?;
     resource(cluster, "raftcluster", "openshift")
-        .of_example(RAFT_EXAMPLE, json!({ "members": 1 }))?;
+        .create_from_example(RAFT_EXAMPLE, json!({ "members": 1 }))?;
     let security = &cluster.get(&["pod", "openshift-rcl-0"])?["spec"]["securityContext"];
     let ids = ["runAsUser", "runAsGroup", "fsGroup"];
     ensure!(ids.iter().all(|id| security[id].is_null()), "{security}");

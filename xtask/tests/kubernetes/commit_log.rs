@@ -8,10 +8,10 @@ use quorate_world::commit_log::Numbers;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, wait};
-use crate::install::deleted_with_its_data;
-use crate::resident::{Resident, Ways};
+use crate::install::delete_with_data;
+use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::node_faults::FaultTarget;
 use crate::resource::Resource;
-use crate::tenants::Tenant;
 
 /// The namespace of these resources.
 pub const NAMESPACE: &str = "commit-log";
@@ -20,20 +20,20 @@ const BROKER: &str = "demo-clg-0";
 const IMAGE: &str = "quorate.local/kcat:1";
 
 /// Creates the CommitLog in a namespace with the restricted pod security profile, and starts its clients.
-pub fn begin(cluster: &Cluster) -> Result<Resident> {
+pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     let demo = Resource {
-        cluster: cluster.make(NAMESPACE)?,
+        cluster: cluster.create_namespace(NAMESPACE)?,
         kind: KIND,
         name: "demo",
     };
     let spec = json!({ "brokers": 3, "storage": { "retention": { "whenDeleted": "Delete" } } });
-    let demo = demo.of_example("examples/commit-log.yaml", spec)?;
-    a_pod_writes(&demo.cluster)?;
-    let ways = Ways {
+    let demo = demo.create_from_example("examples/commit-log.yaml", spec)?;
+    produce_from_pod(&demo.cluster)?;
+    let hooks = KindHooks {
         program: "quorate-commit-log",
         sizes: [(4, 4), (3, 3)],
-        suffer: a_broker_is_deleted,
-        delete: |demo| deleted_with_its_data(&demo.cluster, demo.kind, demo.name),
+        run_own_faults: delete_broker,
+        delete: |demo| delete_with_data(&demo.cluster, demo.kind, demo.name),
     };
     let numbers = Numbers {
         // The clients share two cores with the cluster.
@@ -41,10 +41,10 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         nameserver: Some(NAMESERVER.into()),
         poll_interval: Duration::from_secs(1),
     };
-    Resident::begin(demo, ways, numbers)
+    KindFixture::start(demo, hooks, numbers)
 }
 
-pub fn a_pod_writes(cluster: &Cluster) -> Result<()> {
+pub fn produce_from_pod(cluster: &Cluster) -> Result<()> {
     // The image has kcat as the member binary.
     load_image(&[
         "--tag",
@@ -65,15 +65,15 @@ pub fn a_pod_writes(cluster: &Cluster) -> Result<()> {
 }
 
 /// Deletes a broker, and checks that a pod reads what another pod wrote before all faults.
-fn a_broker_is_deleted(demo: &Resident) -> Result<()> {
+fn delete_broker(demo: &KindFixture) -> Result<()> {
     demo.window("a broker's pod deleted", &mut || {
         demo.resource.replace(BROKER)?;
         demo.resource.wait_ready()
     })?;
-    another_pod_reads(&demo.resource.cluster)
+    consume_from_pod(&demo.resource.cluster)
 }
 
-pub fn another_pod_reads(cluster: &Cluster) -> Result<()> {
+pub fn consume_from_pod(cluster: &Cluster) -> Result<()> {
     cluster.apply(&kcat("reader", &["-C", "-e", "-q"]))?;
     wait("another pod reads", || {
         Ok((cluster.kubectl(&["logs", "reader"])? == "hello\n").then_some(()))

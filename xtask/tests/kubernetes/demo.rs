@@ -18,9 +18,9 @@ use crate::pods::process;
 use crate::resource::Resource;
 
 /// A RaftCluster.
-pub struct Demo(Resource);
+pub struct RaftFixture(Resource);
 
-impl Deref for Demo {
+impl Deref for RaftFixture {
     type Target = Resource;
 
     fn deref(&self) -> &Resource {
@@ -28,7 +28,7 @@ impl Deref for Demo {
     }
 }
 
-impl Demo {
+impl RaftFixture {
     pub fn new(cluster: Cluster, name: &'static str) -> Self {
         Self(Resource {
             cluster,
@@ -70,7 +70,7 @@ impl Demo {
     }
 
     /// The name of its StatefulSet.
-    pub fn set(&self) -> String {
+    pub fn stateful_set_name(&self) -> String {
         format!("{}-rcl", self.name)
     }
 
@@ -117,7 +117,7 @@ pub fn metrics(cluster: &Cluster, operator: &str) -> Result<String> {
 
 /// Kills the leading operator `times` times, each while the resource is not Ready. Its pod is deleted too, because the
 /// kubelet backs off before it restarts a container, but starts a new pod at once.
-pub fn kill_operators(demo: &Demo, times: usize) -> Result<()> {
+pub fn kill_operators(demo: &RaftFixture, times: usize) -> Result<()> {
     if skipped("the operator is killed") {
         return Ok(());
     }
@@ -130,7 +130,7 @@ pub fn kill_operators(demo: &Demo, times: usize) -> Result<()> {
         // Look it up last: a terminating pod may have briefly restarted the same operator.
         let (pod, pid) = leading_operator(&demo.cluster)?;
         signal(pid, Signal::KILL)?;
-        wait_ended(pid)?;
+        wait_exited(pid)?;
         let gone = [
             "delete",
             "pod",
@@ -145,7 +145,7 @@ pub fn kill_operators(demo: &Demo, times: usize) -> Result<()> {
 }
 
 /// Waits until a process has exited.
-pub fn wait_ended(pid: i32) -> Result<()> {
+pub fn wait_exited(pid: i32) -> Result<()> {
     let folder = PathBuf::from(format!("/proc/{pid}"));
     wait("the operator's process has ended", || {
         Ok((!folder.exists()).then_some(()))

@@ -5,10 +5,10 @@ use quorate_world::Load;
 use serde_json::json;
 
 use crate::cluster::{Cluster, wait};
-use crate::demo::{Demo, lease_holder, metrics};
+use crate::demo::{RaftFixture, lease_holder, metrics};
 use crate::install::SYSTEM;
 
-pub fn drift_is_put_back(demo: &Demo, load: &Load) -> Result<()> {
+pub fn check_drift_is_reverted(demo: &RaftFixture, load: &Load) -> Result<()> {
     let cluster = &demo.cluster;
     demo.window(load, "owned objects edited and deleted", || {
         let old = cluster.get(&["service", "demo-rcl-client"])?;
@@ -30,10 +30,10 @@ pub fn drift_is_put_back(demo: &Demo, load: &Load) -> Result<()> {
                     .then_some(()),
             )
         })?;
-        edits_that_exclude_ours_are_taken_back(cluster)?;
-        a_lost_owner_is_given_back(cluster)?;
+        check_conflicting_edits_reverted(cluster)?;
+        check_owner_reference_restored(cluster)?;
         drift_is_counted(cluster, &[("deleted", "Service", 1)])?;
-        drift_while_no_operator_works_is_found(demo)?;
+        check_drift_during_outage(demo)?;
         cluster.kubectl(&["scale", "statefulset", "demo-rcl", "--replicas=2"])?;
         wait("the StatefulSet is back", || {
             let now = cluster.get(&["statefulset", "demo-rcl"])?;
@@ -81,7 +81,7 @@ fn drift_is_counted(cluster: &Cluster, counts: &[(&str, &str, u32)]) -> Result<(
 
 /// Drift during an operator outage is detected from the annotations and status that the last operator left. That includes
 /// removed annotations, and a spec that changed in the meantime.
-fn drift_while_no_operator_works_is_found(demo: &Demo) -> Result<()> {
+fn check_drift_during_outage(demo: &RaftFixture) -> Result<()> {
     let cluster = &demo.cluster;
     let system = cluster.within(SYSTEM);
     let scaled =
@@ -133,7 +133,7 @@ fn drift_while_no_operator_works_is_found(demo: &Demo) -> Result<()> {
 }
 
 /// Without an owner reference, objects would outlive the resource.
-fn a_lost_owner_is_given_back(cluster: &Cluster) -> Result<()> {
+fn check_owner_reference_restored(cluster: &Cluster) -> Result<()> {
     let orphaned = json!({ "metadata": { "ownerReferences": null } }).to_string();
     for kind in ["networkpolicy", "statefulset"] {
         cluster.kubectl(&["patch", kind, "demo-rcl", "--type=merge", "-p", &orphaned])?;
@@ -147,7 +147,7 @@ fn a_lost_owner_is_given_back(cluster: &Cluster) -> Result<()> {
 }
 
 /// Each of these edits makes the operator's apply invalid: two ports with one name, or two mutually exclusive fields.
-fn edits_that_exclude_ours_are_taken_back(cluster: &Cluster) -> Result<()> {
+fn check_conflicting_edits_reverted(cluster: &Cluster) -> Result<()> {
     let port = |path: &str| json!([{ "op": "replace", "path": path, "value": 80 }]);
     let container = "/spec/template/spec/containers/0/ports/0/containerPort";
     let budget = json!([

@@ -4,17 +4,17 @@ use anyhow::{Context, Result, ensure};
 use quorate_world::{Load, Prometheus};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, cluster as controlled, run, skipped, wait};
-use crate::demo::Demo;
+use crate::cluster::{Cluster, cluster as cluster_command, run, skipped, wait};
+use crate::demo::RaftFixture;
 use crate::install::{Tier, path};
-use crate::watched::under_its_rules;
+use crate::monitoring::under_its_rules;
 
 /// Installs Chaos Mesh, and checks that it accepts every experiment.
-pub fn chaos_mesh_takes_the_experiments(cluster: &Cluster) -> Result<()> {
+pub fn install_chaos_mesh(cluster: &Cluster) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
     }
-    println!("{}", run(controlled(&["chaos-mesh"]))?);
+    println!("{}", run(cluster_command(&["chaos-mesh"]))?);
     let folder = path("chaos-mesh");
     let taken = cluster.kubectl(&["apply", "--dry-run=server", "--recursive", "-f", &folder])?;
     println!("{taken}");
@@ -22,24 +22,29 @@ pub fn chaos_mesh_takes_the_experiments(cluster: &Cluster) -> Result<()> {
 }
 
 /// Runs the pod experiments, and checks their expected conditions and alerts. The clients' history is checked later.
-pub fn chaos_mesh_fails_members(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
+pub fn run_pod_experiments(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
     }
-    comes_true(demo, load, "member-killed", None)?;
+    run_experiment(demo, load, "member-killed", None)?;
     match tier {
         Tier::Fast => Ok(()),
         Tier::Soak => ["member-gone", "no-quorum"].iter().try_for_each(|name| {
             under_its_rules(demo, |prometheus| {
-                comes_true(demo, load, name, Some(prometheus))
+                run_experiment(demo, load, name, Some(prometheus))
             })
         }),
     }
 }
 
-fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Prometheus>) -> Result<()> {
+fn run_experiment(
+    demo: &RaftFixture,
+    load: &Load,
+    name: &str,
+    prometheus: Option<&Prometheus>,
+) -> Result<()> {
     let file = &format!("chaos-mesh/raft-cluster/{name}.yaml");
-    let experiment = of_namespace(file, &demo.cluster.namespace)?;
+    let experiment = load_experiment(file, &demo.cluster.namespace)?;
     let metadata = &experiment["metadata"];
     let name = metadata["name"].as_str().context("its name")?;
     let expected = metadata["annotations"]["quorate.dev/expected-conditions"].as_str();
@@ -47,15 +52,15 @@ fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Promethe
     let (kind, status) = expected.split_once('=').context("a condition")?;
     let alerts = metadata["annotations"]["quorate.dev/expected-alerts"].as_str();
     let alerts = alerts.context("which alerts are expected")?.split(", ");
-    let told = || -> Result<Value> {
+    let observed = || -> Result<Value> {
         let resource = demo.resource()?;
-        let told = resource["status"]["conditions"].as_array();
-        let told = told.and_then(|all| all.iter().find(|it| it["type"] == kind));
-        Ok(told.context("the condition")?.clone())
+        let observed = resource["status"]["conditions"].as_array();
+        let observed = observed.and_then(|all| all.iter().find(|it| it["type"] == kind));
+        Ok(observed.context("the condition")?.clone())
     };
     demo.window(load, file, || {
         let before = wait(&format!("not yet {expected}"), || {
-            Ok(Some(told()?).filter(|told| told["status"] != status))
+            Ok(Some(observed()?).filter(|observed| observed["status"] != status))
         })?;
         demo.cluster.apply(&experiment)?;
         let injected = "--for=condition=AllInjected";
@@ -63,14 +68,17 @@ fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Promethe
         demo.cluster.kubectl(&injected)?;
         // The condition may have held only briefly, so compare the transition time.
         wait(&format!("{expected}, as {file} says"), || {
-            let changed = told()?["lastTransitionTime"] != before["lastTransitionTime"];
+            let changed = observed()?["lastTransitionTime"] != before["lastTransitionTime"];
             Ok(changed.then_some(()))
         })?;
         for alert in alerts.filter(|alert| !alert.is_empty()) {
             let prometheus = prometheus.context("a Prometheus that tells alerts")?;
             wait(&format!("{alert}, as {file} says"), || {
-                let told = prometheus.firing(&["page", "ticket"])?;
-                ensure!(told.iter().any(|told| told == alert), "{told:?}");
+                let observed = prometheus.firing(&["page", "ticket"])?;
+                ensure!(
+                    observed.iter().any(|observed| observed == alert),
+                    "{observed:?}"
+                );
                 Ok(Some(()))
             })?;
         }
@@ -82,7 +90,7 @@ fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Promethe
 }
 
 /// Loads an experiment, retargeted at this namespace.
-fn of_namespace(file: &str, namespace: &str) -> Result<Value> {
+fn load_experiment(file: &str, namespace: &str) -> Result<Value> {
     let text = std::fs::read_to_string(path(file))?;
     let mut experiment: Value = serde_saphyr::from_str(&text)?;
     experiment["metadata"]["namespace"] = json!(namespace);

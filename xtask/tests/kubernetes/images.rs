@@ -13,7 +13,7 @@ pub fn restricted() -> Value {
 }
 
 /// A pod of our image on one node. It runs as the image's user, and the kubelet would refuse root.
-fn of_our_image(name: &str, node: &str, command: &[&str]) -> Value {
+fn pod_manifest(name: &str, node: &str, command: &[&str]) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name },
         "spec": {
@@ -27,11 +27,11 @@ fn of_our_image(name: &str, node: &str, command: &[&str]) -> Value {
     })
 }
 
-pub fn our_image_runs_on_every_node_and_has_no_shell(cluster: &Cluster) -> Result<()> {
-    let cluster = &cluster.make("images")?;
-    let said = run(xtask(&["image", "--profile=fast", "--no-build"]))?;
-    println!("{said}");
-    let mut words = said.split([' ', ',']);
+pub fn check_image(cluster: &Cluster) -> Result<()> {
+    let cluster = &cluster.create_namespace("images")?;
+    let printed = run(xtask(&["image", "--profile=fast", "--no-build"]))?;
+    println!("{printed}");
+    let mut words = printed.split([' ', ',']);
     let digest = words
         .find(|word| word.starts_with("sha256:"))
         .context("a digest")?;
@@ -39,9 +39,9 @@ pub fn our_image_runs_on_every_node_and_has_no_shell(cluster: &Cluster) -> Resul
     let name = |node: &str| format!("version-{node}");
     for node in nodes {
         let version = ["quorate-raft-cluster", "--version"];
-        cluster.apply(&of_our_image(&name(node), node, &version))?;
+        cluster.apply(&pod_manifest(&name(node), node, &version))?;
     }
-    cluster.apply(&of_our_image("shell", "node1", &["sh"]))?;
+    cluster.apply(&pod_manifest("shell", "node1", &["sh"]))?;
     for name in nodes.map(name) {
         let pod = wait(&format!("{name} has ended"), || {
             let pod = cluster.get(&["pod", &name])?;
@@ -49,12 +49,12 @@ pub fn our_image_runs_on_every_node_and_has_no_shell(cluster: &Cluster) -> Resul
         })?;
         let status = &pod["status"]["containerStatuses"][0];
         ensure!(status["imageID"] == digest, "{status}");
-        let said = cluster.kubectl(&["logs", &name])?;
-        ensure!(said.contains(env!("CARGO_PKG_VERSION")), "{said}");
+        let printed = cluster.kubectl(&["logs", &name])?;
+        ensure!(printed.contains(env!("CARGO_PKG_VERSION")), "{printed}");
     }
     wait("there is no shell", || {
         let pod = cluster.get(&["pod", "shell"])?;
-        let said = pod["status"]["containerStatuses"][0]["state"].to_string();
-        Ok(said.contains("executable file not found").then_some(()))
+        let printed = pod["status"]["containerStatuses"][0]["state"].to_string();
+        Ok(printed.contains("executable file not found").then_some(()))
     })
 }

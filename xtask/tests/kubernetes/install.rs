@@ -3,8 +3,8 @@
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cluster::{Cluster, foreign, load_image, run};
-use crate::together::stage;
+use crate::cluster::{Cluster, external_loader, load_image, run};
+use crate::stages::stage;
 
 /// Where the operator runs.
 pub const SYSTEM: &str = "quorate-system";
@@ -15,7 +15,7 @@ pub const PROMETHEUS: &str = "198.18.255.1:19090";
 pub const ARGO_INSTANCE: &str = "lab";
 
 const OPERATOR: &str = "quorate";
-const DEFINITIONS: &str = "quorate-crds";
+const CRDS_CHART: &str = "quorate-crds";
 /// The 0.1.0 charts, which have two kinds.
 const OLDER: &str = "xtask/tests/kubernetes/older";
 
@@ -38,12 +38,12 @@ impl Tier {
     }
 }
 
-pub fn definitions_are_installed(cluster: &Cluster) -> Result<()> {
-    let chart = today(DEFINITIONS);
+pub fn install_crds(cluster: &Cluster) -> Result<()> {
+    let chart = current_chart(CRDS_CHART);
     helm(
         cluster,
         "install",
-        DEFINITIONS,
+        CRDS_CHART,
         &chart,
         &["--create-namespace"],
     )?;
@@ -53,11 +53,17 @@ pub fn definitions_are_installed(cluster: &Cluster) -> Result<()> {
 }
 
 /// Installs the older charts and upgrades the CRDs, which is the documented first step of an upgrade.
-pub fn older_charts_are_installed(cluster: &Cluster) -> Result<()> {
+pub fn install_older_charts(cluster: &Cluster) -> Result<()> {
     let older = |chart| path(&format!("{OLDER}/{chart}-0.1.0.tgz"));
     let make = ["--create-namespace"];
-    helm(cluster, "install", DEFINITIONS, &older(DEFINITIONS), &make)?;
-    helm(cluster, "upgrade", DEFINITIONS, &today(DEFINITIONS), &[])?;
+    helm(cluster, "install", CRDS_CHART, &older(CRDS_CHART), &make)?;
+    helm(
+        cluster,
+        "upgrade",
+        CRDS_CHART,
+        &current_chart(CRDS_CHART),
+        &[],
+    )?;
     install(cluster, &older(OPERATOR), &[])
 }
 
@@ -67,19 +73,23 @@ fn install(cluster: &Cluster, chart: &str, options: &[&str]) -> Result<()> {
     cluster.kubectl(&["label", "namespace", SYSTEM, restricted])?;
     stage("helm install, until operators run", || {
         helm(cluster, "install", OPERATOR, chart, options)?;
-        it_runs(cluster)
+        wait_operator_ready(cluster)
     })
 }
 
-pub fn the_operator_is_installed(cluster: &Cluster) -> Result<()> {
-    install(cluster, &today(OPERATOR), &["--set", &neighbours()])?;
-    it_has_what_it_needs(cluster)
+pub fn install_operator_chart(cluster: &Cluster) -> Result<()> {
+    install(
+        cluster,
+        &current_chart(OPERATOR),
+        &["--set", &integration_values()],
+    )?;
+    helm_test(cluster)
 }
 
 /// The values that name Prometheus and Argo Rollouts; a foreign cluster has neither. Prometheus runs only during some
 /// scenarios, so its absence must not hold upgrades. `clusters_operator` tests the default policy.
-fn neighbours() -> String {
-    match foreign() {
+fn integration_values() -> String {
+    match external_loader() {
         None => format!(
             "prometheus=http://{PROMETHEUS},prometheusFailurePolicy=Ignore,argoInstanceId={ARGO_INSTANCE}"
         ),
@@ -87,26 +97,38 @@ fn neighbours() -> String {
     }
 }
 
-pub fn it_has_what_it_needs(cluster: &Cluster) -> Result<()> {
+pub fn helm_test(cluster: &Cluster) -> Result<()> {
     let check = cluster.within(SYSTEM).helm(&["test", OPERATOR]);
     println!("{}", run(check)?);
     Ok(())
 }
 
 /// Upgrades the charts while resources serve. Members restart only if `image` differs from theirs.
-pub fn the_operator_is_upgraded(cluster: &Cluster, image: &str) -> Result<()> {
-    helm(cluster, "upgrade", DEFINITIONS, &today(DEFINITIONS), &[])?;
+pub fn upgrade_operator(cluster: &Cluster, image: &str) -> Result<()> {
+    helm(
+        cluster,
+        "upgrade",
+        CRDS_CHART,
+        &current_chart(CRDS_CHART),
+        &[],
+    )?;
     let more = &format!(
         "image={image},log=info,podMonitor.enabled=true,dashboards=true,{}",
-        neighbours()
+        integration_values()
     );
     // Values that the older chart lacked get their defaults.
     let options = ["--reset-then-reuse-values", "--set", more];
-    helm(cluster, "upgrade", OPERATOR, &today(OPERATOR), &options)?;
-    it_runs(cluster)
+    helm(
+        cluster,
+        "upgrade",
+        OPERATOR,
+        &current_chart(OPERATOR),
+        &options,
+    )?;
+    wait_operator_ready(cluster)
 }
 
-fn it_runs(cluster: &Cluster) -> Result<()> {
+fn wait_operator_ready(cluster: &Cluster) -> Result<()> {
     let rollout = "deployment/quorate-operator";
     let system = cluster.within(SYSTEM);
     system
@@ -114,7 +136,7 @@ fn it_runs(cluster: &Cluster) -> Result<()> {
         .map(drop)
 }
 
-fn today(chart: &str) -> String {
+fn current_chart(chart: &str) -> String {
     path(&format!("charts/{chart}"))
 }
 
@@ -124,16 +146,16 @@ fn helm(cluster: &Cluster, what: &str, name: &str, chart: &str, options: &[&str]
 }
 
 /// Checks that CRDs and resources outlive both charts. An external cluster is then cleaned up. Ours is torn down anyway.
-pub fn all_is_uninstalled(cluster: &Cluster, namespaces: &[&str]) -> Result<()> {
+pub fn uninstall_all(cluster: &Cluster, namespaces: &[&str]) -> Result<()> {
     cluster.apply(&json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "kept" }, "spec": { "paused": true },
     }))?;
     let system = cluster.within(SYSTEM);
-    run(system.helm(&["uninstall", OPERATOR, DEFINITIONS]))?;
+    run(system.helm(&["uninstall", OPERATOR, CRDS_CHART]))?;
     cluster
         .get(&["raftcluster", "kept"])
         .context("resources outlive the charts")?;
-    if foreign().is_none() {
+    if external_loader().is_none() {
         return Ok(());
     }
     cluster.kubectl(&[&["delete", "namespace", SYSTEM], namespaces].concat())?;
@@ -141,7 +163,7 @@ pub fn all_is_uninstalled(cluster: &Cluster, namespaces: &[&str]) -> Result<()> 
 }
 
 /// Deletes a resource whose volumes are deleted with it, after running the confirmation that the refusal suggests.
-pub fn deleted_with_its_data(cluster: &Cluster, kind: &str, name: &str) -> Result<()> {
+pub fn delete_with_data(cluster: &Cluster, kind: &str, name: &str) -> Result<()> {
     let delete = ["delete", kind, name];
     let refused = cluster.command(&delete).output()?;
     let refusal = String::from_utf8(refused.stderr)?;

@@ -2,39 +2,39 @@
 
 use anyhow::Result;
 
-use crate::cluster::{Running, turn};
-use crate::install::{definitions_are_installed, the_operator_is_installed};
-use crate::resident::Resident;
-use crate::tenants::Tenant;
-use crate::together::{Scenario, stage, together};
+use crate::cluster::{RunningCluster, lock_machine};
+use crate::install::{install_crds, install_operator_chart};
+use crate::kind_fixture::KindFixture;
+use crate::node_faults::FaultTarget;
+use crate::stages::{Scenario, in_parallel, stage};
 use crate::{cache, commit_log, rate_limiter};
 
 /// The kinds run in parallel, because each mostly waits.
 #[test]
 #[ignore = "the long tier"]
-fn residents_are_upgraded_and_scaled_under_their_clients() -> Result<()> {
-    let _turn = turn();
-    let cluster = stage("the cluster starts", Running::up)?;
-    definitions_are_installed(&cluster)?;
-    the_operator_is_installed(&cluster)?;
-    let cache = stage("a Cache serves", || cache::begin(&cluster))?;
-    let limiter = stage("a RateLimiter serves", || rate_limiter::begin(&cluster))?;
-    let log = stage("a CommitLog serves", || commit_log::begin(&cluster))?;
-    together(vec![
+fn every_kind_is_upgraded_and_scaled_under_load() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = stage("the cluster starts", RunningCluster::up)?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
+    let cache = stage("a Cache serves", || cache::start(&cluster))?;
+    let limiter = stage("a RateLimiter serves", || rate_limiter::start(&cluster))?;
+    let log = stage("a CommitLog serves", || commit_log::start(&cluster))?;
+    in_parallel(vec![
         scenario(cache, |_| Ok(())),
-        scenario(limiter, rate_limiter::nothing_is_in_doubt),
+        scenario(limiter, rate_limiter::check_no_counter_in_doubt),
         scenario(log, |_| Ok(())),
     ])
 }
 
 /// `holds` checks what the clients cannot see.
-fn scenario(resident: Resident, holds: fn(&Resident) -> Result<()>) -> Scenario<'static> {
-    let kind = resident.resource.kind;
+fn scenario(fixture: KindFixture, holds: fn(&KindFixture) -> Result<()>) -> Scenario<'static> {
+    let kind = fixture.resource.kind;
     let steps = move || {
-        resident.a_missing_image_stops_at_one_and_an_upgrade_heals()?;
-        resident.it_scales_out_and_in()?;
-        holds(&resident)?;
-        Box::new(resident).end()
+        fixture.upgrade_after_missing_image()?;
+        fixture.scale_out_and_in()?;
+        holds(&fixture)?;
+        Box::new(fixture).finish()
     };
     (kind, Box::new(steps))
 }

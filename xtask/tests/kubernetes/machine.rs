@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 
-use crate::cluster::{cluster as controlled, run, wait};
+use crate::cluster::{cluster as cluster_command, run, wait};
 
 /// The machine state that `down` must restore.
 #[derive(Debug, PartialEq)]
@@ -19,7 +19,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn look() -> Result<Self> {
+    pub fn snapshot() -> Result<Self> {
         let command = |program: &str, arguments: &[&str]| {
             let mut command = Command::new(program);
             command.args(arguments);
@@ -55,27 +55,27 @@ impl Machine {
     }
 }
 
-pub fn what_was_killed_half_way_up_can_be_taken_down(state: &Path) -> Result<()> {
-    let mut half = controlled(&["up"]).stdout(Stdio::null()).spawn()?;
-    let begun = wait("the first processes run", || {
+pub fn check_down_after_killed_up(state: &Path) -> Result<()> {
+    let mut half = cluster_command(&["up"]).stdout(Stdio::null()).spawn()?;
+    let started = wait("the first processes run", || {
         Ok(state.join("node3/containerd.toml").exists().then_some(()))
     });
     half.kill()?;
     half.wait()?;
-    begun?;
-    let refused = controlled(&["up"]).output()?;
-    let said = String::from_utf8(refused.stderr)?;
+    started?;
+    let refused = cluster_command(&["up"]).output()?;
+    let printed = String::from_utf8(refused.stderr)?;
     ensure!(
-        !refused.status.success() && said.contains("cluster down"),
-        "{said}"
+        !refused.status.success() && printed.contains("cluster down"),
+        "{printed}"
     );
-    run(controlled(&["down"]))?;
+    run(cluster_command(&["down"]))?;
     Ok(())
 }
 
-pub fn nothing_is_left(state: &Path, before: &Machine) -> Result<()> {
+pub fn check_nothing_is_left(state: &Path, before: &Machine) -> Result<()> {
     ensure!(!state.exists(), "{} is left", state.display());
-    let now = Machine::look()?;
+    let now = Machine::snapshot()?;
     ensure!(now == *before, "{now:#?} was {before:#?}");
     Ok(())
 }

@@ -15,9 +15,9 @@ use quorate_world::condition;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Running, skipped, turn};
+use crate::cluster::{Cluster, RunningCluster, lock_machine, skipped};
 use crate::demo::curl;
-use crate::install::definitions_are_installed;
+use crate::install::install_crds;
 use crate::objects::config;
 use crate::simulated::{CLASS, Kubelet, SCHEDULER};
 
@@ -50,23 +50,23 @@ enum State {
 
 #[test]
 #[ignore = "a benchmark: make soak PART=many"]
-fn many_clusters_cost_so_much_when_idle_or_paused() -> Result<()> {
+fn many_clusters_idle_or_paused_benchmark() -> Result<()> {
     benchmark(&[State::Idle, State::Paused])
 }
 
 #[test]
 #[ignore = "a benchmark: make soak PART=stuck"]
-fn many_clusters_cost_so_much_when_stuck() -> Result<()> {
+fn many_clusters_stuck_benchmark() -> Result<()> {
     benchmark(&[State::Stuck])
 }
 
 fn benchmark(states: &[State]) -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     if skipped("nodes and pods are simulated") {
         return Ok(());
     }
-    let cluster = Running::up()?;
-    definitions_are_installed(&cluster)?;
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
     tokio::runtime::Runtime::new()?.block_on(measure_all(&cluster, states))
 }
 
@@ -103,13 +103,13 @@ async fn measure_all(cluster: &Cluster, states: &[State]) -> Result<()> {
 }
 
 async fn measure(operator: &Operator, window: Duration) -> Result<String> {
-    let (before, cpu, begun) = (counters()?, operator.cpu()?, Instant::now());
+    let (before, cpu, started) = (counters()?, operator.cpu()?, Instant::now());
     let mut rss = 0;
-    while begun.elapsed() < window {
+    while started.elapsed() < window {
         sleep(Duration::from_secs(1)).await;
         rss = rss.max(operator.rss()?);
     }
-    let (cpu, seconds) = (operator.cpu()? - cpu, begun.elapsed().as_secs_f64());
+    let (cpu, seconds) = (operator.cpu()? - cpu, started.elapsed().as_secs_f64());
     let millicores = 1000.0 * cpu.as_secs_f64() / seconds;
     let mut text = format!(
         "{millicores:.1} millicores, {:.1} MiB peak RSS, over {seconds:.0} s",
@@ -222,7 +222,7 @@ async fn enter(resources: &Api<DynamicObject>, count: usize, state: State) -> Re
         State::Paused => ("Progressing", "Paused"),
         State::Stuck => ("Degraded", "ClaimUnbound"),
     };
-    let begun = Instant::now();
+    let started = Instant::now();
     let wait = async {
         loop {
             let list = resources.list(&ListParams::default()).await?;
@@ -232,7 +232,10 @@ async fn enter(resources: &Api<DynamicObject>, count: usize, state: State) -> Re
                 let found = condition(&resource, kind).map(|found| found.1.to_string());
                 *reasons.entry(found.unwrap_or_default()).or_default() += 1;
             }
-            eprintln!("{:.0} s: {kind} {reasons:?}", begun.elapsed().as_secs_f64());
+            eprintln!(
+                "{:.0} s: {kind} {reasons:?}",
+                started.elapsed().as_secs_f64()
+            );
             if reasons.get(reason) == Some(&count) {
                 return anyhow::Ok(());
             }

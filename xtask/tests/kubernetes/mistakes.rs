@@ -4,11 +4,11 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use crate::cluster::{Cluster, wait};
-use crate::demo::Demo;
+use crate::demo::RaftFixture;
 
 /// Each mistake gets a Degraded message, and its reason appears in `kubectl get`.
-pub fn what_keeps_pods_from_running_is_told(cluster: &Cluster) -> Result<()> {
-    let cluster = &cluster.make("mistakes")?;
+pub fn check_mistakes_are_reported(cluster: &Cluster) -> Result<()> {
+    let cluster = &cluster.create_namespace("mistakes")?;
     let quota = json!({
         "apiVersion": "v1", "kind": "ResourceQuota", "metadata": { "name": "few" },
         "spec": { "hard": { "pods": "1" } },
@@ -51,9 +51,9 @@ pub fn what_keeps_pods_from_running_is_told(cluster: &Cluster) -> Result<()> {
             "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": name }, "spec": spec,
         });
         cluster.apply(&resource)?;
-        let resource = Demo::new(cluster.clone(), name);
-        let told = resource.wait_degraded(reason, words)?;
-        println!("{name}: {told}");
+        let resource = RaftFixture::new(cluster.clone(), name);
+        let message = resource.wait_degraded(reason, words)?;
+        println!("{name}: {message}");
         // A volume that binds late briefly takes precedence over other reasons.
         wait(&format!("{name} shows {reason}"), || {
             let table = cluster.kubectl(&["get", "raftcluster", name])?;

@@ -65,7 +65,7 @@ const KINDS: [(&str, &str, &str, bool); 19] = [
 ];
 
 /// The read timeout, so that the client does not hang on an unreachable server.
-const PATIENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The client configuration for this kubeconfig.
 pub async fn config(kubeconfig: &Path) -> Result<Config> {
@@ -83,13 +83,13 @@ fn runtime() -> &'static Runtime {
 }
 
 #[derive(Clone)]
-pub struct Objects(Client);
+pub struct ApiClient(Client);
 
-impl Objects {
+impl ApiClient {
     pub fn new(kubeconfig: &Path) -> Result<Self> {
         runtime().block_on(async {
             let mut config = config(kubeconfig).await?;
-            config.read_timeout = Some(PATIENCE);
+            config.read_timeout = Some(READ_TIMEOUT);
             Ok(Self(Client::try_from(config)?))
         })
     }
@@ -107,8 +107,8 @@ impl Objects {
             _ => anyhow::bail!("get {what:?}?"),
         }
         let request = http::Request::get(path).body(Vec::new())?;
-        let answer = runtime().block_on(self.0.request(request));
-        answer.with_context(|| format!("{what:?} in {namespace}"))
+        let response = runtime().block_on(self.0.request(request));
+        response.with_context(|| format!("{what:?} in {namespace}"))
     }
 
     /// Sends a request. Returns the API server's error message, or `None` if it is accepted.

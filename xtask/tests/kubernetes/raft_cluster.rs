@@ -8,21 +8,21 @@ use quorate_world::{Load, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::certificates::an_authority_is_replaced_under_load;
+use crate::certificates::rotate_ca_under_load;
 use crate::cluster::{Cluster, load_image, skipped, wait};
 use crate::demo::{
-    Demo, curl, kill_operators, leading_operator, lease_holder, metrics, process_of,
+    RaftFixture, curl, kill_operators, leading_operator, lease_holder, metrics, process_of,
 };
-use crate::drift::drift_is_put_back;
-use crate::experiments::chaos_mesh_fails_members;
+use crate::drift::check_drift_is_reverted;
+use crate::experiments::run_pod_experiments;
 use crate::install::{Tier, path};
-use crate::mistakes::what_keeps_pods_from_running_is_told;
+use crate::mistakes::check_mistakes_are_reported;
+use crate::monitoring::wait_for_prometheus_rule;
+use crate::node_faults::{FaultTarget, Inject};
 use crate::pods::Member;
-use crate::tenants::{Inject, Tenant};
-use crate::together::{stage, together};
-use crate::upgrades::images_are_replaced;
-use crate::volumes::{a_volume_is_lost_while_operators_are_killed, volumes_grow};
-use crate::watched::prometheus_operator_has_the_rules;
+use crate::stages::{in_parallel, stage};
+use crate::upgrades::run_upgrades;
+use crate::volumes::{lose_volume_while_killing_operators, volumes_grow};
 
 /// The namespace of these resources.
 pub const NAMESPACE: &str = "raftcluster";
@@ -30,14 +30,14 @@ const KEYS: usize = 1000;
 
 /// The example resource and its clients.
 pub struct RaftCluster {
-    pub demo: Demo,
+    pub demo: RaftFixture,
     pub load: Load,
 }
 
 impl RaftCluster {
     /// Creates the example, checks that it serves, and starts the clients.
-    pub fn begin(cluster: &Cluster) -> Result<Self> {
-        let demo = Demo::new(cluster.make(NAMESPACE)?, "demo");
+    pub fn start(cluster: &Cluster) -> Result<Self> {
+        let demo = RaftFixture::new(cluster.create_namespace(NAMESPACE)?, "demo");
         the_example_serves(&demo)?;
         a_pod_reads_by_dns_name(&demo)?;
         let load = demo.load()?;
@@ -45,7 +45,7 @@ impl RaftCluster {
     }
 
     /// Deletes the leader's pod, and returns the longest time without writes.
-    pub fn the_leader_is_deleted(&self) -> Result<Duration> {
+    pub fn delete_leader(&self) -> Result<Duration> {
         let demo = &self.demo;
         let leader = demo.leader()?;
         let fault = "the leader's pod deleted";
@@ -55,14 +55,14 @@ impl RaftCluster {
     }
 
     /// Stops the clients and checks their history. The resource keeps running.
-    pub fn judge(self) -> Result<Demo> {
+    pub fn verify(self) -> Result<RaftFixture> {
         self.demo.wait_ready()?;
         self.load.finish(&self.demo.endpoints()?)?;
         Ok(self.demo)
     }
 }
 
-impl Tenant for RaftCluster {
+impl FaultTarget for RaftCluster {
     fn cluster(&self) -> &Cluster {
         &self.demo.cluster
     }
@@ -75,7 +75,7 @@ impl Tenant for RaftCluster {
         self.demo.identities()
     }
 
-    fn dearest(&self) -> Result<Option<String>> {
+    fn leader_pod(&self) -> Result<Option<String>> {
         self.demo.leader().map(Some)
     }
 
@@ -92,60 +92,53 @@ impl Tenant for RaftCluster {
     }
 
     /// An election would happen only after the leader fell silent. It can see its successor only if it transferred leadership.
-    fn left_in_order(&self, log: &str) -> bool {
+    fn stopped_gracefully(&self, log: &str) -> bool {
         let handed_over = log.split("leadership is handed over").nth(1);
         handed_over.is_some_and(|after| after.contains("role=Follower"))
     }
 
-    fn suffer(&self, tier: Tier) -> Result<()> {
+    fn run_own_faults(&self, tier: Tier) -> Result<()> {
         let (demo, load) = (&self.demo, &self.load);
-        stage("the leader is deleted", || self.the_leader_is_deleted())?;
-        together(vec![
+        stage("the leader is deleted", || self.delete_leader())?;
+        in_parallel(vec![
             (
                 "members and volumes",
                 Box::new(|| {
-                    it_scales_while_operators_are_killed(demo, load, tier)?;
+                    scale_while_killing_operators(demo, load, tier)?;
                     if !skipped("volumes grow: not every class lets them") {
                         volumes_grow(demo, load, tier)?;
                     }
-                    a_volume_is_lost_while_operators_are_killed(demo, load, tier)?;
+                    lose_volume_while_killing_operators(demo, load, tier)?;
                     if tier == Tier::Fast {
                         return Ok(());
                     }
                     // Not in parallel: a third group under load made operators lose their lease on two cores.
-                    stage("certificates", || {
-                        an_authority_is_replaced_under_load(&demo.cluster)
-                    })
+                    stage("certificates", || rotate_ca_under_load(&demo.cluster))
                 }),
             ),
-            (
-                "images",
-                Box::new(|| images_are_replaced(&demo.cluster, tier)),
-            ),
+            ("images", Box::new(|| run_upgrades(&demo.cluster, tier))),
             (
                 "mistakes",
-                Box::new(|| what_keeps_pods_from_running_is_told(&demo.cluster)),
+                Box::new(|| check_mistakes_are_reported(&demo.cluster)),
             ),
         ])?;
         // These stages need a known leading operator and its counters, so no operator is killed during them.
         stage("scaled to three", || scaled_to_three(demo, load))?;
-        stage("drift", || drift_is_put_back(demo, load))?;
-        stage("Chaos Mesh", || {
-            chaos_mesh_fails_members(demo, load, Tier::Fast)
-        })?;
+        stage("drift", || check_drift_is_reverted(demo, load))?;
+        stage("Chaos Mesh", || run_pod_experiments(demo, load, Tier::Fast))?;
         if skipped("rules for the Prometheus operator") {
             return Ok(());
         }
-        prometheus_operator_has_the_rules(demo)
+        wait_for_prometheus_rule(demo)
     }
 
-    fn end(self: Box<Self>) -> Result<()> {
-        it_goes_and_leaves_its_claims(&self.judge()?)
+    fn finish(self: Box<Self>) -> Result<()> {
+        delete_and_check_claims_remain(&self.verify()?)
     }
 }
 
 /// The example manifest, with this resource's name and namespace.
-fn example(demo: &Demo) -> Result<Value> {
+fn example(demo: &RaftFixture) -> Result<Value> {
     let text = std::fs::read_to_string(path("examples/raft-cluster.yaml"))?;
     let mut example: Value = serde_saphyr::from_str(&text)?;
     example["metadata"]["name"] = json!(demo.name);
@@ -154,7 +147,7 @@ fn example(demo: &Demo) -> Result<Value> {
 }
 
 /// Runs in a namespace with the restricted pod security profile.
-fn the_example_serves(demo: &Demo) -> Result<()> {
+fn the_example_serves(demo: &RaftFixture) -> Result<()> {
     let applied = Instant::now();
     demo.cluster.apply(&example(demo)?)?;
     demo.wait_ready()?;
@@ -188,7 +181,7 @@ fn the_example_serves(demo: &Demo) -> Result<()> {
 }
 
 /// The image has curl as the member binary.
-fn a_pod_reads_by_dns_name(demo: &Demo) -> Result<()> {
+fn a_pod_reads_by_dns_name(demo: &RaftFixture) -> Result<()> {
     let image = "quorate.local/curl:1";
     let curl = "quorate-raft-cluster=/usr/bin/curl";
     load_image(&["--tag", image, "--alone", "--bin", curl])?;
@@ -213,7 +206,7 @@ fn a_pod_reads_by_dns_name(demo: &Demo) -> Result<()> {
     })
 }
 
-fn it_scales_while_operators_are_killed(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
+fn scale_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let mut earlier = None;
     let sizes: &[_] = match tier {
         // `scaled_to_three` scales in afterwards.
@@ -243,9 +236,9 @@ fn it_scales_while_operators_are_killed(demo: &Demo, load: &Load, tier: Tier) ->
     Ok(())
 }
 
-fn scaled_to_three(demo: &Demo, load: &Load) -> Result<()> {
+fn scaled_to_three(demo: &RaftFixture, load: &Load) -> Result<()> {
     if !skipped("an operator is paused") {
-        return a_paused_operator_is_succeeded(demo, load);
+        return pause_leading_operator(demo, load);
     }
     demo.window(load, "scaled to 3", || {
         demo.scale(3)?;
@@ -255,7 +248,7 @@ fn scaled_to_three(demo: &Demo, load: &Load) -> Result<()> {
 }
 
 /// The paused operator resumes after another has taken over, finds that it lost the lease, and returns to standby.
-fn a_paused_operator_is_succeeded(demo: &Demo, load: &Load) -> Result<()> {
+fn pause_leading_operator(demo: &RaftFixture, load: &Load) -> Result<()> {
     demo.window(load, "scaled to 3, the operator paused", || {
         let (paused, pid) = leading_operator(&demo.cluster)?;
         signal(pid, Signal::STOP)?;
@@ -281,7 +274,7 @@ fn a_paused_operator_is_succeeded(demo: &Demo, load: &Load) -> Result<()> {
     Ok(())
 }
 
-fn it_goes_and_leaves_its_claims(demo: &Demo) -> Result<()> {
+fn delete_and_check_claims_remain(demo: &RaftFixture) -> Result<()> {
     demo.cluster
         .kubectl(&["delete", "raftcluster", demo.name])?;
     let label = demo.selector();

@@ -6,10 +6,10 @@ use anyhow::{Result, ensure};
 use quorate_world::rate_limiter::{RateLimitWorkload, owners, spec};
 use serde_json::json;
 
-use crate::cache::{NAMESPACE, a_pod_hears};
+use crate::cache::{NAMESPACE, expect_redis_reply};
 use crate::cluster::{Cluster, skipped, wait};
 use crate::demo::curl;
-use crate::resident::{Resident, Ways};
+use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::resource::Resource;
 
 const KIND: &str = "ratelimiter";
@@ -18,21 +18,21 @@ const EXAMPLE: &str = "examples/rate-limiter.yaml";
 const FAULTS: usize = 4;
 
 /// Creates the RateLimiter, in the namespace of a Cache with the same name, and starts its clients.
-pub fn begin(cluster: &Cluster) -> Result<Resident> {
+pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     let demo = Resource {
         cluster: cluster.within(NAMESPACE),
         kind: KIND,
         name: "demo",
     };
-    let demo = demo.of_example(EXAMPLE, spec())?;
+    let demo = demo.create_from_example(EXAMPLE, spec())?;
     let host = format!("demo-rlm-client.{NAMESPACE}.svc.cluster.local");
     let throttle = ["-h", &host, "cl.throttle", "somebody", "0", "1", "3600"];
-    a_pod_hears(&demo.cluster, "asker", &throttle, "0\n1\n0\n-1\n3600\n")?;
-    let ways = Ways {
+    expect_redis_reply(&demo.cluster, "asker", &throttle, "0\n1\n0\n-1\n3600\n")?;
+    let hooks = KindHooks {
         program: "quorate-rate-limiter",
         // The sixth member is a non-voter.
         sizes: [(6, 6), (3, 3)],
-        suffer: |demo| one_by_itself_scales_where_that_is_asked_for(&demo.resource.cluster),
+        run_own_faults: |demo| check_standalone(&demo.resource.cluster),
         delete: Resource::delete,
     };
     let questions = RateLimitWorkload {
@@ -40,11 +40,11 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         pause: Duration::from_millis(200),
         faults: FAULTS,
     };
-    Resident::begin(demo, ways, questions)
+    KindFixture::start(demo, hooks, questions)
 }
 
 /// Checks that planned membership changes lost no counter.
-pub fn nothing_is_in_doubt(demo: &Resident) -> Result<()> {
+pub fn check_no_counter_in_doubt(demo: &KindFixture) -> Result<()> {
     if skipped("pods are asked by their addresses") {
         return Ok(());
     }
@@ -58,17 +58,17 @@ pub fn nothing_is_in_doubt(demo: &Resident) -> Result<()> {
 }
 
 /// Runs the unchanged example, with curl from outside the cluster. It scales only in mode `PerMember`.
-fn one_by_itself_scales_where_that_is_asked_for(cluster: &Cluster) -> Result<()> {
+fn check_standalone(cluster: &Cluster) -> Result<()> {
     let alone = Resource {
         cluster: cluster.clone(),
         kind: KIND,
         name: "alone",
     };
-    let alone = alone.of_example(EXAMPLE, json!({}))?;
+    let alone = alone.create_from_example(EXAMPLE, json!({}))?;
     let url = alone.served_by(1)?.remove(0);
     let question = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
-    let answer = curl(&["--data", question, &format!("{url}/api/v1/check")])?;
-    ensure!(answer.contains(r#""allowed":true"#), "{answer}");
+    let response = curl(&["--data", question, &format!("{url}/api/v1/check")])?;
+    ensure!(response.contains(r#""allowed":true"#), "{response}");
     ensure!(
         alone.scale(2).is_err(),
         "two members let twice the limit through"

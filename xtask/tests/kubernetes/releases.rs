@@ -10,21 +10,21 @@ use quorate_world::release::{Build, Host, Release, Upgrade};
 use quorate_world::{Load, Workload, cache, commit_log, rate_limiter};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, NAMESERVER, Running, load_image, turn};
+use crate::cluster::{Cluster, NAMESERVER, RunningCluster, load_image, lock_machine};
 use crate::demo::curl;
 use crate::install::{SYSTEM, path};
 use crate::resource::Resource;
-use crate::together::{Scenario, stage, together};
+use crate::stages::{Scenario, in_parallel, stage};
 
 const NEW_IMAGE: &str = "quorate.local/quorate:dev";
 const OLD_IMAGE: &str = "quorate.local/quorate:released";
 /// The clients' pause between operations: they share two cores with the cluster.
-const REST: Duration = Duration::from_millis(100);
+const CLIENT_PAUSE: Duration = Duration::from_millis(100);
 
 #[test]
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn every_kind_is_upgraded_from_every_release() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     for release in Release::all(Path::new(&path("")))? {
         let build = release.build()?;
         stage(&format!("from {}", release.commit), || upgrade_from(&build))?;
@@ -33,14 +33,14 @@ fn every_kind_is_upgraded_from_every_release() -> Result<()> {
 }
 
 fn upgrade_from(build: &Build) -> Result<()> {
-    let cluster = stage("the cluster starts", Running::up)?;
+    let cluster = stage("the cluster starts", RunningCluster::up)?;
     load_image(&[])?;
     load_release(build)?;
     let manifest = std::fs::read_to_string(build.source("examples/operator.yaml"))?;
     let crds = build.source("crds").display().to_string();
     install_operator(&cluster, &crds, &manifest.replace(NEW_IMAGE, OLD_IMAGE))?;
 
-    let namespace = cluster.make("upgraded")?;
+    let namespace = cluster.create_namespace("upgraded")?;
     let running = start_resources(&namespace, build)?;
     let services = || namespace.items(&["services"], "app.kubernetes.io/managed-by=quorate");
     let before = cluster_ips(&services()?);
@@ -51,7 +51,7 @@ fn upgrade_from(build: &Build) -> Result<()> {
     let scenarios = running.into_iter().map(|(resource, load)| -> Scenario<'_> {
         (resource.kind, Box::new(move || upgrade(&resource, load)))
     });
-    together(scenarios.collect())?;
+    in_parallel(scenarios.collect())?;
     let after = cluster_ips(&services()?);
     ensure!(
         before == after,
@@ -90,22 +90,22 @@ fn install_operator(cluster: &Cluster, crds: &str, manifest: &str) -> Result<()>
 fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Load)>> {
     let nameserver = Some(NAMESERVER.into());
     let raft_clients = ClientOptions {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         ..ClientOptions::default()
     };
     let cache_spec = json!({
         "mode": "Cluster", "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let cache_clients = cache::Clients {
-        pause: REST / 2,
+        pause: CLIENT_PAUSE / 2,
         nameserver,
     };
     let limiter_clients = rate_limiter::RateLimitWorkload {
-        pause: 2 * REST,
+        pause: 2 * CLIENT_PAUSE,
         faults: 0,
     };
     let log_clients = commit_log::Numbers {
-        pause: REST,
+        pause: CLIENT_PAUSE,
         nameserver,
         poll_interval: Duration::from_secs(1),
     };
@@ -144,7 +144,7 @@ fn start(
         name: "demo",
     };
     spec["image"] = json!(OLD_IMAGE);
-    let resource = resource.of_example(&format!("examples/{app}.yaml"), spec)?;
+    let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
     let load = Load::start(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))
 }

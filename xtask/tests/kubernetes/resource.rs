@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, wait};
 use crate::install::path;
 use crate::pods::{Member, pods};
-use crate::together::meanwhile;
+use crate::stages::poll_during;
 
 /// Identifies a resource.
 pub struct Resource {
@@ -23,7 +23,7 @@ pub struct Resource {
 
 impl Resource {
     /// Creates the resource from an example file with these spec fields overridden, and waits until it is Ready.
-    pub fn of_example(self, file: &str, spec: Value) -> Result<Self> {
+    pub fn create_from_example(self, file: &str, spec: Value) -> Result<Self> {
         let text = std::fs::read_to_string(path(file))?;
         let mut example: Value = serde_saphyr::from_str(&text)?;
         example["metadata"]["name"] = json!(self.name);
@@ -84,14 +84,14 @@ impl Resource {
             load.set_endpoints(endpoints);
             Ok(())
         };
-        meanwhile(follow, || load.window(fault, Expect::Service, inject))
+        poll_during(follow, || load.window(fault, Expect::Service, inject))
     }
 
     /// The label selector of its objects. It includes the kind, because another kind may use the same name.
     pub fn selector(&self) -> String {
         let mut kinds = kinds().iter();
         let kind = kinds.find(|kind| kind.names().singular == self.kind);
-        let app = kind.map_or("", |kind| kind.marks().app);
+        let app = kind.map_or("", |kind| kind.kind_names().app);
         format!("{APP}={app},{INSTANCE}={}", self.name)
     }
 

@@ -5,89 +5,91 @@
 use anyhow::Result;
 use quorate_world::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
 
-use crate::analyses::{argo_rollouts_is_installed, builds_are_judged};
-use crate::audit::rights_are_the_least;
-use crate::cluster::{Running, skipped, turn, wait};
-use crate::experiments::{chaos_mesh_fails_members, chaos_mesh_takes_the_experiments};
+use crate::analyses::{analyse_builds, install_argo_rollouts};
+use crate::audit::check_least_privilege;
+use crate::cluster::{RunningCluster, lock_machine, skipped, wait};
+use crate::experiments::{install_chaos_mesh, run_pod_experiments};
 use crate::install::{
-    Tier, definitions_are_installed, it_has_what_it_needs, older_charts_are_installed,
-    the_operator_is_installed, the_operator_is_upgraded,
+    Tier, helm_test, install_crds, install_older_charts, install_operator_chart, upgrade_operator,
 };
-use crate::interrupted::every_request_is_hit;
+use crate::interrupted::fail_every_request;
+use crate::monitoring::{check_burning_budget_blocks_upgrades, install_prometheus_crds};
+use crate::node_faults::{FaultTarget, run_node_faults};
 use crate::raft_cluster::RaftCluster;
-use crate::tenants::{Tenant, nodes_are_cut_off_killed_and_drained};
-use crate::upgrades::{load_build, load_release, on_one_of_its_own};
-use crate::watched::{a_budget_that_burns_holds_upgrades_back, prometheus_has_an_operator};
+use crate::upgrades::{load_build, load_release, with_new_cluster};
 
 /// Uses all bad images, and kills three operators in each scenario.
 #[test]
 #[ignore = "the long tier"]
-fn a_raft_cluster_lives_through_what_a_cluster_does_to_it() -> Result<()> {
-    let _turn = turn();
-    let cluster = Running::up()?;
-    definitions_are_installed(&cluster)?;
-    prometheus_has_an_operator(&cluster)?;
-    chaos_mesh_takes_the_experiments(&cluster)?;
-    argo_rollouts_is_installed()?;
-    the_operator_is_installed(&cluster)?;
-    let demo: Box<dyn Tenant> = Box::new(RaftCluster::begin(&cluster)?);
+fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
+    install_prometheus_crds(&cluster)?;
+    install_chaos_mesh(&cluster)?;
+    install_argo_rollouts()?;
+    install_operator_chart(&cluster)?;
+    let demo: Box<dyn FaultTarget> = Box::new(RaftCluster::start(&cluster)?);
     if !skipped("a node is cut off, killed and drained") {
-        nodes_are_cut_off_killed_and_drained(&[&*demo])?;
+        run_node_faults(&[&*demo])?;
     }
-    demo.suffer(Tier::Soak)?;
-    demo.end()?;
+    demo.run_own_faults(Tier::Soak)?;
+    demo.finish()?;
     if skipped("the audit log is read") {
         return Ok(());
     }
-    rights_are_the_least(&cluster, Tier::Soak)
+    check_least_privilege(&cluster, Tier::Soak)
 }
 
 /// Starts with the older charts, and upgrades them to the next build under load.
 #[test]
 #[ignore = "the long tier"]
-fn charts_experiments_and_budgets_do_what_they_say() -> Result<()> {
-    let _turn = turn();
-    let cluster = Running::up()?;
-    older_charts_are_installed(&cluster)?;
-    let example = RaftCluster::begin(&cluster)?;
+fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_older_charts(&cluster)?;
+    let example = RaftCluster::start(&cluster)?;
     let (demo, load) = (&example.demo, &example.load);
-    prometheus_has_an_operator(&cluster)?;
-    chaos_mesh_takes_the_experiments(&cluster)?;
+    install_prometheus_crds(&cluster)?;
+    install_chaos_mesh(&cluster)?;
     load_release(GOOD)?;
     demo.window(load, "older charts upgraded", || {
-        the_operator_is_upgraded(&cluster, &image(GOOD))?;
-        it_has_what_it_needs(&cluster)?;
+        upgrade_operator(&cluster, &image(GOOD))?;
+        helm_test(&cluster)?;
         wait("the members run the next build", || {
             Ok((demo.resource()?["status"]["currentVersion"] == "0.2.0").then_some(()))
         })?;
         demo.wait_ready()
     })?;
-    chaos_mesh_fails_members(demo, load, Tier::Soak)?;
+    run_pod_experiments(demo, load, Tier::Soak)?;
     if !skipped("a budget burns") {
-        a_budget_that_burns_holds_upgrades_back(demo, load)?;
+        check_burning_budget_blocks_upgrades(demo, load)?;
     }
-    example.judge().map(drop)
+    example.verify().map(drop)
 }
 
 /// Three runs, each of which kills the operator at a different point.
 #[test]
 #[ignore = "the long tier"]
-fn argo_rollouts_judges_each_build() -> Result<()> {
-    let _turn = turn();
-    let cluster = Running::up()?;
-    definitions_are_installed(&cluster)?;
-    argo_rollouts_is_installed()?;
-    the_operator_is_installed(&cluster)?;
+fn argo_rollouts_analyses_each_build() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
+    install_argo_rollouts()?;
+    install_operator_chart(&cluster)?;
     load_build(GOOD)?;
     BAD.iter().try_for_each(|(build, _)| load_build(build))?;
     for (run, kills) in KillPoint::ALL.into_iter().enumerate() {
-        on_one_of_its_own(&cluster.make(&format!("run-{run}"))?, |demo, load| {
-            // An analysis fails for the build that returns errors and for the slow one.
-            builds_are_judged(demo, load, kills, 2, |tried| {
-                BAD.iter().try_for_each(|bad| tried.expect_rollback(*bad))?;
-                tried.expect_promotion()
-            })
-        })?;
+        with_new_cluster(
+            &cluster.create_namespace(&format!("run-{run}"))?,
+            |demo, load| {
+                // An analysis fails for the build that returns errors and for the slow one.
+                analyse_builds(demo, load, kills, 2, |tried| {
+                    BAD.iter().try_for_each(|bad| tried.expect_rollback(*bad))?;
+                    tried.expect_promotion()
+                })
+            },
+        )?;
     }
     Ok(())
 }
@@ -96,8 +98,8 @@ fn argo_rollouts_judges_each_build() -> Result<()> {
 #[test]
 #[ignore = "the long tier"]
 fn an_interrupted_operator_ends_in_the_same_state() -> Result<()> {
-    let _turn = turn();
-    let cluster = Running::up()?;
-    definitions_are_installed(&cluster)?;
-    every_request_is_hit(&cluster)
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
+    fail_every_request(&cluster)
 }

@@ -21,15 +21,15 @@ use crate::objects::config;
 const NAMESPACE: &str = "traces";
 /// How long the two may take to converge, and how long they must then stay equal.
 const DEADLINE: Duration = Duration::from_secs(60);
-const STAYS: Duration = Duration::from_secs(1);
+const STABLE_TIME: Duration = Duration::from_secs(1);
 
-pub fn the_model_and_the_controller_come_to_the_same(cluster: &Cluster) -> Result<()> {
+pub fn check_model_matches_controller(cluster: &Cluster) -> Result<()> {
     let traces: Vec<Trace> = serde_saphyr::from_str(TRACES)?;
     ensure!(traces.len() >= 30, "only {} traces", traces.len());
     cluster.kubectl(&["create", "namespace", NAMESPACE])?;
     tokio::runtime::Runtime::new()?.block_on(async {
         let client = Client::try_from(config(&cluster.kubeconfig).await?)?;
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut running = tokio::task::JoinSet::new();
         let count = traces.len();
         for (number, trace) in traces.into_iter().enumerate() {
@@ -42,7 +42,7 @@ pub fn the_model_and_the_controller_come_to_the_same(cluster: &Cluster) -> Resul
         for replayed in running.join_all().await {
             replayed?;
         }
-        println!("{count} traces in {:.1} s", begun.elapsed().as_secs_f64());
+        println!("{count} traces in {:.1} s", started.elapsed().as_secs_f64());
         anyhow::Ok(())
     })?;
     cluster
@@ -51,19 +51,19 @@ pub fn the_model_and_the_controller_come_to_the_same(cluster: &Cluster) -> Resul
 }
 
 async fn replay(client: &Client, name: &str, trace: &Trace) -> Result<()> {
-    let real = Real {
+    let real = RealSet {
         client: client.clone(),
         name: name.to_owned(),
     };
     let sets: Api<StatefulSet> = real.api();
     let set = plain(name, NAMESPACE);
     let mut model = Replay::of(sets.create(&PostParams::default(), &set).await?);
-    real.comes_to(&model, None, "after creation").await?;
+    real.wait_matches(&model, None, "after creation").await?;
     for step in &trace.steps {
-        model.take(step);
+        model.apply_step(step);
         let before = real.objects().await?;
         real.take(step).await?;
-        real.comes_to(&model, Some(&before), &format!("{step:?}"))
+        real.wait_matches(&model, Some(&before), &format!("{step:?}"))
             .await?;
     }
     sets.delete(name, &DeleteParams::default()).await?;
@@ -76,12 +76,12 @@ async fn replay(client: &Client, name: &str, trace: &Trace) -> Result<()> {
 }
 
 /// The StatefulSet on the API server.
-struct Real {
+struct RealSet {
     client: Client,
     name: String,
 }
 
-impl Real {
+impl RealSet {
     fn api<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
@@ -146,14 +146,15 @@ impl Real {
             }
             Step::Fail(at) => {
                 let failed = json!({ "status": { "phase": "Failed" } });
-                self.say(&format!("{}-{at}", self.name), &failed).await?;
+                self.patch_pod_status(&format!("{}-{at}", self.name), &failed)
+                    .await?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    async fn say(&self, pod: &str, patch: &Value) -> Result<()> {
+    async fn patch_pod_status(&self, pod: &str, patch: &Value) -> Result<()> {
         let pods = self.api::<Pod>();
         let said = pods
             .patch_status(pod, &PatchParams::default(), &Patch::Merge(patch))
@@ -168,8 +169,13 @@ impl Real {
     }
 
     /// Waits until the real objects match the model, and keep matching.
-    async fn comes_to(&self, model: &Replay, before: Option<&Objects>, when: &str) -> Result<()> {
-        let (begun, expected) = (Instant::now(), model.view());
+    async fn wait_matches(
+        &self,
+        model: &Replay,
+        before: Option<&Objects>,
+        when: &str,
+    ) -> Result<()> {
+        let (started, expected) = (Instant::now(), model.view());
         let mut same_since = None;
         loop {
             let objects = self.objects().await?;
@@ -179,7 +185,7 @@ impl Real {
                 let as_said = said["phase"] == wanted["phase"]
                     && said["conditions"][0]["status"] == wanted["conditions"][0]["status"];
                 if !as_said && !is_terminating(pod) && !is_ended(pod) {
-                    self.say(
+                    self.patch_pod_status(
                         pod.metadata.name.as_deref().unwrap(),
                         &json!({ "status": wanted }),
                     )
@@ -195,13 +201,13 @@ impl Real {
             let view = objects.view(before);
             if is_seen && view == expected {
                 let since = *same_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= STAYS {
+                if since.elapsed() >= STABLE_TIME {
                     return Ok(());
                 }
             } else {
                 same_since = None;
                 ensure!(
-                    begun.elapsed() < DEADLINE,
+                    started.elapsed() < DEADLINE,
                     "{when}: the controller came to {view:?}, the model to {expected:?}"
                 );
             }

@@ -11,15 +11,15 @@ use quorate_world::raft_cluster::canary::{self, KillPoint};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::analyses::builds_are_judged;
+use crate::analyses::analyse_builds;
 use crate::cluster::{self, Cluster};
-use crate::demo::{Demo, kill_operators};
-use crate::install::{Tier, deleted_with_its_data};
+use crate::demo::{RaftFixture, kill_operators};
+use crate::install::{Tier, delete_with_data};
 
 const NEXT: &str = "quorate.local/quorate:next";
 
 /// An image whose upgrade must fail.
-struct Bad {
+struct BadImage {
     image: &'static str,
     /// The fault that the image's build simulates. `None` if the image does not exist.
     fault: Option<&'static str>,
@@ -29,26 +29,26 @@ struct Bad {
 }
 
 /// The first two are detected at once, and the others after the startup timeout of a new pod.
-const BAD: [Bad; 4] = [
-    Bad {
+const BAD: [BadImage; 4] = [
+    BadImage {
         image: "quorate.local/missing:1",
         fault: None,
         version: None,
         why: "ImagePull",
     },
-    Bad {
+    BadImage {
         image: "quorate.local/crashes:1",
         fault: Some("crashes"),
         version: Some("0.3.0"),
         why: "CrashLoopBackOff",
     },
-    Bad {
+    BadImage {
         image: "quorate.local/never-ready:1",
         fault: Some("never-ready"),
         version: Some("0.3.0"),
         why: "does not become ready",
     },
-    Bad {
+    BadImage {
         image: "quorate.local/cannot-join:1",
         fault: Some("cannot-join"),
         version: Some("0.3.0"),
@@ -64,7 +64,7 @@ struct Watch {
 }
 
 impl Watch {
-    fn start(demo: &Demo) -> Result<Self> {
+    fn start(demo: &RaftFixture) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let seen = folder.path().join("seen");
         let selector = demo.selector();
@@ -95,47 +95,47 @@ impl Drop for Watch {
 }
 
 /// Uses its own resource, so that other scenarios can run in parallel.
-pub fn images_are_replaced(cluster: &Cluster, tier: Tier) -> Result<()> {
+pub fn run_upgrades(cluster: &Cluster, tier: Tier) -> Result<()> {
     load_build(canary::GOOD)?;
-    on_one_of_its_own(cluster, |rolled, load| {
-        it_is_upgraded_while_operators_are_killed(rolled, load, tier)?;
+    with_new_cluster(cluster, |rolled, load| {
+        upgrade_while_killing_operators(rolled, load, tier)?;
         bad_images_stop_at_one(rolled, load, tier)?;
-        builds_that_serve_badly_are_taken_back(rolled, load, tier)
+        bad_builds_are_rolled_back(rolled, load, tier)
     })
 }
 
 /// Runs `act` on a new resource under load, then checks the clients' history and deletes the resource.
-pub fn on_one_of_its_own(
+pub fn with_new_cluster(
     cluster: &Cluster,
-    act: impl FnOnce(&Demo, &Load) -> Result<()>,
+    act: impl FnOnce(&RaftFixture, &Load) -> Result<()>,
 ) -> Result<()> {
     let retention = json!({ "whenScaled": "Delete", "whenDeleted": "Delete" });
     cluster.apply(&json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "rolled" },
         "spec": { "members": 3, "storage": { "retention": retention } },
     }))?;
-    let rolled = Demo::new(cluster.clone(), "rolled");
+    let rolled = RaftFixture::new(cluster.clone(), "rolled");
     rolled.wait_ready()?;
     let load = rolled.load()?;
     act(&rolled, &load)?;
     load.finish(&rolled.endpoints()?)?;
-    deleted_with_its_data(cluster, "raftcluster", rolled.name)
+    delete_with_data(cluster, "raftcluster", rolled.name)
 }
 
-fn it_is_upgraded_while_operators_are_killed(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
-    let begun = Instant::now();
+fn upgrade_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
+    let started = Instant::now();
     demo.window(load, "upgraded, operators killed", || {
         demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
         kill_operators(demo, tier.kills())?;
         demo.wait_ready()?;
-        println!("upgraded in {:.1} s", begun.elapsed().as_secs_f64());
+        println!("upgraded in {:.1} s", started.elapsed().as_secs_f64());
         Ok(())
     })?;
     ensure!(demo.resource()?["status"]["currentVersion"] == "0.2.0");
     Ok(())
 }
 
-fn bad_images_stop_at_one(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
+fn bad_images_stop_at_one(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let bad = match tier {
         Tier::Fast => &BAD[..1],
         Tier::Soak => &BAD,
@@ -145,7 +145,12 @@ fn bad_images_stop_at_one(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
 }
 
 /// The upgrade stops at one member, which recovers when the image is reverted.
-fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> Result<()> {
+fn a_bad_image_stops_at_one(
+    demo: &RaftFixture,
+    load: &Load,
+    bad: &BadImage,
+    tier: Tier,
+) -> Result<()> {
     if let Some(fault) = bad.fault {
         load_image(bad.image, "broken", fault, &["--alone"])?;
     }
@@ -159,8 +164,8 @@ fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> 
         println!("{}", demo.wait_degraded("UpgradeStopped", bad.why)?);
         let table = demo.cluster.kubectl(&["get", "raftcluster", demo.name])?;
         ensure!(table.contains("UpgradeStopped"), "{table}");
-        let told = "--field-selector=reason=UpgradeStopped";
-        let events = demo.cluster.kubectl(&["get", "events", told])?;
+        let filter = "--field-selector=reason=UpgradeStopped";
+        let events = demo.cluster.kubectl(&["get", "events", filter])?;
         ensure!(events.contains("the upgrade stopped at"), "{events}");
         ensure!(watch.of_image(bad.image)?.len() == 1);
         demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
@@ -176,12 +181,12 @@ fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> 
 }
 
 /// The rollback is automatic, and survives operators being killed.
-fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
+fn bad_builds_are_rolled_back(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let builds = match tier {
         Tier::Fast => 1,
         Tier::Soak => 2,
     };
-    builds_are_judged(demo, load, KillPoint::Analysed, builds, |tried| {
+    analyse_builds(demo, load, KillPoint::Analysed, builds, |tried| {
         canary::BAD[..builds].iter().try_for_each(|bad| {
             load_build(bad.0)?;
             tried.expect_rollback(*bad)

@@ -7,7 +7,7 @@ use quorate_world::Load;
 use serde_json::{Value, json};
 
 use crate::cluster::wait;
-use crate::demo::{Demo, kill_operators};
+use crate::demo::{RaftFixture, kill_operators};
 use crate::install::Tier;
 
 /// The cluster's default storage class.
@@ -15,12 +15,14 @@ const CLASS: &str = "quorate";
 
 /// If the class does not allow expansion, the status shows the API server's error. Otherwise the claims grow, and then the
 /// StatefulSet is recreated without restarting pods. The leading operator is killed meanwhile.
-pub fn volumes_grow(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
+pub fn volumes_grow(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let before = demo.members()?;
     let first = before.keys().next().context("a member")?.clone();
-    let set = demo.cluster.get(&["statefulset", &demo.set()])?;
+    let set = demo
+        .cluster
+        .get(&["statefulset", &demo.stateful_set_name()])?;
     demo.window(load, "volumes grown, operators killed", || {
-        expand(demo, false)?;
+        allow_expansion(demo, false)?;
         demo.patch(&json!({ "storage": { "size": "12Gi" } }))?;
         println!(
             "{}",
@@ -28,10 +30,12 @@ pub fn volumes_grow(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
         );
         let table = demo.cluster.kubectl(&["get", "raftcluster", demo.name])?;
         ensure!(table.contains("RequestDenied"), "{table}");
-        expand(demo, true)?;
+        allow_expansion(demo, true)?;
         kill_operators(demo, tier.kills())?;
         wait("the StatefulSet is recreated with the new size", || {
-            let now = demo.cluster.get(&["statefulset", &demo.set()])?;
+            let now = demo
+                .cluster
+                .get(&["statefulset", &demo.stateful_set_name()])?;
             let template = &now["spec"]["volumeClaimTemplates"][0]["spec"];
             ensure!(
                 template["resources"]["requests"]["storage"] == "12Gi",
@@ -61,14 +65,14 @@ pub fn volumes_grow(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
 }
 
 /// Sets whether the default class allows volume expansion.
-fn expand(demo: &Demo, allows: bool) -> Result<()> {
+fn allow_expansion(demo: &RaftFixture, allows: bool) -> Result<()> {
     let patch = json!({ "allowVolumeExpansion": allows }).to_string();
     let patched = ["patch", "storageclass", CLASS, "--type=merge", "-p", &patch];
     demo.cluster.kubectl(&patched).map(drop)
 }
 
 /// The capacity of each claim.
-fn sizes(demo: &Demo) -> Result<BTreeMap<String, String>> {
+fn sizes(demo: &RaftFixture) -> Result<BTreeMap<String, String>> {
     let claims = demo.cluster.get(&["pvc", "-l", &demo.selector()])?;
     let claims = claims["items"].as_array().context("items")?.iter();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -83,8 +87,8 @@ fn sizes(demo: &Demo) -> Result<BTreeMap<String, String>> {
 }
 
 /// Deletes a claim and its volume. The member returns with a new identity.
-pub fn a_volume_is_lost_while_operators_are_killed(
-    demo: &Demo,
+pub fn lose_volume_while_killing_operators(
+    demo: &RaftFixture,
     load: &Load,
     tier: Tier,
 ) -> Result<()> {

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, NAMESERVER, wait};
 use crate::images::restricted;
 use crate::install::Tier;
+use crate::node_faults::{FaultTarget, Inject};
 use crate::pods::{Member, pods};
-use crate::tenants::{Inject, Tenant};
 
 const NAMESPACE: &str = "web";
 
@@ -19,7 +19,7 @@ pub struct Web(Cluster);
 
 impl Web {
     pub fn make(cluster: &Cluster) -> Result<Self> {
-        let it = Self(cluster.make(NAMESPACE)?);
+        let it = Self(cluster.create_namespace(NAMESPACE)?);
         it.0.apply(&objects())?;
         Ok(it)
     }
@@ -36,7 +36,7 @@ impl Web {
             })?;
         }
         a_volume_grows(&self.0)?;
-        the_audit_log_tells_who_wrote(&self.0)
+        check_audit_log_records_writer(&self.0)
     }
 
     /// The names of its volumes.
@@ -48,7 +48,7 @@ impl Web {
     }
 }
 
-impl Tenant for Web {
+impl FaultTarget for Web {
     fn cluster(&self) -> &Cluster {
         &self.0
     }
@@ -62,7 +62,7 @@ impl Tenant for Web {
         Ok(BTreeMap::new())
     }
 
-    fn dearest(&self) -> Result<Option<String>> {
+    fn leader_pod(&self) -> Result<Option<String>> {
         Ok(None)
     }
 
@@ -84,16 +84,16 @@ impl Tenant for Web {
         None
     }
 
-    fn left_in_order(&self, _: &str) -> bool {
+    fn stopped_gracefully(&self, _: &str) -> bool {
         true
     }
 
-    fn suffer(&self, _: Tier) -> Result<()> {
+    fn run_own_faults(&self, _: Tier) -> Result<()> {
         Ok(())
     }
 
     /// Checks that its volumes are deleted with their claims.
-    fn end(self: Box<Self>) -> Result<()> {
+    fn finish(self: Box<Self>) -> Result<()> {
         let volumes = self.volumes()?;
         ensure!(volumes.len() == 3, "{volumes:?}");
         let folders = self.0.state()?.join("volumes");
@@ -154,11 +154,11 @@ fn resolve(name: &str) -> Result<Option<Ipv4Addr>> {
     }
     question.extend([0, 0, 1, 0, 1]);
     socket.send_to(&question, (NAMESERVER, 53))?;
-    let mut answer = [0; 512];
-    let length = socket.recv(&mut answer)?;
+    let mut response = [0; 512];
+    let length = socket.recv(&mut response)?;
     // The only answer ends with the address.
-    let address: [u8; 4] = *answer[..length].last_chunk().context("an answer")?;
-    Ok((answer[7] == 1).then_some(address.into()))
+    let address: [u8; 4] = *response[..length].last_chunk().context("an answer")?;
+    Ok((response[7] == 1).then_some(address.into()))
 }
 
 /// Must run before another scenario disables expansion for the class.
@@ -171,7 +171,7 @@ fn a_volume_grows(cluster: &Cluster) -> Result<()> {
     })
 }
 
-fn the_audit_log_tells_who_wrote(cluster: &Cluster) -> Result<()> {
+fn check_audit_log_records_writer(cluster: &Cluster) -> Result<()> {
     let audit = std::fs::read_to_string(cluster.audit_log()?)?;
     let wrote = |line: &str| line.contains("statefulset-controller") && line.contains("\"create\"");
     ensure!(

@@ -9,18 +9,18 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Longer than any reply from a healthy member takes.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A RESP reply. Error replies become `Err`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Answer {
-    Nothing,
+pub(super) enum Reply {
+    Null,
     Text(String),
     Integer(i64),
-    List(Vec<Answer>),
+    List(Vec<Reply>),
 }
 
-impl Answer {
+impl Reply {
     pub fn integer(&self) -> Option<i64> {
         match self {
             Self::Integer(number) => Some(*number),
@@ -37,7 +37,7 @@ impl Answer {
     }
 
     /// The elements of an array, or an empty slice for other replies.
-    pub fn list(&self) -> &[Answer] {
+    pub fn list(&self) -> &[Reply] {
         match self {
             Self::List(list) => list,
             _ => &[],
@@ -50,42 +50,42 @@ pub(super) struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     pub async fn open(address: &str) -> anyhow::Result<Self> {
-        let stream = timeout(PATIENCE, TcpStream::connect(address)).await??;
+        let stream = timeout(REPLY_TIMEOUT, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
         Ok(Self(BufReader::new(stream)))
     }
 
-    pub async fn ask(&mut self, words: &[&str]) -> anyhow::Result<Answer> {
+    pub async fn call(&mut self, words: &[&str]) -> anyhow::Result<Reply> {
         let mut request = format!("*{}\r\n", words.len());
         for word in words {
             request += &format!("${}\r\n{word}\r\n", word.len());
         }
         self.0.get_mut().write_all(request.as_bytes()).await?;
-        timeout(PATIENCE, self.answer()).await?
+        timeout(REPLY_TIMEOUT, self.read_reply()).await?
     }
 
-    async fn answer(&mut self) -> anyhow::Result<Answer> {
+    async fn read_reply(&mut self) -> anyhow::Result<Reply> {
         let mut line = String::new();
         ensure!(self.0.read_line(&mut line).await? > 0, "connection closed");
         let line = line.trim_end();
         let (kind, rest) = line.split_at_checked(1).context("an empty line")?;
         Ok(match (kind, rest) {
             ("-", _) => bail!("{rest}"),
-            ("+", _) => Answer::Text(rest.to_owned()),
-            (":", _) => Answer::Integer(rest.parse()?),
-            ("$" | "*", "-1") => Answer::Nothing,
+            ("+", _) => Reply::Text(rest.to_owned()),
+            (":", _) => Reply::Integer(rest.parse()?),
+            ("$" | "*", "-1") => Reply::Null,
             ("$", _) => {
                 let mut text = vec![0; rest.parse::<usize>()? + 2];
                 self.0.read_exact(&mut text).await?;
                 text.truncate(text.len() - 2);
-                Answer::Text(String::from_utf8(text)?)
+                Reply::Text(String::from_utf8(text)?)
             }
             ("*", _) => {
                 let mut list = Vec::new();
                 for _ in 0..rest.parse::<usize>()? {
-                    list.push(Box::pin(self.answer()).await?);
+                    list.push(Box::pin(self.read_reply()).await?);
                 }
-                Answer::List(list)
+                Reply::List(list)
             }
             _ => bail!("invalid reply: {line}"),
         })
@@ -98,7 +98,7 @@ pub(super) struct Client {
     members: Vec<String>,
     connections: HashMap<String, Connection>,
     /// The member that last served each key.
-    known: HashMap<String, String>,
+    owners: HashMap<String, String>,
 }
 
 impl Client {
@@ -106,51 +106,51 @@ impl Client {
         Self {
             members,
             connections: HashMap::new(),
-            known: HashMap::new(),
+            owners: HashMap::new(),
         }
     }
 
     /// Sends a command to the owner of its key (the second word), following redirects. An error clears the cached owner.
-    pub async fn ask(&mut self, words: &[&str]) -> anyhow::Result<Answer> {
+    pub async fn call(&mut self, words: &[&str]) -> anyhow::Result<Reply> {
         let key = words.get(1).context("a key")?;
         for _ in 0..3 {
-            let address = match self.known.get(*key) {
+            let address = match self.owners.get(*key) {
                 Some(known) => known.clone(),
                 None => fastrand::choice(&self.members).context("a member")?.clone(),
             };
-            let answer = self.ask_at(&address, words).await;
+            let reply = self.call_at(&address, words).await;
             // `MOVED SLOT HOST:PORT`
-            let moved = answer.as_ref().err().and_then(|error| {
+            let moved = reply.as_ref().err().and_then(|error| {
                 let words = error.to_string();
                 Some(words.strip_prefix("MOVED ")?.split_once(' ')?.1.to_owned())
             });
             if let Some(to) = moved {
-                self.known.insert((*key).to_owned(), to);
+                self.owners.insert((*key).to_owned(), to);
                 continue;
             }
-            if answer.is_ok() {
-                self.known.insert((*key).to_owned(), address);
+            if reply.is_ok() {
+                self.owners.insert((*key).to_owned(), address);
             } else {
-                self.known.remove(*key);
+                self.owners.remove(*key);
                 self.connections.remove(&address);
             }
-            return answer;
+            return reply;
         }
         bail!("too many redirects")
     }
 
     /// The member that last served a key.
-    pub fn holder(&self, key: &str) -> Option<&str> {
-        self.known.get(key).map(String::as_str)
+    pub fn owner(&self, key: &str) -> Option<&str> {
+        self.owners.get(key).map(String::as_str)
     }
 
-    async fn ask_at(&mut self, address: &str, words: &[&str]) -> anyhow::Result<Answer> {
+    async fn call_at(&mut self, address: &str, words: &[&str]) -> anyhow::Result<Reply> {
         if !self.connections.contains_key(address) {
             let connection = Connection::open(address).await?;
             self.connections.insert(address.to_owned(), connection);
         }
         let connection = self.connections.get_mut(address);
-        connection.context("a connection")?.ask(words).await
+        connection.context("a connection")?.call(words).await
     }
 }
 
@@ -165,31 +165,31 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            for answer in answers {
+            for reply in answers {
                 let mut request = [0; 1024];
                 assert!(stream.read(&mut request).await.unwrap() > 0);
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(reply.as_bytes()).await.unwrap();
             }
         });
         address
     }
 
     #[tokio::test]
-    async fn it_reads_each_kind_of_answer_and_goes_where_it_is_sent() {
+    async fn the_client_parses_every_reply_type_and_follows_redirects() {
         let there = member(&["*3\r\n$-1\r\n:-7\r\n$2\r\nab\r\n", "+OK\r\n"]).await;
         let moved: &str = format!("-MOVED 7 {there}\r\n").leak();
         let here = member(vec![moved].leak()).await;
         let mut client = Client::new(vec![here]);
         let list = [
-            Answer::Nothing,
-            Answer::Integer(-7),
-            Answer::Text("ab".to_owned()),
+            Reply::Null,
+            Reply::Integer(-7),
+            Reply::Text("ab".to_owned()),
         ];
-        let answer = client.ask(&["LEASE", "a", "1"]).await.unwrap();
-        assert_eq!(answer, Answer::List(list.to_vec()));
-        assert_eq!(client.holder("a"), Some(&*there));
-        let answer = client.ask(&["SET", "a", "1"]).await.unwrap();
-        assert_eq!(answer, Answer::Text("OK".to_owned()));
-        assert!(client.ask(&["GET", "a"]).await.is_err());
+        let reply = client.call(&["LEASE", "a", "1"]).await.unwrap();
+        assert_eq!(reply, Reply::List(list.to_vec()));
+        assert_eq!(client.owner("a"), Some(&*there));
+        let reply = client.call(&["SET", "a", "1"]).await.unwrap();
+        assert_eq!(reply, Reply::Text("OK".to_owned()));
+        assert!(client.call(&["GET", "a"]).await.is_err());
     }
 }

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::load::Load;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 /// The shard, the signal sent to its primary, and the narration.
 const FAULTS: [(u32, Signal, &str); 3] = [
@@ -18,17 +18,17 @@ const FAULTS: [(u32, Signal, &str); 3] = [
     ),
 ];
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     scene.say(
         "three shards run, each a primary and a replica; a write is acknowledged when both have it",
     );
     let load = Load::start(scene).await?;
     scene.say("eight clients write continuously, each to 50 keys of one shard");
     for (shard, signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
-        scene.watch(5).await;
+        scene.pause(5).await;
         let (name, address) = primary(scene, *shard).await?;
         let keys = load.keys_at(&address);
-        load.longest(&keys);
+        load.take_longest_gaps(&keys);
         scene.say(format!("{name}, the primary of shard {shard}, is {words}"));
         scene.signal(&name, *signal)?;
         let successor = scene.wait("a replica is promoted", async || {
@@ -38,7 +38,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let successor = successor.await?;
         scene.say(format!("{successor} has taken over"));
         if *signal == Signal::STOP {
-            scene.watch(5).await;
+            scene.pause(5).await;
             // The host may have considered it dead and restarted it.
             let _ = scene.signal(&name, Signal::CONT);
             scene.say(format!(
@@ -46,7 +46,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             ));
         }
         load.wait_written(scene, &keys).await?;
-        let (theirs, others) = load.longest(&keys);
+        let (theirs, others) = load.take_longest_gaps(&keys);
         scene.say(format!(
             "its {} keys were unwritable for at most {:.1} s; the other keys for {:.1} s",
             keys.len(),
@@ -63,8 +63,8 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             .await?;
         scene.say(format!("{name} is back as a replica"));
     }
-    scene.watch(5).await;
-    Ok(load.judge(scene).await?.into())
+    scene.pause(5).await;
+    Ok(load.verify(scene).await?.into())
 }
 
 /// The role that a member reports.
@@ -77,7 +77,7 @@ fn role(resource: &Value, name: &str) -> String {
 }
 
 /// The pod name and client address of a shard's primary.
-async fn primary(scene: &Scene, shard: u32) -> anyhow::Result<(String, String)> {
+async fn primary(scene: &Harness, shard: u32) -> anyhow::Result<(String, String)> {
     let resource = scene.resource().await?;
     let role = format!("Primary of {shard}");
     let members = resource["status"]["members"].as_array();

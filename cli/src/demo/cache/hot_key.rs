@@ -7,16 +7,16 @@ use std::time::Instant;
 use anyhow::Context;
 use tokio::task::JoinSet;
 
-use super::client::{Answer, Connection};
+use super::client::{Connection, Reply};
 use super::load::members;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const CLIENTS: usize = 16;
 const KEYS: usize = 10_000;
 /// One in this many requests is for the hot key.
 const SHARE: usize = 5;
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let address = members(scene).await?.first().context("a member")?.clone();
     let hot = Arc::new(AtomicUsize::new(KEYS));
     let mut clients = JoinSet::new();
@@ -25,19 +25,19 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         clients.spawn(read(connection, Arc::clone(&hot)));
     }
     scene.say(format!("{CLIENTS} clients read {KEYS} keys uniformly"));
-    let mut eyes = Connection::open(&address).await?;
+    let mut monitor = Connection::open(&address).await?;
     let (mut claims, mut before) = (Vec::new(), String::new());
     for _ in 0..if scene.brief { 1 } else { 4 } {
-        scene.watch(10).await;
+        scene.pause(10).await;
         let key = fastrand::usize(..KEYS);
         hot.store(key, Relaxed);
         let name = name(key);
         scene.say(format!("one request in {SHARE} now reads {name}"));
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut others = Vec::new();
         let seen = scene.wait("HOTKEYS reports the key", async || {
-            let hottest = eyes.ask(&["HOTKEYS", "1"]).await?;
-            let first = hottest.list().first().map(Answer::list);
+            let hottest = monitor.call(&["HOTKEYS", "1"]).await?;
+            let first = hottest.list().first().map(Reply::list);
             let Some([found, reads, _]) = first else {
                 return Ok(None);
             };
@@ -49,12 +49,12 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             Ok((found == name).then_some(reads))
         });
         let reads = seen.await?;
-        let after = begun.elapsed().as_secs_f64();
+        let after = started.elapsed().as_secs_f64();
         scene.say(format!(
             "HOTKEYS names it after {after:.1} s, with {reads} reads a second"
         ));
-        scene.watch(4).await;
-        let hottest = eyes.ask(&["HOTKEYS", "3"]).await?;
+        scene.pause(4).await;
+        let hottest = monitor.call(&["HOTKEYS", "3"]).await?;
         for key in hottest.list() {
             if let [key, reads, _] = key.list() {
                 let (key, reads) = (key.text().unwrap_or_default(), reads.integer());
@@ -68,7 +68,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         others.retain(|(_, theirs)| theirs * 2 > reads);
         let others: Vec<_> = others.into_iter().map(|(other, _)| other).collect();
         let words = format!("{name} was found among {KEYS} keys, with no false positive");
-        claims.push(Claim::but(words, &others));
+        claims.push(Claim::unless(words, &others));
         before = name;
     }
     if let Some(ended) = clients.try_join_next() {
@@ -86,6 +86,6 @@ async fn read(mut cache: Connection, hot: Arc<AtomicUsize>) -> anyhow::Result<()
         let hot = Some(hot.load(Relaxed)).filter(|key| *key < KEYS);
         let hot = hot.filter(|_| fastrand::usize(..SHARE) == 0);
         let key = hot.unwrap_or_else(|| fastrand::usize(..KEYS));
-        cache.ask(&["GET", &name(key)]).await?;
+        cache.call(&["GET", &name(key)]).await?;
     }
 }

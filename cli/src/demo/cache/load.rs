@@ -8,30 +8,30 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::client::Client;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const CLIENTS: usize = 8;
 /// Keys per client.
 const KEYS: usize = 50;
 /// The backoff after an error.
-const PAUSE: Duration = Duration::from_millis(5);
+const RETRY_BACKOFF: Duration = Duration::from_millis(5);
 
 pub(super) struct Load {
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<History>>,
     members: Vec<String>,
     /// Dropping this aborts the clients.
     clients: JoinSet<()>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct History {
     writes: u64,
-    keys: BTreeMap<String, Key>,
+    keys: BTreeMap<String, KeyHistory>,
     lost: Vec<String>,
     invented: Vec<String>,
 }
 
-impl Seen {
+impl History {
     /// Checks a value that was read against the key's write history.
     fn check(&mut self, name: &str, found: i64) {
         let Some(key) = self.keys.get(name) else {
@@ -48,20 +48,20 @@ impl Seen {
     }
 }
 
-struct Key {
+struct KeyHistory {
     sent: i64,
     acknowledged: i64,
     /// The time of the last acknowledgement, and the longest gap between two since [`Load::take_longest_gaps`].
     at: Instant,
     longest: Duration,
-    holder: String,
+    owner: String,
 }
 
 impl Load {
     /// Starts the clients, and waits until every key has been written.
-    pub async fn start(scene: &Scene) -> anyhow::Result<Self> {
+    pub async fn start(scene: &Harness) -> anyhow::Result<Self> {
         let members = members(scene).await?;
-        let seen = Arc::<Mutex<Seen>>::default();
+        let seen = Arc::<Mutex<History>>::default();
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
             let client = Client::new(members.clone());
@@ -83,7 +83,7 @@ impl Load {
         Ok(load)
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
+    fn seen(&self) -> MutexGuard<'_, History> {
         lock(&self.seen)
     }
 
@@ -95,12 +95,16 @@ impl Load {
     /// The keys that this member served last.
     pub fn keys_at(&self, address: &str) -> BTreeSet<String> {
         let seen = self.seen();
-        let held = seen.keys.iter().filter(|(_, key)| key.holder == address);
+        let held = seen.keys.iter().filter(|(_, key)| key.owner == address);
         held.map(|(name, _)| name.clone()).collect()
     }
 
     /// Waits until each of these keys is written again.
-    pub async fn wait_written(&self, scene: &Scene, keys: &BTreeSet<String>) -> anyhow::Result<()> {
+    pub async fn wait_written(
+        &self,
+        scene: &Harness,
+        keys: &BTreeSet<String>,
+    ) -> anyhow::Result<()> {
         let from = Instant::now();
         let written = async || {
             let seen = self.seen();
@@ -111,7 +115,7 @@ impl Load {
     }
 
     /// The longest gap between acknowledged writes since the last call: for these keys, and for all others.
-    pub fn longest(&self, keys: &BTreeSet<String>) -> (Duration, Duration) {
+    pub fn take_longest_gaps(&self, keys: &BTreeSet<String>) -> (Duration, Duration) {
         let (mut theirs, mut others) = (Duration::ZERO, Duration::ZERO);
         for (name, key) in &mut self.seen().keys {
             let longest = std::mem::take(&mut key.longest);
@@ -125,15 +129,15 @@ impl Load {
     }
 
     /// Stops the clients, then reads and checks every key.
-    pub async fn judge(mut self, scene: &Scene) -> anyhow::Result<[Claim; 2]> {
+    pub async fn verify(mut self, scene: &Harness) -> anyhow::Result<[Claim; 2]> {
         self.clients.shutdown().await;
         let mut reader = Client::new(std::mem::take(&mut self.members));
         let mut seen = std::mem::take(&mut *self.seen());
         let names: Vec<String> = seen.keys.keys().cloned().collect();
         for name in &names {
             let read = async || {
-                let answer = reader.ask(&["GET", name]).await?;
-                Ok(Some(answer.integer().unwrap_or_default()))
+                let response = reader.call(&["GET", name]).await?;
+                Ok(Some(response.integer().unwrap_or_default()))
             };
             let found = scene.wait("every key is read", read).await?;
             seen.check(name, found);
@@ -141,56 +145,59 @@ impl Load {
         let (writes, keys) = (seen.writes, seen.keys.len());
         let none_lost = format!("none of {writes} acknowledged writes to {keys} keys is lost");
         Ok([
-            Claim::but(none_lost, &seen.lost),
-            Claim::but("every value read was written", &seen.invented),
+            Claim::unless(none_lost, &seen.lost),
+            Claim::unless("every value read was written", &seen.invented),
         ])
     }
 }
 
 /// The client addresses, as `host:port`.
-pub(super) async fn members(scene: &Scene) -> anyhow::Result<Vec<String>> {
+pub(super) async fn members(scene: &Harness) -> anyhow::Result<Vec<String>> {
     let endpoints = scene.endpoints().await?.into_iter();
     let addresses =
         endpoints.map(|url| url.replace("redis://", "").trim_end_matches('/').to_owned());
     Ok(addresses.collect())
 }
 
-fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
+fn lock(seen: &Mutex<History>) -> MutexGuard<'_, History> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn write(client_number: usize, mut client: Client, seen: Arc<Mutex<Seen>>) {
+async fn write(client_number: usize, mut client: Client, seen: Arc<Mutex<History>>) {
     for number in 1i64.. {
         // The hash tag pins a client to one shard, so an unavailable shard does not block writes to the others.
         let key = format!("{{client-{client_number}}}-{}", number as usize % KEYS);
         lock(&seen)
             .keys
             .entry(key.clone())
-            .or_insert_with(Key::new)
+            .or_insert_with(KeyHistory::new)
             .sent = number;
         // `GET` returns the old value. Otherwise this write would hide the loss of the previous one.
-        let Ok(replaced) = client.ask(&["SET", &key, &number.to_string(), "GET"]).await else {
-            sleep(PAUSE).await;
+        let Ok(replaced) = client
+            .call(&["SET", &key, &number.to_string(), "GET"])
+            .await
+        else {
+            sleep(RETRY_BACKOFF).await;
             continue;
         };
         let mut seen = lock(&seen);
         seen.check(&key, replaced.integer().unwrap_or_default());
         seen.writes += 1;
-        let holder = client.holder(&key).unwrap_or_default();
+        let holder = client.owner(&key).unwrap_or_default();
         if let Some(key) = seen.keys.get_mut(&key) {
             key.acknowledge(number, holder);
         }
     }
 }
 
-impl Key {
+impl KeyHistory {
     fn new() -> Self {
         Self {
             sent: 0,
             acknowledged: 0,
             at: Instant::now(),
             longest: Duration::ZERO,
-            holder: String::new(),
+            owner: String::new(),
         }
     }
 
@@ -198,8 +205,8 @@ impl Key {
         self.acknowledged = number;
         self.longest = self.longest.max(self.at.elapsed());
         self.at = Instant::now();
-        if self.holder != holder {
-            holder.clone_into(&mut self.holder);
+        if self.owner != holder {
+            holder.clone_into(&mut self.owner);
         }
     }
 }

@@ -4,71 +4,71 @@ use std::collections::BTreeMap;
 
 use anyhow::Context;
 
-use super::client::{Answer, Connection};
+use super::client::{Connection, Reply};
 use super::load::{Load, members};
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const SLOTS: usize = 16384;
 /// Slots per character of a bar.
-const SIGN: usize = 256;
+const SLOTS_PER_CHAR: usize = 256;
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let load = Load::start(scene).await?;
     scene.say("keys hash to 16384 slots on three shards; eight clients write continuously");
-    let mut before = Ring::of(scene).await?;
+    let mut before = SlotMap::of(scene).await?;
     before.draw(scene);
     let mut claims = Vec::new();
     // The brief demo only adds one shard.
     for shards in &[4, 5, 3][..if scene.brief { 1 } else { 3 }] {
-        scene.watch(5).await;
+        scene.pause(5).await;
         let writes = load.writes();
-        load.longest(&Default::default());
+        load.take_longest_gaps(&Default::default());
         scene.say(format!("scaling to {shards} shards"));
         scene.scale(*shards).await?;
         scene.wait_ready().await?;
         let count = usize::try_from(*shards)?;
         // The queried member may learn the new slot map slightly later.
         let shared = scene.wait("the slots are rebalanced", async || {
-            let now = Ring::of(scene).await?;
-            let [is_even, _] = now.judge(&before, count);
+            let now = SlotMap::of(scene).await?;
+            let [is_even, _] = now.check(&before, count);
             Ok(is_even.holds.then_some(now))
         });
         let now = shared.await?;
-        let (_, longest) = load.longest(&Default::default());
+        let (_, longest) = load.take_longest_gaps(&Default::default());
         scene.say(format!(
             "{} writes during resharding; no key went more than {:.2} s without one",
             load.writes() - writes,
             longest.as_secs_f64()
         ));
         now.draw(scene);
-        claims.extend(now.judge(&before, count));
+        claims.extend(now.check(&before, count));
         before = now;
     }
-    claims.extend(load.judge(scene).await?);
+    claims.extend(load.verify(scene).await?);
     Ok(claims)
 }
 
 /// The owner of each slot.
-struct Ring(Vec<String>);
+struct SlotMap(Vec<String>);
 
-impl Ring {
-    async fn of(scene: &Scene) -> anyhow::Result<Self> {
+impl SlotMap {
+    async fn of(scene: &Harness) -> anyhow::Result<Self> {
         let members = members(scene).await?;
         let mut connection = Connection::open(members.first().context("a member")?).await?;
         // Each entry is the first slot, the last slot, and the nodes with the primary first.
-        let answer = connection.ask(&["CLUSTER", "SLOTS"]).await?;
+        let response = connection.call(&["CLUSTER", "SLOTS"]).await?;
         let pods = scene.pods();
         let mut slots = vec![String::new(); SLOTS];
-        for range in answer.list() {
+        for range in response.list() {
             let [first, last, primary, ..] = range.list() else {
                 continue;
             };
-            let slot = |end: &Answer| usize::try_from(end.integer()?).ok();
+            let slot = |end: &Reply| usize::try_from(end.integer()?).ok();
             let ends = [first, last].map(slot);
             let [Some(first), Some(last)] = ends else {
                 continue;
             };
-            let address = primary.list().first().and_then(Answer::text);
+            let address = primary.list().first().and_then(Reply::text);
             let pod = pods
                 .iter()
                 .find(|pod| pod["status"]["podIP"].as_str() == address);
@@ -90,17 +90,17 @@ impl Ring {
         sizes
     }
 
-    fn draw(&self, scene: &Scene) {
+    fn draw(&self, scene: &Harness) {
         for (owner, size) in self.sizes() {
             scene.say(format!(
                 "    {owner:<12} {size:>5} {}",
-                "#".repeat(size / SIGN)
+                "#".repeat(size / SLOTS_PER_CHAR)
             ));
         }
     }
 
     /// Checks balance and movement after scaling from `before` to `shards` shards.
-    fn judge(&self, before: &Self, shards: usize) -> [Claim; 2] {
+    fn check(&self, before: &Self, shards: usize) -> [Claim; 2] {
         let sizes = self.sizes();
         let (least, most) = (sizes.values().min(), sizes.values().max());
         let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
@@ -132,17 +132,17 @@ impl Ring {
 mod tests {
     use super::*;
 
-    fn ring(sizes: &[(&str, usize)]) -> Ring {
+    fn ring(sizes: &[(&str, usize)]) -> SlotMap {
         let owned = sizes
             .iter()
             .flat_map(|(owner, size)| vec![(*owner).to_owned(); *size]);
-        Ring(owned.collect())
+        SlotMap(owned.collect())
     }
 
     #[test]
-    fn a_ring_that_is_uneven_or_moved_too_much_is_seen() {
-        let holds = |ring: &Ring, before: &Ring, shards| {
-            let claims = ring.judge(before, shards);
+    fn imbalance_and_excess_movement_are_detected() {
+        let holds = |ring: &SlotMap, before: &SlotMap, shards| {
+            let claims = ring.check(before, shards);
             claims.map(|claim| claim.holds)
         };
         let one = ring(&[("a", SLOTS)]);

@@ -8,14 +8,14 @@ use anyhow::Context;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::client::{Answer, Connection};
+use super::client::{Connection, Reply};
 use super::load::members;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const CLIENTS: usize = 100;
 /// The time to recompute the value, and its TTL, in milliseconds.
-const MAKING: u64 = 300;
-const LIFE: &str = "2000";
+const COMPUTE_MS: u64 = 300;
+const TTL_MS: &str = "2000";
 /// Longer than a recomputation takes, even on a busy machine.
 const LEASE: &str = "20000";
 /// Between two requests of a client.
@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// How clients handle a miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Strategy {
     /// Every client that misses recomputes.
     Plain,
     /// Only the lease holder recomputes, and the others wait.
@@ -32,57 +32,59 @@ enum Way {
     Early,
 }
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     scene.say(
         "100 clients read one value continuously; it has a TTL of 2 s and takes 0.3 s to recompute",
     );
     let address = members(scene).await?.first().context("a member")?.clone();
     let mut claims = Vec::new();
-    for (way, words) in [
+    for (strategy, words) in [
         (
-            Way::Plain,
+            Strategy::Plain,
             "GET and SET: every client that misses recomputes it",
         ),
         (
-            Way::Lease,
+            Strategy::Lease,
             "LEASE and FILL: only one of the clients that miss recomputes it",
         ),
         (
-            Way::Early,
+            Strategy::Early,
             "LEASE ... EARLY: one client recomputes it before it expires",
         ),
     ] {
         scene.say(words);
-        let source = Arc::<Source>::default();
+        let source = Arc::<Backend>::default();
         let mut clients = JoinSet::new();
         for _ in 0..CLIENTS {
             let connection = Connection::open(&address).await?;
-            clients.spawn(want(way, connection, Arc::clone(&source)));
+            clients.spawn(run_client(strategy, connection, Arc::clone(&source)));
         }
-        scene.watch(15).await;
+        scene.pause(15).await;
         // Clients exit only on an error, which fails the demo.
         if let Some(ended) = clients.try_join_next() {
             ended??;
         }
         clients.shutdown().await;
-        let Source {
-            made, at_once_most, ..
+        let Backend {
+            made,
+            max_at_once: at_once_most,
+            ..
         } = &*source;
         let [made, most, served, waited] =
             [made, at_once_most, &source.served, &source.waited].map(|count| count.load(Relaxed));
         scene.say(format!(
             "    {served} requests: {made} recomputations, up to {most} at once; the slowest request took {waited} ms"
         ));
-        let words = match way {
-            Way::Plain => "without a lease, many clients recompute at once",
-            Way::Lease => "with a lease, only one client recomputes at a time",
-            Way::Early => "with early refresh, only one client recomputes at a time",
+        let words = match strategy {
+            Strategy::Plain => "without a lease, many clients recompute at once",
+            Strategy::Lease => "with a lease, only one client recomputes at a time",
+            Strategy::Early => "with early refresh, only one client recomputes at a time",
         };
         let is_alone = made > 0 && most == 1;
-        claims.push(Claim::new(is_alone == (way != Way::Plain), words));
+        claims.push(Claim::new(is_alone == (strategy != Strategy::Plain), words));
         Connection::open(&address)
             .await?
-            .ask(&["DEL", "value"])
+            .call(&["DEL", "value"])
             .await?;
     }
     Ok(claims)
@@ -90,70 +92,74 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
 
 /// The backend that computes the value, with counters of its load.
 #[derive(Default)]
-struct Source {
+struct Backend {
     made: AtomicU64,
     at_once: AtomicU64,
-    at_once_most: AtomicU64,
+    max_at_once: AtomicU64,
     served: AtomicU64,
     /// The slowest request, in milliseconds.
     waited: AtomicU64,
 }
 
-impl Source {
-    async fn make(&self) -> String {
+impl Backend {
+    async fn compute(&self) -> String {
         let at_once = self.at_once.fetch_add(1, Relaxed) + 1;
-        self.at_once_most.fetch_max(at_once, Relaxed);
-        sleep(Duration::from_millis(MAKING)).await;
+        self.max_at_once.fetch_max(at_once, Relaxed);
+        sleep(Duration::from_millis(COMPUTE_MS)).await;
         self.at_once.fetch_sub(1, Relaxed);
         self.made.fetch_add(1, Relaxed).to_string()
     }
 }
 
-async fn want(way: Way, mut cache: Connection, source: Arc<Source>) -> anyhow::Result<()> {
+async fn run_client(
+    strategy: Strategy,
+    mut cache: Connection,
+    source: Arc<Backend>,
+) -> anyhow::Result<()> {
     loop {
-        let begun = Instant::now();
-        while !get(way, &mut cache, &source).await? {
+        let started = Instant::now();
+        while !get(strategy, &mut cache, &source).await? {
             sleep(PAUSE).await;
         }
         source.served.fetch_add(1, Relaxed);
         source
             .waited
-            .fetch_max(begun.elapsed().as_millis() as u64, Relaxed);
+            .fetch_max(started.elapsed().as_millis() as u64, Relaxed);
         sleep(PAUSE).await;
     }
 }
 
 /// Whether the client got the value. `false` means that another client is computing it.
-async fn get(way: Way, cache: &mut Connection, source: &Source) -> anyhow::Result<bool> {
+async fn get(strategy: Strategy, cache: &mut Connection, source: &Backend) -> anyhow::Result<bool> {
     let lease = ["LEASE", "value", LEASE, "EARLY", "1000"];
-    let (found, token) = match way {
-        Way::Plain => (cache.ask(&["GET", "value"]).await?, None),
-        Way::Lease | Way::Early => {
-            let words = if way == Way::Early {
+    let (found, token) = match strategy {
+        Strategy::Plain => (cache.call(&["GET", "value"]).await?, None),
+        Strategy::Lease | Strategy::Early => {
+            let words = if strategy == Strategy::Early {
                 &lease[..]
             } else {
                 &lease[..3]
             };
-            let answer = cache.ask(words).await?;
-            let [found, turn] = answer.list() else {
-                anyhow::bail!("LEASE answered {answer:?}");
+            let response = cache.call(words).await?;
+            let [found, turn] = response.list() else {
+                anyhow::bail!("LEASE answered {response:?}");
             };
             // A negative number is the time left on another client's lease.
             let turn = turn.integer().context("a number")?;
             (found.clone(), (turn > 0).then(|| turn.to_string()))
         }
     };
-    let is_missing = found == Answer::Nothing;
+    let is_missing = found == Reply::Null;
     match token {
         Some(token) => {
-            let made = source.make().await;
+            let made = source.compute().await;
             cache
-                .ask(&["FILL", "value", &token, &made, "PX", LIFE])
+                .call(&["FILL", "value", &token, &made, "PX", TTL_MS])
                 .await?;
         }
-        None if is_missing && way == Way::Plain => {
-            let made = source.make().await;
-            cache.ask(&["SET", "value", &made, "PX", LIFE]).await?;
+        None if is_missing && strategy == Strategy::Plain => {
+            let made = source.compute().await;
+            cache.call(&["SET", "value", &made, "PX", TTL_MS]).await?;
         }
         None => return Ok(!is_missing),
     }

@@ -6,23 +6,23 @@ use anyhow::Result;
 use rustix::process::Signal;
 
 use super::topic::{
-    Leader, PATIENCE, Record, TOPIC, Work, create, pod, read_all, wait, wait_in_sync,
-    wait_succeeded,
+    ClientThread, Leader, REQUEST_TIMEOUT, Record, TOPIC, create, pod, read_all, wait,
+    wait_in_sync, wait_next_leader,
 };
-use crate::commit_log::write::Writer;
-use crate::demo::scene::{Claim, Scene};
+use crate::commit_log::produce::Producer;
+use crate::demo::harness::{Claim, Harness};
 
 const KEYS: u32 = 1000;
 const BATCH: usize = 500;
 /// Changes per round.
 const ROUND: usize = 20_000;
 /// The uncompacted tail is at most one segment, or as large as the compacted part.
-const LEFT: usize = ROUND / 2;
+const MAX_REMAINING: usize = ROUND / 2;
 const SETTINGS: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.bytes", "32768")];
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
     create(scene, 1, &SETTINGS).await?;
     scene.say(format!("a compacted topic keeps the latest value of each of {KEYS} keys; one change in ten is a tombstone"));
     let (mut table, mut claims) = (Table::new(), Vec::new());
@@ -39,7 +39,7 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         if round == 1 || round == rounds {
             claims.push(rebuilt(scene, &table, wait_in_sync(scene).await?).await?);
         }
-        scene.watch(5).await;
+        scene.pause(5).await;
     }
     let leader = wait_in_sync(scene).await?;
     scene.say(format!(
@@ -47,7 +47,7 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         pod(leader)
     ));
     scene.signal(&pod(leader), Signal::TERM)?;
-    claims.push(rebuilt(scene, &table, wait_succeeded(scene, leader).await?).await?);
+    claims.push(rebuilt(scene, &table, wait_next_leader(scene, leader).await?).await?);
     Ok(claims)
 }
 
@@ -67,9 +67,9 @@ fn apply(table: &mut Table, changes: impl IntoIterator<Item = Record>) {
     }
 }
 
-async fn write(scene: &Scene, changes: Vec<Record>) -> Result<()> {
-    let work = Work::start(scene, PATIENCE, move |client| {
-        let mut writer = Writer::open(client, TOPIC)?;
+async fn write(scene: &Harness, changes: Vec<Record>) -> Result<()> {
+    let work = ClientThread::start(scene, REQUEST_TIMEOUT, move |client| {
+        let mut writer = Producer::open(client, TOPIC)?;
         for batch in changes.chunks(BATCH) {
             let entries = batch
                 .iter()
@@ -78,13 +78,13 @@ async fn write(scene: &Scene, changes: Vec<Record>) -> Result<()> {
         }
         Ok(())
     });
-    work.await?.ended().await
+    work.await?.join().await
 }
 
 /// Waits until the log has shrunk, rebuilds the table from it, and compares that with the expected table.
-async fn rebuilt(scene: &Scene, written: &Table, leader: Leader) -> Result<Claim> {
+async fn rebuilt(scene: &Harness, written: &Table, leader: Leader) -> Result<Claim> {
     let log = wait(scene, "the log has shrunk", |client| {
-        Ok(Some(read_all(client)?).filter(|log| log.len() <= LEFT))
+        Ok(Some(read_all(client)?).filter(|log| log.len() <= MAX_REMAINING))
     });
     let log = log.await?;
     let (left, mut table) = (log.len(), Table::new());

@@ -4,8 +4,8 @@ use anyhow::Result;
 use rustix::process::Signal;
 
 use super::load::Load;
-use super::topic::{create, pod, read_all, wait, wait_in_sync, wait_succeeded};
-use crate::demo::scene::{Claim, Scene};
+use super::topic::{create, pod, read_all, wait, wait_in_sync, wait_next_leader};
+use crate::demo::harness::{Claim, Harness};
 
 const FAULTS: [(Signal, &str); 3] = [
     (Signal::KILL, "killed and restarted"),
@@ -16,19 +16,19 @@ const FAULTS: [(Signal, &str); 3] = [
     ),
 ];
 
-pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
     create(scene, 1, &[]).await?;
     scene.say("three brokers replicate a partition; a record is acknowledged when it is on the disks of all in-sync replicas");
     let load = Load::start(scene, 1).await?;
     scene.say("a producer writes increasing numbers, and retries unacknowledged batches");
     for (signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
-        scene.watch(10).await;
+        scene.pause(10).await;
         let leader = wait_in_sync(scene).await?;
         load.wait_written(scene).await?;
         let name = pod(leader);
         scene.say(format!("{name}, the leader, is {words}"));
         scene.signal(&name, *signal)?;
-        let successor = wait_succeeded(scene, leader).await?;
+        let successor = wait_next_leader(scene, leader).await?;
         scene.say(format!(
             "{} leads, in epoch {}",
             pod(successor),
@@ -46,8 +46,8 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         wait_in_sync(scene).await?;
         scene.say(format!("{name} is back in the ISR"));
     }
-    scene.watch(5).await;
-    let written = load.end().await?;
+    scene.pause(5).await;
+    let written = load.stop().await?;
     let read = wait(scene, "all is read", |client| read_all(client).map(Some)).await?;
     let is_there = written
         .iter()

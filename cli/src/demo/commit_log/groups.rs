@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::consumer::{Consumer, Ledger, SESSION_MS, StopSignal};
 use super::load::Load;
-use super::member::{Fate, Ledger, Member, SESSION_MS};
-use super::topic::{Work, create};
-use crate::demo::scene::{Claim, Scene};
+use super::topic::{ClientThread, create};
+use crate::demo::harness::{Claim, Harness};
 
 const PARTITIONS: i32 = 6;
 /// A join blocks until the sessions of dead members expire.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
     create(scene, PARTITIONS, &[]).await?;
     let load = Load::start(scene, PARTITIONS).await?;
     scene.say(format!(
@@ -25,33 +25,33 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
     let ledger = Arc::<Ledger>::default();
     let start = async |name: &'static str| {
         scene.say(format!("{name} joins the group"));
-        let fate = Arc::<Fate>::default();
-        let (own, ledger) = (Arc::clone(&fate), Arc::clone(&ledger));
-        let work = Work::start(scene, PATIENCE, move |client| {
-            Member::new(client).run(name, &own, &ledger)
+        let stop = Arc::<StopSignal>::default();
+        let (own, ledger) = (Arc::clone(&stop), Arc::clone(&ledger));
+        let work = ClientThread::start(scene, REQUEST_TIMEOUT, move |client| {
+            Consumer::new(client).run(name, &own, &ledger)
         });
-        anyhow::Ok((fate, work.await?))
+        anyhow::Ok((stop, work.await?))
     };
     let ada = start("Ada").await?;
-    wait_shared(scene, &ledger, &["Ada"]).await?;
+    wait_rebalanced(scene, &ledger, &["Ada"]).await?;
     let (ben, cleo) = (start("Ben").await?, start("Cleo").await?);
-    wait_shared(scene, &ledger, &["Ada", "Ben", "Cleo"]).await?;
+    wait_rebalanced(scene, &ledger, &["Ada", "Ben", "Cleo"]).await?;
 
     scene.say("Ben leaves the group");
     ben.0.leaves.store(true, Relaxed);
-    ben.1.ended().await?;
-    wait_shared(scene, &ledger, &["Ada", "Cleo"]).await?;
+    ben.1.join().await?;
+    wait_rebalanced(scene, &ledger, &["Ada", "Cleo"]).await?;
 
     cleo.0.dies.store(true, Relaxed);
-    cleo.1.ended().await?;
+    cleo.1.join().await?;
     let orphaned = ledger.entries().orphaned;
     scene.say(format!(
         "Cleo crashes with {orphaned} records read but not committed; her session expires after {} s",
         SESSION_MS / 1000
     ));
-    wait_shared(scene, &ledger, &["Ada"]).await?;
+    wait_rebalanced(scene, &ledger, &["Ada"]).await?;
 
-    let written = load.end().await?;
+    let written = load.stop().await?;
     // Wait only for the last record of each partition: waiting for a skipped one would time out.
     let last = |partition| written.range(..(partition + 1, 0)).next_back();
     let all_read = async || {
@@ -65,10 +65,10 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         .wait("the group has consumed every record", all_read)
         .await?;
     ada.0.leaves.store(true, Relaxed);
-    ada.1.ended().await?;
+    ada.1.join().await?;
 
     let entries = ledger.entries();
-    let is_shared = entries.parts.values().all(|parts| {
+    let is_shared = entries.assignments.values().all(|parts| {
         let mut seen = BTreeSet::new();
         parts.values().flatten().all(|one| seen.insert(one))
     });
@@ -88,16 +88,16 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
             is_shared,
             format!(
                 "no partition had two consumers in any of {} generations",
-                entries.parts.len()
+                entries.assignments.len()
             ),
         ),
     ])
 }
 
 /// Waits until all partitions are assigned to these members, prints the assignment, and lets them consume for a while.
-async fn wait_shared(scene: &Scene, ledger: &Ledger, names: &[&str]) -> Result<()> {
+async fn wait_rebalanced(scene: &Harness, ledger: &Ledger, names: &[&str]) -> Result<()> {
     let shared = scene.wait("the group has rebalanced", async || {
-        let last = ledger.entries().parts.clone().pop_last();
+        let last = ledger.entries().assignments.clone().pop_last();
         Ok(last.filter(|(_, parts)| {
             parts.keys().eq(names) && parts.values().flatten().count() == PARTITIONS as usize
         }))
@@ -108,6 +108,6 @@ async fn wait_shared(scene: &Scene, ledger: &Ledger, names: &[&str]) -> Result<(
         .map(|(name, part)| format!("{name} reads {part:?}"))
         .collect();
     scene.say(format!("generation {generation}: {}", parts.join(", ")));
-    scene.watch(8).await;
+    scene.pause(8).await;
     Ok(())
 }

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use super::topic::{PATIENCE, Record, Spot, TOPIC, Work};
-use crate::commit_log::write::Writer;
-use crate::demo::scene::Scene;
+use super::topic::{ClientThread, REQUEST_TIMEOUT, Record, RecordPosition, TOPIC};
+use crate::commit_log::produce::Producer;
+use crate::demo::harness::Harness;
 
 const BATCH: u64 = 20;
-const REST: Duration = Duration::from_millis(10);
+const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 struct Shared {
@@ -24,30 +24,31 @@ struct Shared {
 /// A running producer.
 pub struct Load {
     shared: Arc<Shared>,
-    work: Work<BTreeMap<Spot, Record>>,
+    work: ClientThread<BTreeMap<RecordPosition, Record>>,
 }
 
 impl Load {
-    pub async fn start(scene: &Scene, partitions: i32) -> Result<Self> {
+    pub async fn start(scene: &Harness, partitions: i32) -> Result<Self> {
         let shared = Arc::<Shared>::default();
-        let told = Arc::clone(&shared);
-        let work = Work::start(scene, PATIENCE, move |client| {
-            let (mut writer, mut written) = (Writer::open(client, TOPIC)?, BTreeMap::new());
+        let state = Arc::clone(&shared);
+        let work = ClientThread::start(scene, REQUEST_TIMEOUT, move |client| {
+            let (mut writer, mut written) = (Producer::open(client, TOPIC)?, BTreeMap::new());
             for partition in (0..partitions).cycle() {
-                if told.is_over.load(Relaxed) {
+                if state.is_over.load(Relaxed) {
                     break;
                 }
-                let numbers = (told.acknowledged.load(Relaxed)..).take(BATCH as usize);
+                let numbers = (state.acknowledged.load(Relaxed)..).take(BATCH as usize);
                 let values: Vec<_> = numbers.map(|one| one.to_string().into_bytes()).collect();
                 let entries: Vec<_> = values.iter().map(|one| (None, Some(&one[..]))).collect();
-                let begun = Instant::now();
+                let started = Instant::now();
                 let first = writer.write(partition as usize, &entries)?;
-                told.longest_ms
-                    .fetch_max(begun.elapsed().as_millis() as u64, Relaxed);
-                told.acknowledged.fetch_add(BATCH, Relaxed);
+                state
+                    .longest_ms
+                    .fetch_max(started.elapsed().as_millis() as u64, Relaxed);
+                state.acknowledged.fetch_add(BATCH, Relaxed);
                 let placed = (first..).zip(values);
                 written.extend(placed.map(|(at, value)| ((partition, at), (None, Some(value)))));
-                std::thread::sleep(REST);
+                std::thread::sleep(BATCH_INTERVAL);
             }
             Ok(written)
         });
@@ -56,7 +57,7 @@ impl Load {
     }
 
     /// Waits for more acknowledgements. Returns the longest batch latency since the last call, in seconds.
-    pub async fn wait_written(&self, scene: &Scene) -> Result<f64> {
+    pub async fn wait_written(&self, scene: &Harness) -> Result<f64> {
         let acknowledged = || self.shared.acknowledged.load(Relaxed);
         let wanted = acknowledged() + 10 * BATCH;
         let more = async || Ok((acknowledged() >= wanted).then_some(()));
@@ -65,8 +66,8 @@ impl Load {
     }
 
     /// Stops the producer, and returns the acknowledged records.
-    pub async fn end(self) -> Result<BTreeMap<Spot, Record>> {
+    pub async fn stop(self) -> Result<BTreeMap<RecordPosition, Record>> {
         self.shared.is_over.store(true, Relaxed);
-        self.work.ended().await
+        self.work.join().await
     }
 }

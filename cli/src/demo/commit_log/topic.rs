@@ -10,58 +10,60 @@ use tokio::sync::oneshot;
 
 use crate::commit_log::client::Client;
 use crate::commit_log::endpoints;
-use crate::commit_log::read::{MOST_UNPACKED, Place, places, read};
-use crate::demo::scene::Scene;
+use crate::commit_log::fetch::{Cursor, MAX_DECOMPRESSED_BYTES, fetch, start_cursors};
+use crate::demo::harness::Harness;
 
 pub const TOPIC: &str = "shown";
 const BROKERS: usize = 3;
 /// A paused broker still accepts connections, so clients need a short timeout.
-pub const PATIENCE: Duration = Duration::from_secs(2);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A partition and an offset in it.
-pub type Spot = (i32, i64);
+pub type RecordPosition = (i32, i64);
 /// Key and value.
 pub type Record = (Option<Vec<u8>>, Option<Vec<u8>>);
 
 /// A client on a detached thread, which does not delay the program's exit.
-pub struct Work<T>(oneshot::Receiver<Result<T>>);
+pub struct ClientThread<T>(oneshot::Receiver<Result<T>>);
 
-impl<T: Send + 'static> Work<T> {
+impl<T: Send + 'static> ClientThread<T> {
     pub async fn start(
-        scene: &Scene,
-        patience: Duration,
+        scene: &Harness,
+        timeout: Duration,
         work: impl FnOnce(&mut Client) -> Result<T> + Send + 'static,
     ) -> Result<Self> {
         let addresses = endpoints(&scene.resource().await?)?;
         let (done, result) = oneshot::channel();
         std::thread::spawn(move || {
-            let _ = done.send(work(&mut Client::new(addresses, None).waiting(patience)));
+            let _ = done.send(work(
+                &mut Client::new(addresses, None).with_timeout(timeout),
+            ));
         });
         Ok(Self(result))
     }
 
-    pub async fn ended(self) -> Result<T> {
+    pub async fn join(self) -> Result<T> {
         self.0.await.context("a client panicked")?
     }
 }
 
 /// Polls the brokers until the closure returns a value.
 pub async fn wait<T: Send + 'static>(
-    scene: &Scene,
+    scene: &Harness,
     what: &str,
     ask: impl Fn(&mut Client) -> Result<Option<T>> + Clone + Send + 'static,
 ) -> Result<T> {
     let asked = async || {
-        Work::start(scene, PATIENCE, ask.clone())
+        ClientThread::start(scene, REQUEST_TIMEOUT, ask.clone())
             .await?
-            .ended()
+            .join()
             .await
     };
     scene.wait(what, asked).await
 }
 
 /// Creates the topic with these settings.
-pub async fn create(scene: &Scene, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
+pub async fn create(scene: &Harness, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
     let settings = settings.iter().map(|(name, value)| ConfigEntry {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -77,7 +79,7 @@ pub async fn create(scene: &Scene, partitions: i32, settings: &[(&str, &str)]) -
         ..CreateTopicsRequest::default()
     };
     let create = move |client: &mut Client| {
-        let made = client.ask_any(5, &request)?.topics.pop();
+        let made = client.request_any(5, &request)?.topics.pop();
         let error = made.context("the response contains no topic")?.error;
         let is_there = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&error);
         ensure!(is_there, "{error}");
@@ -103,8 +105,8 @@ pub struct Leader {
     pub epoch: i32,
 }
 
-async fn wait_led(
-    scene: &Scene,
+async fn wait_for_leader(
+    scene: &Harness,
     what: &str,
     is_so: impl Fn(&MetadataPartition) -> bool + Clone + Send + 'static,
 ) -> Result<Leader> {
@@ -117,15 +119,15 @@ async fn wait_led(
 }
 
 /// Waits until all brokers are in the first partition's ISR.
-pub async fn wait_in_sync(scene: &Scene) -> Result<Leader> {
+pub async fn wait_in_sync(scene: &Harness) -> Result<Leader> {
     let have_all = |first: &MetadataPartition| first.isr.len() == BROKERS;
-    wait_led(scene, "all replicas are in sync", have_all).await
+    wait_for_leader(scene, "all replicas are in sync", have_all).await
 }
 
 /// Waits for a later leader epoch. A broker that restarts before its session expires may be the leader again.
-pub async fn wait_succeeded(scene: &Scene, old: Leader) -> Result<Leader> {
+pub async fn wait_next_leader(scene: &Harness, old: Leader) -> Result<Leader> {
     let is_later = move |first: &MetadataPartition| first.leader_epoch > old.epoch;
-    wait_led(scene, "a new leader is elected", is_later).await
+    wait_for_leader(scene, "a new leader is elected", is_later).await
 }
 
 /// The leader's pod name.
@@ -134,19 +136,22 @@ pub fn pod(leader: Leader) -> String {
 }
 
 /// A cursor at the start of each partition.
-pub fn beginnings(client: &mut Client) -> Result<Vec<Place>> {
+pub fn beginnings(client: &mut Client) -> Result<Vec<Cursor>> {
     let topics = described(client)?;
-    places(client, &topics)
+    start_cursors(client, &topics)
 }
 
 /// Fetches the next records of these partitions, with a short wait.
-pub fn read_on(client: &mut Client, places: &mut [Place]) -> Result<BTreeMap<Spot, Record>> {
+pub fn read_next(
+    client: &mut Client,
+    cursors: &mut [Cursor],
+) -> Result<BTreeMap<RecordPosition, Record>> {
     let mut records = BTreeMap::new();
-    read(client, places, 50, |place, batch| {
-        let is_read = batch.for_each_record(MOST_UNPACKED, |record, _| {
-            if record.offset >= place.next {
+    fetch(client, cursors, 50, |cursor, batch| {
+        let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+            if record.offset >= cursor.next {
                 let owned = |part: Option<&[u8]>| part.map(<[u8]>::to_vec);
-                let spot = (place.index, record.offset);
+                let spot = (cursor.index, record.offset);
                 records.insert(spot, (owned(record.key), owned(record.value)));
             }
         });
@@ -157,10 +162,10 @@ pub fn read_on(client: &mut Client, places: &mut [Place]) -> Result<BTreeMap<Spo
 }
 
 /// Reads the whole topic.
-pub fn read_all(client: &mut Client) -> Result<BTreeMap<Spot, Record>> {
-    let (mut places, mut records) = (beginnings(client)?, BTreeMap::new());
-    while places.iter().any(|place| place.next < place.end) {
-        records.extend(read_on(client, &mut places)?);
+pub fn read_all(client: &mut Client) -> Result<BTreeMap<RecordPosition, Record>> {
+    let (mut cursors, mut records) = (beginnings(client)?, BTreeMap::new());
+    while cursors.iter().any(|cursor| cursor.next < cursor.end) {
+        records.extend(read_next(client, &mut cursors)?);
     }
     Ok(records)
 }

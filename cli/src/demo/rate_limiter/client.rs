@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Longer than any response from a healthy member takes.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Posts a JSON document to a member, and returns the JSON response.
 pub(super) async fn post(member: &str, path: &str, document: &Value) -> anyhow::Result<Value> {
@@ -20,14 +20,16 @@ pub(super) async fn post(member: &str, path: &str, document: &Value) -> anyhow::
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(request.as_bytes()).await?;
-        let mut said = String::new();
-        stream.read_to_string(&mut said).await?;
-        anyhow::Ok(said)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        anyhow::Ok(response)
     };
-    let said = timeout(PATIENCE, asked).await??;
-    let document = said.split_once("\r\n\r\n").map(|(_, document)| document);
+    let response = timeout(REQUEST_TIMEOUT, asked).await??;
+    let document = response
+        .split_once("\r\n\r\n")
+        .map(|(_, document)| document);
     serde_json::from_str(document.unwrap_or_default())
-        .with_context(|| format!("invalid response: {said:?}"))
+        .with_context(|| format!("invalid response: {response:?}"))
 }
 
 /// Checks each descriptor `requests` times, and returns how many checks were allowed for each.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::cluster;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const LIMIT: usize = 600;
 /// Requests that a member gets at once.
@@ -15,7 +15,7 @@ const AT_ONCE: usize = 20;
 /// After this long without an allowed request the limit is exhausted: unused leases have been returned by then.
 const QUIET: Duration = Duration::from_millis(1500);
 
-const WAYS: [(&str, &str); 3] = [
+const SHARING_MODES: [(&str, &str); 3] = [
     ("Owner", "one member decides, and the others forward to it"),
     ("Lease", "the owner leases quota to the others in advance"),
     (
@@ -25,24 +25,24 @@ const WAYS: [(&str, &str); 3] = [
 ];
 
 pub(super) fn resource() -> Value {
-    let rule = |way: &str| {
+    let rule = |mode: &str| {
         json!({
-            "name": way, "by": [way], "limit": LIMIT, "unit": "Hour", "algorithm": "SlidingLog",
-            "sharing": way, "onPartition": "Deny",
+            "name": mode, "by": [mode], "limit": LIMIT, "unit": "Hour", "algorithm": "SlidingLog",
+            "sharing": mode, "onPartition": "Deny",
         })
     };
-    cluster(json!(WAYS.map(|(way, _)| rule(way))))
+    cluster(json!(SHARING_MODES.map(|(mode, _)| rule(mode))))
 }
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
     scene.say(format!(
         "the limit is {LIMIT} requests an hour; three members receive more than that concurrently"
     ));
     let mut claims = Vec::new();
-    for (way, words) in WAYS {
-        scene.say(format!("{way}: {words}"));
+    for (mode, words) in SHARING_MODES {
+        scene.say(format!("{mode}: {words}"));
         let descriptor = [json!({ way: "everybody" })];
         let (mut sums, mut last) = ([0; 3], Instant::now());
         while last.elapsed() < QUIET {
@@ -59,7 +59,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             "    {} + {} + {} = {total}",
             sums[0], sums[1], sums[2]
         ));
-        claims.push(match way {
+        claims.push(match mode {
             "Owner" => Claim::new(total == LIMIT, "with an owner, exactly the limit was allowed"),
             "Lease" => Claim::new(total <= LIMIT, "with leases, at most the limit was allowed"),
             _ => Claim::new(
@@ -70,7 +70,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
                 ),
             ),
         });
-        scene.watch(5).await;
+        scene.pause(5).await;
     }
     Ok(claims)
 }

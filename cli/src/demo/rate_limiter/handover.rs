@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::cluster;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const LIMIT: usize = 40;
 const USERS: usize = 30;
@@ -17,7 +17,7 @@ pub(super) fn resource() -> Value {
     }]))
 }
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
     let users: Vec<_> = (0..USERS)
@@ -57,7 +57,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         back.await?;
         scene.wait_ready().await?;
         scene.say(format!("{name} is back, with its counters"));
-        scene.watch(5).await;
+        scene.pause(5).await;
     }
     // Use up the remaining quota.
     for _ in 0..3 {

@@ -8,38 +8,38 @@ use serde_json::{Value, json};
 
 use super::client::{allowed, post};
 use super::spec::cluster;
-use crate::demo::scene::{Claim, Scene};
+use crate::demo::harness::{Claim, Harness};
 
 const LIMIT: usize = 30;
 const USERS: usize = 20;
-const ANSWERS: [(&str, &str); 3] = [
+const POLICIES: [(&str, &str); 3] = [
     ("Local", "its share of the limit is allowed"),
     ("Deny", "nothing is allowed"),
     ("Allow", "everything is allowed"),
 ];
 
 pub(super) fn resource() -> Value {
-    let rule = |answer: &str| {
+    let rule = |policy: &str| {
         json!({
-            "name": answer, "by": [answer], "limit": LIMIT, "unit": "Hour", "algorithm": "SlidingLog",
-            "onPartition": answer,
+            "name": policy, "by": [policy], "limit": LIMIT, "unit": "Hour", "algorithm": "SlidingLog",
+            "onPartition": policy,
         })
     };
-    cluster(json!(ANSWERS.map(|(answer, _)| rule(answer))))
+    cluster(json!(POLICIES.map(|(policy, _)| rule(policy))))
 }
 
-fn users(answer: &str) -> Vec<Value> {
+fn users(policy: &str) -> Vec<Value> {
     let users = (0..USERS).map(|user| json!({ answer: format!("u{user}") }));
     users.collect()
 }
 
 /// Whether a member decides all descriptors without the others (`alone`), or none of them.
 async fn is_alone(member: &str, alone: bool) -> anyhow::Result<Option<()>> {
-    for (answer, _) in ANSWERS {
-        for user in users(answer) {
-            let said = post(member, "/api/v1/explain", &json!({ "descriptor": user })).await?;
-            let said = &said["rules"][0];
-            let has_owner = said["onPartition"].is_null() || !said["inDoubtMs"].is_null();
+    for (policy, _) in POLICIES {
+        for user in users(policy) {
+            let printed = post(member, "/api/v1/explain", &json!({ "descriptor": user })).await?;
+            let printed = &printed["rules"][0];
+            let has_owner = printed["onPartition"].is_null() || !printed["inDoubtMs"].is_null();
             if has_owner == alone {
                 return Ok(None);
             }
@@ -54,7 +54,7 @@ fn address(url: &str) -> anyhow::Result<IpAddr> {
     Ok(host.parse()?)
 }
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
     let addresses = members.iter().map(|url| address(url));
@@ -62,7 +62,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     scene.say(format!(
         "each of {USERS} users may send {LIMIT} requests an hour"
     ));
-    scene.watch(5).await;
+    scene.pause(5).await;
     let cut = NetworkPartition::between(addresses[0], &addresses[1..])?;
     scene.say(format!(
         "{} is partitioned from the other members",
@@ -74,9 +74,9 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         })
         .await?;
     let mut claims = Vec::new();
-    for (answer, words) in ANSWERS {
-        let each = allowed(&members[0], &users(answer), LIMIT).await?;
-        let expected = match answer {
+    for (policy, words) in POLICIES {
+        let each = allowed(&members[0], &users(policy), LIMIT).await?;
+        let expected = match policy {
             "Local" => LIMIT / 3,
             "Deny" => 0,
             _ => LIMIT,
@@ -84,12 +84,12 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let (least, most) = (each.iter().min(), each.iter().max());
         let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
         scene.say(format!(
-            "    onPartition: {answer}: {least} to {most} of {LIMIT} allowed per user"
+            "    onPartition: {policy}: {least} to {most} of {LIMIT} allowed per user"
         ));
         let holds = (least, most) == (expected, expected);
         claims.push(Claim::new(
             holds,
-            format!("partitioned, with {answer}: {words}"),
+            format!("partitioned, with {policy}: {words}"),
         ));
     }
     scene
@@ -108,7 +108,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         both.iter().all(|both| *both <= LIMIT),
         format!("the majority enforces the full limit; with Deny it rejects the {refused} users that the partitioned member owned"),
     ));
-    scene.watch(10).await;
+    scene.pause(10).await;
     cut.heal()?;
     scene.say("the partition is healed");
     scene

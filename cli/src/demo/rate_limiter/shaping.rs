@@ -8,35 +8,35 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::client::post;
-use super::spec::alone;
-use crate::demo::scene::{Claim, Scene};
+use super::spec::standalone;
+use crate::demo::harness::{Claim, Harness};
 
-const A_SECOND: u32 = 20;
-const AT_ONCE: u32 = 40;
+const RATE_PER_SECOND: u32 = 20;
+const BURST: u32 = 40;
 
 pub(super) fn resource() -> Value {
-    alone(json!([{
-        "name": "even", "limit": A_SECOND, "unit": "Second", "burst": AT_ONCE, "algorithm": "LeakyBucket",
+    standalone(json!([{
+        "name": "even", "limit": RATE_PER_SECOND, "unit": "Second", "burst": BURST, "algorithm": "LeakyBucket",
     }]))
 }
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     let member = members.first().context("a member")?;
     let mut claims = Vec::new();
     for burst in 1..=if scene.brief { 1 } else { 4 } {
         scene.say(format!(
-            "burst {burst}: {AT_ONCE} requests arrive at once; the rate is {A_SECOND} per second"
+            "burst {burst}: {BURST} requests arrive at once; the rate is {RATE_PER_SECOND} per second"
         ));
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut going = JoinSet::new();
-        for _ in 0..AT_ONCE {
-            let answer = post(member, "/api/v1/check", &json!({})).await?;
-            let delay = answer["delayMs"].as_u64().unwrap_or(0);
-            let is_allowed = answer["allowed"] == true;
+        for _ in 0..BURST {
+            let response = post(member, "/api/v1/check", &json!({})).await?;
+            let delay = response["delayMs"].as_u64().unwrap_or(0);
+            let is_allowed = response["allowed"] == true;
             going.spawn(async move {
                 sleep(Duration::from_millis(delay)).await;
-                (begun.elapsed(), is_allowed)
+                (started.elapsed(), is_allowed)
             });
         }
         let mut gone = going.join_all().await;
@@ -44,7 +44,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         draw(scene, &gone);
         let allowed = gone.iter().filter(|(_, is_allowed)| *is_allowed).count();
         // This holds on a slow machine too: no request may proceed before its turn.
-        let turns = (0..AT_ONCE).map(|turn| Duration::from_secs(1) * turn / A_SECOND);
+        let turns = (0..BURST).map(|turn| Duration::from_secs(1) * turn / RATE_PER_SECOND);
         let early = gone
             .iter()
             .zip(turns)
@@ -54,7 +54,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             allowed == gone.len() && early == 0,
             format!("burst {burst}: {allowed} allowed, {early} of them before their turn"),
         ));
-        scene.watch(10).await;
+        scene.pause(10).await;
         // Let the queue drain, so that the next burst behaves like the first.
         sleep(Duration::from_millis(100)).await;
     }
@@ -62,7 +62,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
 }
 
 /// Draws how many requests proceeded in each 250 ms.
-fn draw(scene: &Scene, gone: &[(Duration, bool)]) {
+fn draw(scene: &Harness, gone: &[(Duration, bool)]) {
     let quarter = |at: &Duration| at.as_millis() / 250;
     for number in 0..=gone.last().map_or(0, |(at, _)| quarter(at)) {
         let count = gone.iter().filter(|(at, _)| quarter(at) == number).count();

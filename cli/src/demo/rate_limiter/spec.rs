@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 /// One member with these rules.
-pub(super) fn alone(rules: Value) -> Value {
+pub(super) fn standalone(rules: Value) -> Value {
     resource(json!({ "rules": rules }))
 }
 

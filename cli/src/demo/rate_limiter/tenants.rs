@@ -4,17 +4,17 @@ use anyhow::Context;
 use serde_json::{Value, json};
 
 use super::client::allowed;
-use super::spec::alone;
-use crate::demo::scene::{Claim, Scene};
+use super::spec::standalone;
+use crate::demo::harness::{Claim, Harness};
 
-const OF_TENANT: usize = 300;
-const OF_USER: usize = 100;
+const TENANT_LIMIT: usize = 300;
+const USER_LIMIT: usize = 100;
 const USERS: usize = 10;
 
 pub(super) fn resource() -> Value {
-    alone(json!([
-        { "name": "tenant", "by": ["tenant"], "limit": OF_TENANT, "unit": "Hour", "algorithm": "SlidingLog" },
-        { "name": "user", "by": ["tenant", "user"], "limit": OF_USER, "unit": "Hour", "algorithm": "SlidingLog" },
+    standalone(json!([
+        { "name": "tenant", "by": ["tenant"], "limit": TENANT_LIMIT, "unit": "Hour", "algorithm": "SlidingLog" },
+        { "name": "user", "by": ["tenant", "user"], "limit": USER_LIMIT, "unit": "Hour", "algorithm": "SlidingLog" },
         {
             "name": "partner", "when": [{ "key": "tenant", "value": "partner" }], "by": ["tenant"],
             "mode": "Unlimited", "replaces": ["tenant", "user"],
@@ -22,11 +22,11 @@ pub(super) fn resource() -> Value {
     ]))
 }
 
-pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
+pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     let member = members.first().context("a member")?;
     scene.say(format!(
-        "each tenant may send {OF_TENANT} requests an hour, and each of its users {OF_USER}; a partner has no limit"
+        "each tenant may send {TENANT_LIMIT} requests an hour, and each of its users {USER_LIMIT}; a partner has no limit"
     ));
     let users = |tenant: &str| -> Vec<Value> {
         let users = (0..USERS).map(|user| json!({ "tenant": tenant, "user": format!("u{user}") }));
@@ -37,8 +37,8 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     // In each round the noisy tenant exceeds its limit, and each user of the quiet tenant sends one request.
     for round in 1..=5 {
         // The first user starts early, and reaches the per-user limit.
-        let first = allowed(member, &loud[..1], OF_USER / 2).await?;
-        let all = allowed(member, &loud, OF_USER / 2).await?;
+        let first = allowed(member, &loud[..1], USER_LIMIT / 2).await?;
+        let all = allowed(member, &loud, USER_LIMIT / 2).await?;
         of_loud[0] += first[0];
         of_loud
             .iter_mut()
@@ -46,7 +46,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             .for_each(|(sum, more)| *sum += more);
         let more: usize = allowed(member, &quiet, 1).await?.iter().sum();
         of_quiet += more;
-        of_partner += allowed(member, &partner, OF_USER / 2)
+        of_partner += allowed(member, &partner, USER_LIMIT / 2)
             .await?
             .iter()
             .sum::<usize>();
@@ -54,22 +54,22 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         scene.say(format!(
             "    round {round}: the noisy tenant has used {total}; {more} of the quiet tenant's {USERS} requests were allowed"
         ));
-        scene.watch(5).await;
+        scene.pause(5).await;
     }
     let total: usize = of_loud.iter().sum();
     let most = of_loud.iter().max().copied().unwrap_or(0);
     Ok(vec![
         Claim::new(
-            total == OF_TENANT,
+            total == TENANT_LIMIT,
             format!("the noisy tenant was allowed {total} requests, which is its limit"),
         ),
         Claim::new(
-            most <= OF_USER,
-            format!("none of its users exceeded {OF_USER}; the maximum was {most}"),
+            most <= USER_LIMIT,
+            format!("none of its users exceeded {USER_LIMIT}; the maximum was {most}"),
         ),
         Claim::new(of_quiet == 5 * USERS, "the quiet tenant was never denied"),
         Claim::new(
-            of_partner == 5 * USERS * OF_USER / 2,
+            of_partner == 5 * USERS * USER_LIMIT / 2,
             "the partner, which sent the most, was never denied",
         ),
     ])

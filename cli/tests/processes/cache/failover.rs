@@ -5,14 +5,14 @@ use quorate_world::{Expect, Member, signal};
 use rustix::process::Signal;
 
 use super::{Cache, DEADLINE, KIND};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 /// The number of keys that redis-cli writes and reads.
 const KEYS: u32 = 3000;
 
 #[test]
-fn killed_primaries_are_succeeded_and_nothing_acknowledged_is_lost() -> Result<()> {
-    let _turn = turn();
+fn killed_primaries_fail_over_without_losing_acknowledged_writes() -> Result<()> {
+    let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     redis_cli_finds_every_key(&cache, &endpoint)?;
@@ -21,11 +21,11 @@ fn killed_primaries_are_succeeded_and_nothing_acknowledged_is_lost() -> Result<(
         let Member { name, pid, .. } = primary(&cache, shard)?;
         load.window(&format!("primary {name} killed"), Expect::Service, || {
             signal(pid, Signal::KILL)?;
-            wait_succeeded(&cache, shard, &name)?;
+            wait_failover(&cache, shard, &name)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)
         })?;
     }
-    cache.judge(load)
+    cache.verify(load)
 }
 
 /// redis-cli follows redirects to every key, and `--cluster check` passes.
@@ -49,7 +49,7 @@ fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn wait_succeeded(cache: &Cache, shard: u32, name: &str) -> Result<()> {
+pub(super) fn wait_failover(cache: &Cache, shard: u32, name: &str) -> Result<()> {
     cache.up.wait("a replica is promoted", DEADLINE, || {
         Ok(primaries(cache, shard)?
             .iter()

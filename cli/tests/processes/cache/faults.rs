@@ -5,9 +5,9 @@ use quorate_world::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::failover::{primary, wait_succeeded};
+use super::failover::{primary, wait_failover};
 use super::{Cache, DEADLINE, KIND, manifest};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 
@@ -17,50 +17,50 @@ fn spec(acknowledge: &str) -> Value {
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn what_replicas_acknowledged_outlives_a_pause_a_cut_and_an_upgrade() -> Result<()> {
-    let _turn = turn();
+fn replica_acknowledged_writes_survive_a_pause_a_partition_and_an_upgrade() -> Result<()> {
+    let _lock = lock_machine();
     let cache = Cache::of(&spec("Replica"), tempfile::tempdir()?)?;
     let load = cache.load()?;
     let stopped = primary(&cache, 0)?;
     load.window("primary stopped", Expect::Service, || {
         signal(stopped.pid, Signal::STOP)?;
         let served =
-            wait_succeeded(&cache, 0, &stopped.name).and_then(|()| load.wait_served_during_fault());
+            wait_failover(&cache, 0, &stopped.name).and_then(|()| load.wait_served_during_fault());
         signal(stopped.pid, Signal::CONT)?;
         served?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
     })?;
-    cut_off(&cache, &load)?;
+    partition_primary(&cache, &load)?;
     upgrade(&cache, &load, spec("Replica"))?;
-    cache.judge(load)
+    cache.verify(load)
 }
 
 /// Also shows that the checker detects lost writes.
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn what_a_primary_acknowledged_outlives_an_upgrade_and_not_a_cut() -> Result<()> {
-    let _turn = turn();
+fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Result<()> {
+    let _lock = lock_machine();
     let cache = Cache::of(&spec("Primary"), tempfile::tempdir()?)?;
     let load = cache.load()?;
     upgrade(&cache, &load, spec("Primary"))?;
-    cache.judge(load)?;
+    cache.verify(load)?;
 
-    ensure!(ask(&cache, "flushall\nset kept 1\nwait 2 0")? == "OK\nOK\n2\n");
+    ensure!(redis_cli(&cache, "flushall\nset kept 1\nwait 2 0")? == "OK\nOK\n2\n");
     let load = cache.load()?;
-    cut_off(&cache, &load)?;
-    let verdict = cache.judge(load).err().context("nothing was lost")?;
+    partition_primary(&cache, &load)?;
+    let verdict = cache.verify(load).err().context("nothing was lost")?;
     let verdict: Value = serde_json::from_str(&verdict.to_string()).context(verdict)?;
     let lost = verdict["lost"].as_array().map_or(0, Vec::len);
     ensure!(lost > 0 && verdict["invented"] == json!([]), "{verdict}");
     println!("cache: {lost} keys lost writes that no replica had");
-    ensure!(ask(&cache, "get kept")? == "1\n");
+    ensure!(redis_cli(&cache, "get kept")? == "1\n");
     Ok(())
 }
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn a_cache_serves_on_full_disks_and_begins_empty_after_a_loss_of_power() -> Result<()> {
-    let _turn = turn();
+fn a_cache_serves_on_full_disks_and_starts_empty_after_power_loss() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let cache = Cache::of(&spec("Replica"), folder)?;
@@ -74,35 +74,35 @@ fn a_cache_serves_on_full_disks_and_begins_empty_after_a_loss_of_power() -> Resu
         signal(killed[0].pid, Signal::KILL)?;
         cache.up.wait_restarted(&killed, DEADLINE)?;
         disk.set_capacity(CAPACITY_BYTES);
-        wait_succeeded(&cache, 0, &killed[0].name)?;
+        wait_failover(&cache, 0, &killed[0].name)?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
     })?;
-    cache.judge(load)?;
+    cache.verify(load)?;
 
     let load = cache.load()?;
     for crash in [Crash::Lose, Crash::Tear(7)] {
         cache.up.wait("a write", DEADLINE, || {
-            Ok(ask(&cache, "set before 1")? == "OK\n")
+            Ok(redis_cli(&cache, "set before 1")? == "OK\n")
         })?;
         load.window(&format!("power lost ({crash:?})"), Expect::Outage, || {
             cache.up.lose_power(&disk, crash, DEADLINE)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)
         })?;
         cache.up.wait("it is gone", DEADLINE, || {
-            Ok(ask(&cache, "exists before")? == "0\n")
+            Ok(redis_cli(&cache, "exists before")? == "0\n")
         })?;
     }
     Ok(())
 }
 
 /// Partitions the primary from the other members. Clients still reach it.
-fn cut_off(cache: &Cache, load: &Load) -> Result<()> {
+fn partition_primary(cache: &Cache, load: &Load) -> Result<()> {
     let old = primary(cache, 0)?;
     let all = cache.up.members()?.into_iter().map(|member| member.address);
     let others: Vec<_> = all.filter(|address| *address != old.address).collect();
     load.window("primary cut off", Expect::Service, || {
         let cut = NetworkPartition::between(old.address, &others)?;
-        wait_succeeded(cache, 0, &old.name)?;
+        wait_failover(cache, 0, &old.name)?;
         load.wait_served_during_fault()?;
         cut.heal()?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
@@ -122,13 +122,13 @@ fn upgrade(cache: &Cache, load: &Load, mut spec: Value) -> Result<()> {
         cache.up.wait_ready(KIND, "demo", DEADLINE)
     })?;
     cache.up.wait("the TTL jitter applies", DEADLINE, || {
-        let said = ask(cache, "set life 1 ex 10000\nttl life")?;
-        Ok((4900..9000).contains(&said.trim_start_matches("OK").trim().parse::<u32>()?))
+        let printed = redis_cli(cache, "set life 1 ex 10000\nttl life")?;
+        Ok((4900..9000).contains(&printed.trim_start_matches("OK").trim().parse::<u32>()?))
     })
 }
 
 /// Sends these commands to the primary, and returns the replies.
-fn ask(cache: &Cache, lines: &str) -> Result<String> {
+fn redis_cli(cache: &Cache, lines: &str) -> Result<String> {
     let host = primary(cache, 0)?.address;
     cache.paste(&[&format!("echo '{lines}' | timeout 60 redis-cli -h {host}")])
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::failover::primary;
 use super::{Cache, DEADLINE, KIND, manifest};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
     cache.paste(&[&format!("redis-cli -h {} {command}", member.address)])
@@ -16,7 +16,7 @@ fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
 #[test]
 #[ignore = "it takes half a minute: make soak PART=processes"]
 fn a_stopped_replica_is_reported_as_failed_and_blocks_the_restart_of_its_primary() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;
     // An upgrade starts with the highest ordinal: make that member a primary.
     let find = |name: &str| {

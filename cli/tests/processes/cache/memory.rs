@@ -10,19 +10,19 @@ use quorate_world::is_soak;
 use serde_json::json;
 
 use super::{Cache, KIND};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 /// A small budget is the hard case: the program is a large part of it, and the 10 % margin is small.
 const MEGABYTES: u64 = 64;
 /// A member may exceed its budget by 10 %.
-const MOST_PERCENT: u64 = 110;
+const MAX_PERCENT: u64 = 110;
 /// The bytes written, and the connections opened, per round.
 const ROUND: usize = 8 << 20;
 const CONNECTIONS: usize = 500;
 /// Enough rounds to write more than the budget.
 const ROUNDS: usize = 14;
 /// The duration in a soak run.
-const LONG: Duration = Duration::from_mins(30);
+const SOAK_DURATION: Duration = Duration::from_mins(30);
 /// The size of a pipelined batch, unless one value is larger.
 const BATCH: usize = 256 << 10;
 
@@ -68,10 +68,10 @@ const LOADS: [(&str, Round); 7] = [
     ("long replies", |address, _, _| {
         let mut client = Client::open(address)?;
         client.set([1024; ROUND / 1024])?;
-        ensure!(client.ask("SETRANGE a 99999 v")? == ":100000");
+        ensure!(client.call("SETRANGE a 99999 v")? == ":100000");
         // Keep the key hot, so that it is not evicted.
-        client.ask("TOUCH a a a")?;
-        client.ask(&format!("MGET{}", " a".repeat(150)))?;
+        client.call("TOUCH a a a")?;
+        client.call(&format!("MGET{}", " a".repeat(150)))?;
         let length = 150 * ("$100000\r\n\r\n".len() as u64 + 100_000);
         let read = std::io::copy(&mut client.0.take(length), &mut std::io::sink())?;
         ensure!(read == length);
@@ -108,7 +108,7 @@ impl Client {
     }
 
     /// The first line of the reply.
-    fn ask(&mut self, request: &str) -> Result<String> {
+    fn call(&mut self, request: &str) -> Result<String> {
         self.0
             .get_mut()
             .write_all(format!("{request}\r\n").as_bytes())?;
@@ -141,25 +141,25 @@ impl Client {
         self.0.get_mut().write_all(request)?;
         request.clear();
         for _ in 0..std::mem::take(sent) {
-            let answer = self.line()?;
+            let reply = self.line()?;
             // An OOM error is allowed.
-            let is_known = answer == "+OK" || answer.starts_with("-OOM");
-            ensure!(is_known, "{answer:?}");
+            let is_known = reply == "+OK" || reply.starts_with("-OOM");
+            ensure!(is_known, "{reply:?}");
         }
         Ok(())
     }
 }
 
 #[test]
-fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
-    let _turn = turn();
+fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
+    let _lock = lock_machine();
     let spec = json!({ "shards": LOADS.len(), "memory": format!("{MEGABYTES}Mi") });
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let (members, endpoints) = (cache.up.members()?, cache.up.endpoints(KIND, "demo")?);
     ensure!(members.len() == LOADS.len() && endpoints.len() == LOADS.len());
-    let begun = Instant::now();
+    let started = Instant::now();
     let is_over = |round: usize| match is_soak() {
-        true => begun.elapsed() >= LONG,
+        true => started.elapsed() >= SOAK_DURATION,
         false => round >= ROUNDS,
     };
     let run = |address: &str, round: Round| -> Result<()> {
@@ -177,9 +177,9 @@ fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
         for (member, words, load) in loads.collect::<Vec<_>>() {
             let ended = load.join();
             ended.ok().context("a panic")?.context(words)?;
-            let most = most_megabytes(member.pid)?;
-            println!("cache: {words}: {most} MB at most, of {MEGABYTES}");
-            ensure!(most * 100 <= MEGABYTES * MOST_PERCENT, "{words}: {most} MB");
+            let peak = peak_megabytes(member.pid)?;
+            println!("cache: {words}: {peak} MB at most, of {MEGABYTES}");
+            ensure!(peak * 100 <= MEGABYTES * MAX_PERCENT, "{words}: {peak} MB");
         }
         Ok(())
     })
@@ -187,27 +187,27 @@ fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
 
 #[test]
 #[ignore = "it moves gigabytes: make soak PART=processes"]
-fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
+fn the_replication_backlog_counts_against_the_memory_budget() -> Result<()> {
     // The clients have more in flight than a quarter of the small budget.
     const MEGABYTES: u64 = 384;
-    let _turn = turn();
+    let _lock = lock_machine();
     let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": format!("{MEGABYTES}Mi") });
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let host = super::failover::primary(&cache, 0)?.address;
     for load in ["-d 4000 -n 150000 -P 1000", "-d 1000000 -n 600"] {
         let load =
             format!("timeout 120 redis-benchmark -h {host} -t set -r 10000000 -c 20 --csv {load}");
-        let said = cache.paste(&[&load])?;
-        ensure!(said.contains("\"SET\""), "{said}");
+        let printed = cache.paste(&[&load])?;
+        ensure!(printed.contains("\"SET\""), "{printed}");
     }
     let mut client = Client::open(&format!("{host}:6379"))?;
-    ensure!(client.ask("SETRANGE {tag}a 999999 v")? == ":1000000");
-    client.ask("TOUCH {tag}a {tag}a")?;
-    client.ask("MULTI")?;
+    ensure!(client.call("SETRANGE {tag}a 999999 v")? == ":1000000");
+    client.call("TOUCH {tag}a {tag}a")?;
+    client.call("MULTI")?;
     for _ in 0..500 {
-        client.ask("COPY {tag}a {tag}b REPLACE")?;
+        client.call("COPY {tag}a {tag}b REPLACE")?;
     }
-    ensure!(client.ask("EXEC")? == "*500");
+    ensure!(client.call("EXEC")? == "*500");
     let replies = (0..500)
         .map(|_| client.line())
         .collect::<Result<Vec<_>>>()?;
@@ -215,20 +215,20 @@ fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
         replies[0] == ":1" && replies[499].starts_with("-OOM"),
         "{replies:?}"
     );
-    ensure!(client.ask("WAIT 2 60000")? == ":2");
+    ensure!(client.call("WAIT 2 60000")? == ":2");
     for member in cache.up.members()? {
-        let most = most_megabytes(member.pid)?;
-        println!("cache: {}: {most} MB at most, of {MEGABYTES}", member.name);
-        ensure!(most * 100 <= MEGABYTES * MOST_PERCENT, "{most} MB");
+        let peak = peak_megabytes(member.pid)?;
+        println!("cache: {}: {peak} MB at most, of {MEGABYTES}", member.name);
+        ensure!(peak * 100 <= MEGABYTES * MAX_PERCENT, "{peak} MB");
     }
     Ok(())
 }
 
 /// The peak resident set size of a process.
-fn most_megabytes(pid: i32) -> Result<u64> {
+fn peak_megabytes(pid: i32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let most = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let most = most.and_then(|line| line.trim().strip_suffix(" kB"));
-    let kilobytes: u64 = most.context("VmHWM")?.parse()?;
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    let peak = peak.and_then(|line| line.trim().strip_suffix(" kB"));
+    let kilobytes: u64 = peak.context("VmHWM")?.parse()?;
     Ok(kilobytes / 1024)
 }

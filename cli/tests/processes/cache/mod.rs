@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::paste::paste;
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const KIND: &str = "caches";
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -33,10 +33,13 @@ struct Cache {
 impl Cache {
     /// Starts the resource in this file, and waits until it is Ready.
     fn start(file: &str, folder: TempDir) -> Result<Self> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
         up.wait_ready(KIND, "demo", DEADLINE)?;
-        println!("cache: Ready after {:.1} s", begun.elapsed().as_secs_f64());
+        println!(
+            "cache: Ready after {:.1} s",
+            started.elapsed().as_secs_f64()
+        );
         Ok(Self { up, folder })
     }
 
@@ -57,7 +60,7 @@ impl Cache {
     }
 
     /// Stops the clients, and checks that no acknowledged write is lost.
-    fn judge(&self, load: Load) -> Result<()> {
+    fn verify(&self, load: Load) -> Result<()> {
         load.finish(&self.up.endpoints(KIND, "demo")?)
     }
 
@@ -67,19 +70,19 @@ impl Cache {
     }
 
     /// Runs the client commands that `up` suggested, except those that inspect the resource.
-    fn try_what_is_told(&self) -> Result<String> {
-        let said = std::fs::read_to_string(self.up.log())?;
-        let told = said.lines().map(str::trim).filter(|line| {
+    fn run_suggested_commands(&self) -> Result<String> {
+        let printed = std::fs::read_to_string(self.up.log())?;
+        let suggested = printed.lines().map(str::trim).filter(|line| {
             let begins = ["redis-cli ", "export REDISCLI_AUTH", "quorate get secret "];
             begins.iter().any(|begin| line.starts_with(begin))
         });
-        self.paste(&told.collect::<Vec<_>>())
+        self.paste(&suggested.collect::<Vec<_>>())
     }
 
-    fn wait_tried(&self) -> Result<()> {
+    fn wait_suggested_commands_work(&self) -> Result<()> {
         self.up.wait("the suggested commands work", DEADLINE, || {
-            let said = self.try_what_is_told()?;
-            ensure!(said == "OK\nhello\n", "{said:?}");
+            let printed = self.run_suggested_commands()?;
+            ensure!(printed == "OK\nhello\n", "{printed:?}");
             Ok(true)
         })
     }
@@ -87,9 +90,9 @@ impl Cache {
 
 #[test]
 fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let mut cache = Cache::start(EXAMPLE, tempfile::tempdir()?)?;
-    cache.wait_tried()?;
+    cache.wait_suggested_commands_work()?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     let address = endpoint
         .strip_prefix("redis://")
@@ -102,7 +105,7 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
     cache.up.wait_ready(KIND, "demo", DEADLINE)?;
     let both = cache.up.endpoints(KIND, "demo")?;
     ensure!(both.len() == 2, "{both:?}");
-    cache.wait_tried()?;
+    cache.wait_suggested_commands_work()?;
     let table = cache.up.run(&["get", "caches"])?;
     ensure!(
         table.contains("Standalone") && table.contains("256Mi"),
@@ -120,15 +123,15 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
 }
 
 #[test]
-fn with_certificates_and_a_password_nobody_else_is_served() -> Result<()> {
-    let _turn = turn();
+fn with_certificates_and_a_password_other_clients_are_refused() -> Result<()> {
+    let _lock = lock_machine();
     for (mode, shards) in [("Standalone", 1), ("Cluster", 3)] {
-        nobody_else_is_served(mode, shards).context(mode)?;
+        check_authentication(mode, shards).context(mode)?;
     }
     Ok(())
 }
 
-fn nobody_else_is_served(mode: &str, shards: u32) -> Result<()> {
+fn check_authentication(mode: &str, shards: u32) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let password = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "password", "namespace": "default" },
@@ -149,11 +152,11 @@ fn nobody_else_is_served(mode: &str, shards: u32) -> Result<()> {
         format!("{secret}\n---\n{password}\n---\n{resource}\n"),
     )?;
     let cache = Cache::start(path(&file)?, folder)?;
-    cache.wait_tried()?;
+    cache.wait_suggested_commands_work()?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     let without = format!("redis-cli -u {endpoint} --cacert ca.crt get greeting");
-    let said = cache.paste(&[&without])?;
-    ensure!(said.contains("NOAUTH"), "{said}");
+    let printed = cache.paste(&[&without])?;
+    ensure!(printed.contains("NOAUTH"), "{printed}");
     Ok(())
 }
 

@@ -7,14 +7,14 @@ use quorate_world::Expect;
 use serde_json::Value;
 
 use super::{Cache, DEADLINE, KIND};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 /// Keys written over HTTP, with redirects, before resharding and read afterwards.
 const KEYS: usize = 1000;
 
 #[test]
-fn shards_come_and_go_and_nothing_acknowledged_is_lost() -> Result<()> {
-    let _turn = turn();
+fn resharding_loses_no_acknowledged_write() -> Result<()> {
+    let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     let http = endpoint
@@ -56,14 +56,14 @@ fn shards_come_and_go_and_nothing_acknowledged_is_lost() -> Result<()> {
     }
     let read = cache.paste(&[&format!("curl -sSL --retry 5 {keys}")])?;
     ensure!(read == "x".repeat(KEYS), "{read}");
-    cache.judge(load)
+    cache.verify(load)
 }
 
 /// The slots of each shard.
 fn slots(cache: &Cache, http: &str) -> Result<Vec<BTreeSet<u64>>> {
-    let told = cache.paste(&[&format!("curl -s {http}/cluster")])?;
-    let told: Value = serde_json::from_str(&told).context(told)?;
-    let shards = told["shards"].as_array().context("shards")?;
+    let topology = cache.paste(&[&format!("curl -s {http}/cluster")])?;
+    let topology: Value = serde_json::from_str(&topology).context(topology)?;
+    let shards = topology["shards"].as_array().context("shards")?;
     let ranges = shards.iter().map(|shard| {
         let ranges = shard["slots"].as_array().into_iter().flatten();
         let range = |range: &Value| Some(range[0].as_u64()?..=range[1].as_u64()?);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{DEADLINE, KIND, Log, READ, RECORDS, numbers, path};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 pub const BROKERS: usize = 3;
 
@@ -27,7 +27,7 @@ fn resource(brokers: usize, filter: &str) -> String {
 
 impl Log {
     /// Starts three brokers, and waits until they are Ready.
-    pub(super) fn of_several(folder: TempDir) -> Result<Self> {
+    pub(super) fn start_cluster(folder: TempDir) -> Result<Self> {
         let file = folder.path().join("resource.yaml");
         std::fs::write(&file, resource(BROKERS, "info"))?;
         Self::start(path(&file)?, folder)
@@ -35,11 +35,11 @@ impl Log {
 
     /// The leader and ISR size of the load's partition.
     pub(super) fn partition(&self, addresses: &str) -> Result<(i64, usize)> {
-        let said = self.paste(&[&format!("kcat -b {addresses} -L -J -t {TOPIC}")])?;
-        let said: Value = serde_json::from_str(&said)?;
-        let partition = &said["topics"][0]["partitions"][0];
-        let leader = partition["leader"].as_i64().context(said.to_string())?;
-        let in_sync = partition["isrs"].as_array().context(said.to_string())?;
+        let printed = self.paste(&[&format!("kcat -b {addresses} -L -J -t {TOPIC}")])?;
+        let printed: Value = serde_json::from_str(&printed)?;
+        let partition = &printed["topics"][0]["partitions"][0];
+        let leader = partition["leader"].as_i64().context(printed.to_string())?;
+        let in_sync = partition["isrs"].as_array().context(printed.to_string())?;
         Ok((leader, in_sync.len()))
     }
 
@@ -68,22 +68,22 @@ impl Log {
 }
 
 #[test]
-fn brokers_that_are_killed_or_restarted_lose_nothing_and_clients_go_on() -> Result<()> {
-    let _turn = turn();
+fn killed_and_restarted_brokers_lose_no_records() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("resource.yaml");
     std::fs::write(&file, resource(1, "info"))?;
     let mut log = Log::start(path(&file)?, folder)?;
     let load = log.load()?;
-    ensure!(log.read_on(&log.addresses()?)? == numbers(0..READ));
+    ensure!(log.consume_next(&log.addresses()?)? == numbers(0..READ));
 
-    let begun = Instant::now();
+    let started = Instant::now();
     log.scale(BROKERS)?;
     log.up.wait_ready(KIND, "demo", DEADLINE)?;
     let addresses = log.addresses()?;
     load.set_endpoints(log.up.endpoints(KIND, "demo")?);
     log.wait_in_sync(&addresses)?;
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     println!("commit log: one broker became {BROKERS}, which have everything, in {seconds:.1} s");
     for _ in 0..if is_soak() { 20 } else { 3 } {
         let leader = log.wait_in_sync(&addresses)?;
@@ -108,16 +108,16 @@ fn brokers_that_are_killed_or_restarted_lose_nothing_and_clients_go_on() -> Resu
         })?;
         log.up.wait_ready(KIND, "demo", DEADLINE)
     })?;
-    another_comes_and_goes(&log, &addresses)?;
+    add_and_remove_a_broker(&log, &addresses)?;
 
-    log.judge(load)?;
+    log.verify(load)?;
     let ended = log.up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
     Ok(())
 }
 
 /// Adds and removes a broker. The others are not restarted, and they take over its partitions.
-fn another_comes_and_goes(log: &Log, addresses: &str) -> Result<()> {
+fn add_and_remove_a_broker(log: &Log, addresses: &str) -> Result<()> {
     let before = log.up.members()?;
     log.scale(BROKERS + 1)?;
     log.up.wait_ready(KIND, "demo", DEADLINE)?;
@@ -126,12 +126,12 @@ fn another_comes_and_goes(log: &Log, addresses: &str) -> Result<()> {
     ensure!(before.iter().all(|old| now.contains(old)), "{now:?}");
     let client = format!("kcat -b {addresses} -t later -p 0");
     log.paste(&[&format!("echo hello | {client} -P")])?;
-    let begun = Instant::now();
+    let started = Instant::now();
     log.scale(BROKERS)?;
     log.up
         .wait("it has gone", DEADLINE, || Ok(log.up.members()? == before))?;
     log.up.wait_ready(KIND, "demo", DEADLINE)?;
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     println!(
         "commit log: {BROKERS} brokers have taken over, and the fourth is gone, in {seconds:.1} s"
     );

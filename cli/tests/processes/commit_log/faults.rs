@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 use super::brokers::BROKERS;
 use super::{DEADLINE, EXAMPLE, KIND, Log, READ, numbers};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 /// The byte at which a segment is damaged. All records around it were acknowledged before the first fault.
@@ -20,12 +20,12 @@ impl Log {
     /// Starts the load, and lets a consumer group read some of it.
     fn loaded(&self) -> Result<(Load, String)> {
         let (load, addresses) = (self.load()?, self.addresses()?);
-        ensure!(self.read_on(&addresses)? == numbers(0..READ));
+        ensure!(self.consume_next(&addresses)? == numbers(0..READ));
         Ok((load, addresses))
     }
 
     /// Waits until another broker reports a new leader.
-    fn wait_succeeded(&self, old: i64) -> Result<()> {
+    fn wait_new_leader(&self, old: i64) -> Result<()> {
         let other = self.broker((old + 1) % BROKERS as i64)?.address;
         self.up.wait("another one leads", DEADLINE, || {
             let (leader, _) = self.partition(&format!("{other}:9092"))?;
@@ -33,7 +33,7 @@ impl Log {
         })
     }
 
-    fn wait_well(&self, addresses: &str) -> Result<()> {
+    fn wait_healthy(&self, addresses: &str) -> Result<()> {
         self.wait_in_sync(addresses)?;
         self.up.wait_ready(KIND, "demo", DEADLINE)
     }
@@ -41,20 +41,20 @@ impl Log {
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn records_outlive_a_leader_that_is_stopped_or_cut_off() -> Result<()> {
-    let _turn = turn();
-    let log = Log::of_several(tempfile::tempdir()?)?;
+fn records_survive_a_paused_or_partitioned_leader() -> Result<()> {
+    let _lock = lock_machine();
+    let log = Log::start_cluster(tempfile::tempdir()?)?;
     let (load, addresses) = log.loaded()?;
     let leader = log.wait_in_sync(&addresses)?;
     load.window("leader stopped", Expect::Service, || {
         let pid = log.broker(leader)?.pid;
         signal(pid, Signal::STOP)?;
         let served = log
-            .wait_succeeded(leader)
+            .wait_new_leader(leader)
             .and_then(|()| load.wait_served_during_fault());
         signal(pid, Signal::CONT)?;
         served?;
-        log.wait_well(&addresses)
+        log.wait_healthy(&addresses)
     })?;
     let leader = log.wait_in_sync(&addresses)?;
     load.window("leader cut off from the others", Expect::Service, || {
@@ -62,27 +62,27 @@ fn records_outlive_a_leader_that_is_stopped_or_cut_off() -> Result<()> {
         let all = log.up.members()?.into_iter().map(|member| member.address);
         let cut =
             NetworkPartition::between(own, &all.filter(|one| *one != own).collect::<Vec<_>>())?;
-        log.wait_succeeded(leader)?;
+        log.wait_new_leader(leader)?;
         load.wait_served_during_fault()?;
         cut.heal()?;
-        log.wait_well(&addresses)
+        log.wait_healthy(&addresses)
     })?;
-    log.judge(load)
+    log.verify(load)
 }
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn records_outlive_full_disks_and_the_loss_of_all_power() -> Result<()> {
-    let _turn = turn();
+fn records_survive_full_disks_and_power_loss() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
-    let log = Log::of_several(folder)?;
+    let log = Log::start_cluster(folder)?;
     let (load, addresses) = log.loaded()?;
     for crash in [Crash::Lose, Crash::Tear(7), Crash::Tear(8)] {
         load.window(&format!("power lost ({crash:?})"), Expect::Outage, || {
             let lost = log.up.lose_power(&disk, crash, DEADLINE)?;
             println!("commit log: {lost} bytes had not been synced");
-            log.wait_well(&addresses)
+            log.wait_healthy(&addresses)
         })?;
     }
     let kcat = format!("kcat -b {addresses} -p 0");
@@ -95,16 +95,16 @@ fn records_outlive_full_disks_and_the_loss_of_all_power() -> Result<()> {
         let read = log.paste(&[&format!("{kcat} -C -t {TOPIC} -c 9 -q")])?;
         ensure!(read == numbers(0..9), "{read:?}");
         disk.set_capacity(CAPACITY_BYTES);
-        log.wait_well(&addresses)
+        log.wait_healthy(&addresses)
     })?;
-    log.judge(load)
+    log.verify(load)
 }
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn a_segment_that_is_damaged_or_cut_short_is_fetched_anew() -> Result<()> {
-    let _turn = turn();
-    let log = Log::of_several(tempfile::tempdir()?)?;
+fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
+    let _lock = lock_machine();
+    let log = Log::start_cluster(tempfile::tempdir()?)?;
     let (load, addresses) = log.loaded()?;
     for (role, after_leader) in [("leader", 0), ("follower", 1)] {
         for (what, is_flip) in [("has a bit flipped", true), ("is cut short", false)] {
@@ -129,17 +129,17 @@ fn a_segment_that_is_damaged_or_cut_short_is_fetched_anew() -> Result<()> {
                     log.up.wait("the segment is repaired", DEADLINE, || {
                         Ok(std::fs::read(&segment)?.starts_with(whole))
                     })?;
-                    log.wait_well(&addresses)
+                    log.wait_healthy(&addresses)
                 },
             )?;
         }
     }
-    log.judge(load)
+    log.verify(load)
 }
 
 #[test]
-fn an_only_replica_whose_end_is_damaged_with_the_power_is_out_of_use_and_says_so() -> Result<()> {
-    let _turn = turn();
+fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let log = Log::start(EXAMPLE, folder)?;
@@ -162,9 +162,9 @@ fn an_only_replica_whose_end_is_damaged_with_the_power_is_out_of_use_and_says_so
     ensure!(std::fs::read(&segment)? == damaged, "the log was cut");
     log.up.wait("the resource says where", DEADLINE, || {
         let resource = log.up.get(KIND, "demo")?;
-        let said = condition(&resource, "Degraded").context("no condition")?;
-        let names_it = said.2.contains("harmed") && said.2.contains(".log");
-        ensure!(said.1 == "DataOffline" && names_it, "{said:?}");
+        let printed = condition(&resource, "Degraded").context("no condition")?;
+        let names_it = printed.2.contains("harmed") && printed.2.contains(".log");
+        ensure!(printed.1 == "DataOffline" && names_it, "{printed:?}");
         Ok(true)
     })
 }

@@ -1,8 +1,8 @@
 //! CommitLog tests on real processes: the fixture, the commands that `up` suggests, and kcat under broker kills.
 
 mod brokers;
-mod crowd;
 mod faults;
+mod stress;
 mod suites;
 mod terminal;
 
@@ -17,7 +17,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::paste::paste;
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const KIND: &str = "commitlogs";
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ const RECORDS: usize = 20_000;
 /// Records that the consumer group reads at a time.
 const READ: u64 = 5_000;
 /// The host counts a process that dies sooner as crash looping. After seven such exits its backoff is 30 s.
-const LONG_ENOUGH: Duration = Duration::from_secs(5);
+const STABLE_UPTIME: Duration = Duration::from_secs(5);
 
 struct Log {
     up: Up,
@@ -37,24 +37,24 @@ struct Log {
 impl Log {
     /// Starts the resource in this file, and waits until it is Ready.
     fn start(file: &str, folder: TempDir) -> Result<Self> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
         up.wait_ready(KIND, "demo", DEADLINE)?;
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         println!("commit log: Ready after {seconds:.1} s");
         Ok(Self { up, folder })
     }
 
     /// Runs the client commands that `up` suggested, except those that inspect the resource.
-    fn wait_tried(&self) -> Result<()> {
+    fn wait_suggested_commands_work(&self) -> Result<()> {
         self.up.wait("the suggested commands work", DEADLINE, || {
-            let said = std::fs::read_to_string(self.up.log())?;
-            let told = said.lines().map(str::trim).filter(|line| {
+            let printed = std::fs::read_to_string(self.up.log())?;
+            let suggested = printed.lines().map(str::trim).filter(|line| {
                 let begins = ["echo hello | kcat ", "kcat ", "quorate get secret "];
                 begins.iter().any(|begin| line.starts_with(begin))
             });
-            let said = self.paste(&told.collect::<Vec<_>>())?;
-            ensure!(said.starts_with("hello\n"), "{said:?}");
+            let printed = self.paste(&suggested.collect::<Vec<_>>())?;
+            ensure!(printed.starts_with("hello\n"), "{printed:?}");
             Ok(true)
         })
     }
@@ -80,14 +80,14 @@ impl Log {
     }
 
     /// Stops the load. Checks that all records are present once and in order, and that the group resumes at its offset.
-    fn judge(&self, load: Load) -> Result<()> {
+    fn verify(&self, load: Load) -> Result<()> {
         load.finish(&self.up.endpoints(KIND, "demo")?)?;
-        ensure!(self.read_on(&self.addresses()?)? == numbers(READ..2 * READ));
+        ensure!(self.consume_next(&self.addresses()?)? == numbers(READ..2 * READ));
         Ok(())
     }
 
     /// Consumes from the group's committed offset.
-    fn read_on(&self, address: &str) -> Result<String> {
+    fn consume_next(&self, address: &str) -> Result<String> {
         let options = "-q -X auto.offset.reset=earliest";
         self.paste(&[&format!(
             "kcat -b {address} -G readers {options} -c {READ} {TOPIC}"
@@ -96,15 +96,15 @@ impl Log {
 }
 
 #[test]
-fn a_killed_broker_loses_nothing_acknowledged_and_groups_go_on() -> Result<()> {
-    let _turn = turn();
+fn a_killed_broker_keeps_acknowledged_records_and_group_offsets() -> Result<()> {
+    let _turn = lock_machine();
     let mut log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
-    log.wait_tried()?;
+    log.wait_suggested_commands_work()?;
     let load = log.load()?;
-    ensure!(log.read_on(&log.addresses()?)? == numbers(0..READ));
+    ensure!(log.consume_next(&log.addresses()?)? == numbers(0..READ));
     for kill in 1..=if is_soak() { 20 } else { 2 } {
         if kill % 3 == 0 {
-            std::thread::sleep(LONG_ENOUGH);
+            std::thread::sleep(STABLE_UPTIME);
         }
         let member = log.up.members()?.remove(0);
         load.window("the broker killed", Expect::Service, || {
@@ -116,8 +116,8 @@ fn a_killed_broker_loses_nothing_acknowledged_and_groups_go_on() -> Result<()> {
             load.wait_acknowledged(RECORDS)
         })?;
     }
-    log.judge(load)?;
-    terminal::look(&log, 2)?;
+    log.verify(load)?;
+    terminal::check_commands(&log, 2)?;
     let ended = log.up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
     Ok(())
@@ -130,7 +130,7 @@ fn numbers(range: std::ops::Range<u64>) -> String {
 
 #[test]
 fn with_certificates_clients_speak_tls() -> Result<()> {
-    let _turn = turn();
+    let _turn = lock_machine();
     let folder = tempfile::tempdir()?;
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",
@@ -141,7 +141,7 @@ fn with_certificates_clients_speak_tls() -> Result<()> {
     let secret = certificates("certificates", "demo-clg")?;
     std::fs::write(&file, format!("{secret}\n---\n{resource}\n"))?;
     let log = Log::start(path(&file)?, folder)?;
-    log.wait_tried()?;
+    log.wait_suggested_commands_work()?;
     let read = log.paste(&[
         "seq 0 8 | quorate kafka produce lines",
         "quorate kafka tail lines --all | sort -n",

@@ -8,7 +8,7 @@ use super::{Log, READ, TOPIC};
 const LINES: &str = "lines";
 
 /// Produces, consumes and inspects with `quorate kafka` and curl. The consumer group has read `reads` times before.
-pub fn look(log: &Log, reads: u64) -> Result<()> {
+pub fn check_commands(log: &Log, reads: u64) -> Result<()> {
     let read = log.paste(&[
         &format!("seq 5000 | quorate kafka produce {LINES}"),
         &format!("seq 5001 9999 | sed 's/^/key:/' | quorate kafka produce {LINES} --keys :"),
@@ -35,8 +35,8 @@ pub fn look(log: &Log, reads: u64) -> Result<()> {
     let first = addresses.split(',').next().context("an address")?;
     let site = first.replace(":9092", ":7070");
     let see = |path: &str| -> Result<Value> {
-        let said = log.paste(&[&format!("curl -sfL 'http://{site}/{path}'")])?;
-        Ok(serde_json::from_str(&said)?)
+        let printed = log.paste(&[&format!("curl -sfL 'http://{site}/{path}'")])?;
+        Ok(serde_json::from_str(&printed)?)
     };
     let group = see("groups/readers")?;
     ensure!(group["lag"] == end - next, "{group}");

@@ -12,7 +12,7 @@ use quorate_world::raft_cluster::{self, ClientOptions};
 use quorate_world::{CrashFs, Expect, Load, Member, Up};
 use tempfile::TempDir;
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 /// How long anything may take before it counts as hanging.
 pub const DEADLINE: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ pub struct Cluster {
     pub name: String,
     load: Arc<Load>,
     folder: TempDir,
-    _turn: MutexGuard<'static, ()>,
+    _lock: MutexGuard<'static, ()>,
 }
 
 /// The spec fields that tests vary.
@@ -64,8 +64,8 @@ pub fn variant(name: &str) -> PathBuf {
 impl Cluster {
     /// Starts `quorate up` in a new folder, waits until the resource is Ready, and starts the clients.
     pub fn start(name: &str, spec: &Spec, arguments: &[&str]) -> Result<Self> {
-        let (turn, folder) = (turn(), tempfile::tempdir()?);
-        Self::start_in(name, spec, arguments, folder, turn)
+        let (lock, folder) = (lock_machine(), tempfile::tempdir()?);
+        Self::start_in(name, spec, arguments, folder, lock)
     }
 
     /// Like [`Cluster::start`], with the volumes on a fault-injecting file system of `capacity` bytes in total.
@@ -75,9 +75,9 @@ impl Cluster {
         arguments: &[&str],
         capacity: u64,
     ) -> Result<(Self, CrashFs)> {
-        let (turn, folder) = (turn(), tempfile::tempdir()?);
+        let (lock, folder) = (lock_machine(), tempfile::tempdir()?);
         let disk = CrashFs::mount(&folder.path().join("state/volumes"), capacity)?;
-        let cluster = Self::start_in(name, spec, arguments, folder, turn)?;
+        let cluster = Self::start_in(name, spec, arguments, folder, lock)?;
         Ok((cluster, disk))
     }
 
@@ -86,7 +86,7 @@ impl Cluster {
         spec: &Spec,
         arguments: &[&str],
         folder: TempDir,
-        turn: MutexGuard<'static, ()>,
+        lock: MutexGuard<'static, ()>,
     ) -> Result<Self> {
         let member = quorate().with_file_name("quorate-raft-cluster");
         ensure!(
@@ -117,7 +117,7 @@ impl Cluster {
             name: name.to_owned(),
             load,
             folder,
-            _turn: turn,
+            _lock: lock,
         };
         cluster.refresh_endpoints()?;
         Ok(cluster)

@@ -16,7 +16,7 @@ const DISKS_SLOW: &str = "../chaos-mesh/raft-cluster/disks-slow.yaml";
 const NO_QUORUM: &str = "../chaos-mesh/raft-cluster/no-quorum.yaml";
 
 #[test]
-fn an_experiment_is_judged_and_its_fault_ends_with_it() -> Result<()> {
+fn an_experiment_is_checked_and_its_fault_is_always_removed() -> Result<()> {
     // The experiments select the resource `demo`.
     let mut cluster = Cluster::start("demo", &Spec::default(), &["--chaos"])?;
     let before = cluster.members()?;
@@ -36,7 +36,7 @@ fn an_experiment_is_judged_and_its_fault_ends_with_it() -> Result<()> {
         |cluster| {
             let mut run = begin(cluster, CUT_OFF)?;
             let wait = |what, expected| {
-                let is_so = || Ok(is_cut(&before)? == expected);
+                let is_so = || Ok(is_partitioned(&before)? == expected);
                 cluster.up.wait(what, DEADLINE, is_so)
             };
             wait("the member is cut off", true)?;
@@ -49,7 +49,7 @@ fn an_experiment_is_judged_and_its_fault_ends_with_it() -> Result<()> {
         let mut run = begin(cluster, NO_QUORUM)?;
         cluster.up.wait("the resource says so", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
-            Ok(condition(&resource, "Degraded").is_some_and(|told| told.1 == "NoLeader"))
+            Ok(condition(&resource, "Degraded").is_some_and(|degraded| degraded.1 == "NoLeader"))
         })?;
         signal(run.id() as i32, Signal::INT)?;
         let ended = run.wait()?;
@@ -71,7 +71,7 @@ fn begin(cluster: &Cluster, file: &str) -> Result<Child> {
 }
 
 /// Whether an iptables rule blocks any of these members.
-fn is_cut(members: &BTreeMap<String, Member>) -> Result<bool> {
+fn is_partitioned(members: &BTreeMap<String, Member>) -> Result<bool> {
     let rules = Command::new("iptables")
         .args(["-w", "-S", "INPUT"])
         .output()?;

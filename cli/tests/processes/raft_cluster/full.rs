@@ -22,8 +22,8 @@ fn curl(arguments: &[&str]) -> Result<(String, String)> {
         .args(["-sS", "--max-time", "10", "-w", "\n%{http_code}"])
         .args(arguments)
         .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{arguments:?}: {said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{arguments:?}: {printed}");
     let text = String::from_utf8(output.stdout)?;
     let (body, status) = text.rsplit_once('\n').context("a status")?;
     Ok((status.to_owned(), body.to_owned()))
@@ -64,12 +64,12 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
             })?;
             read(cluster, &url(endpoint))?;
         }
-        let told = |resource: &Value| {
+        let is_disk_full = |resource: &Value| {
             condition(resource, "Degraded")
                 .is_some_and(|(status, reason, _)| (status, reason) == ("True", "DiskFull"))
         };
         cluster.up.wait("the resource says so", DEADLINE, || {
-            Ok(told(&cluster.up.get(KIND, &cluster.name)?))
+            Ok(is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
         })?;
 
         // A member that dies now restarts on a full disk. The other two elect a leader and serve reads.
@@ -96,7 +96,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
         cluster
             .up
             .wait("the DiskFull condition clears", DEADLINE, || {
-                Ok(!told(&cluster.up.get(KIND, &cluster.name)?))
+                Ok(!is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
             })?;
         read(cluster, &first)
     });
@@ -125,7 +125,7 @@ fn segments(folder: &Path) -> Result<Vec<u64>> {
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes"]
-fn a_log_that_rolls_on_a_short_disk_gets_a_smaller_segment_and_nobody_ends() -> Result<()> {
+fn a_log_rolls_to_a_smaller_segment_when_space_is_short() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("short", &spec, &[], CAPACITY_BYTES)?;
     let large = cluster.state().join("large");

@@ -15,15 +15,15 @@ use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 /// Below the free space reserve, and more than is written during the fault.
-const LITTLE_ROOM: Fault = Fault::FreeSpace(48 << 20);
+const LOW_SPACE: Fault = Fault::FreeSpace(48 << 20);
 /// The latency of each write and fsync on a slow disk.
 const SLOW: Fault = Fault::Slow(Duration::from_millis(100));
 /// A throttled process alternates between running and being paused for these durations.
-const RUNS: Duration = Duration::from_millis(15);
-const STANDS: Duration = Duration::from_millis(185);
+const RUN_TIME: Duration = Duration::from_millis(15);
+const PAUSE_TIME: Duration = Duration::from_millis(185);
 
 /// Waits until another member is the leader and clients are served.
-fn wait_relieved(cluster: &Cluster, old: &Member) -> Result<()> {
+fn wait_new_leader(cluster: &Cluster, old: &Member) -> Result<()> {
     cluster.up.wait("another leads", DEADLINE, || {
         Ok(cluster.leader()?.name != old.name)
     })?;
@@ -31,17 +31,22 @@ fn wait_relieved(cluster: &Cluster, old: &Member) -> Result<()> {
 }
 
 /// Injects a fault into the leader's disk, and checks that the resource reports it.
-fn ail(cluster: &mut Cluster, disk: &CrashFs, fault: Fault, reasons: &[&str]) -> Result<()> {
+fn degrade_leader_disk(
+    cluster: &mut Cluster,
+    disk: &CrashFs,
+    fault: Fault,
+    reasons: &[&str],
+) -> Result<()> {
     cluster.window(&format!("the leader's disk: {fault:?}"), |cluster| {
         let old = cluster.leader()?;
         let volume: PathBuf = ["default", &format!("data-{}", old.name)].iter().collect();
         disk.inject(&volume, fault)?;
-        wait_relieved(cluster, &old)?;
+        wait_new_leader(cluster, &old)?;
         cluster.up.wait("the resource says so", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
             let degraded = condition(&resource, "Degraded").context("a condition")?;
-            let said = degraded.0 == "True" && reasons.contains(&degraded.1);
-            ensure!(said, "{degraded:?}");
+            let printed = degraded.0 == "True" && reasons.contains(&degraded.1);
+            ensure!(printed, "{degraded:?}");
             Ok(true)
         })?;
         disk.heal();
@@ -50,28 +55,28 @@ fn ail(cluster: &mut Cluster, disk: &CrashFs, fault: Fault, reasons: &[&str]) ->
 }
 
 #[test]
-fn a_leader_whose_disk_is_frozen_or_full_gives_way() -> Result<()> {
+fn a_leader_with_a_frozen_or_full_disk_steps_down() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("grey", &spec, &[], CAPACITY_BYTES)?;
-    let result = ail(&mut cluster, &disk, Fault::Frozen, &["DiskStalled"])
-        .and_then(|()| ail(&mut cluster, &disk, LITTLE_ROOM, &["DiskFull"]));
+    let result = degrade_leader_disk(&mut cluster, &disk, Fault::Frozen, &["DiskStalled"])
+        .and_then(|()| degrade_leader_disk(&mut cluster, &disk, LOW_SPACE, &["DiskFull"]));
     disk.heal();
     cluster.finish_after(result)
 }
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes"]
-fn a_leader_whose_disk_fails_or_is_slow_or_whose_core_is_gives_way() -> Result<()> {
+fn a_leader_with_a_failing_disk_slow_disk_or_slow_cpu_steps_down() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("slow", &spec, &[], CAPACITY_BYTES)?;
-    let result = ail(&mut cluster, &disk, Fault::Broken, &["PodNotStarting"])
+    let result = degrade_leader_disk(&mut cluster, &disk, Fault::Broken, &["PodNotStarting"])
         // Under many writes a slow disk briefly looks stalled.
-        .and_then(|()| ail(&mut cluster, &disk, SLOW, &["DiskSlow", "DiskStalled"]))
+        .and_then(|()| degrade_leader_disk(&mut cluster, &disk, SLOW, &["DiskSlow", "DiskStalled"]))
         .and_then(|()| {
             cluster.window("the leader's core is slow", |cluster| {
                 let old = cluster.leader()?;
                 let slow = SlowCore::of(old.pid);
-                wait_relieved(cluster, &old)?;
+                wait_new_leader(cluster, &old)?;
                 drop(slow);
                 cluster.wait_ready(DEADLINE)
             })
@@ -92,11 +97,11 @@ impl SlowCore {
         let seen = Arc::clone(&over);
         let thread = std::thread::spawn(move || {
             while !seen.load(Ordering::Relaxed) && signal(pid, Signal::STOP).is_ok() {
-                std::thread::sleep(STANDS);
+                std::thread::sleep(PAUSE_TIME);
                 if signal(pid, Signal::CONT).is_err() {
                     return;
                 }
-                std::thread::sleep(RUNS);
+                std::thread::sleep(RUN_TIME);
             }
         });
         let thread = Some(thread);

@@ -13,7 +13,7 @@ const KNOWN: [&str; 1] = ["× 2: Sends invalid connection preface"];
 
 #[test]
 #[ignore = "h2spec must be compiled, for a minute or two: make soak PART=processes"]
-fn h2spec_finds_nothing_but_what_is_known() -> Result<()> {
+fn h2spec_passes_except_for_known_failures() -> Result<()> {
     let one = Spec {
         members: 1,
         ..Spec::default()

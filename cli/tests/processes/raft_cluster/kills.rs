@@ -24,7 +24,7 @@ fn the_leader_is_killed_five_times() -> Result<()> {
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes"]
-fn a_follower_then_the_leader_is_stopped_and_goes_on() -> Result<()> {
+fn a_follower_and_then_the_leader_is_paused_and_resumed() -> Result<()> {
     let mut cluster = Cluster::start("stops", &Spec::default(), &[])?;
     for who in ["follower", "leader"] {
         let member = match who {
@@ -49,7 +49,7 @@ fn a_follower_then_the_leader_is_stopped_and_goes_on() -> Result<()> {
 }
 
 #[test]
-fn the_leader_is_cut_off_and_healed() -> Result<()> {
+fn the_leader_is_partitioned_and_healed() -> Result<()> {
     let mut cluster = Cluster::start("cuts", &Spec::default(), &[])?;
     let leader = cluster.leader()?;
     let others = cluster.addresses_but(&leader)?;

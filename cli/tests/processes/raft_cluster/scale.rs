@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 use super::cluster::{Cluster, KIND, Spec};
 
-const SCALED: Duration = Duration::from_secs(120);
+const SCALE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The identities of the members, by name.
 fn identities(cluster: &Cluster) -> Result<BTreeMap<String, String>> {
@@ -46,10 +46,10 @@ fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
             size,
             ..Spec::default()
         })?;
-        cluster.up.wait("another StatefulSet", SCALED, || {
+        cluster.up.wait("another StatefulSet", SCALE_TIMEOUT, || {
             Ok(set(cluster)?["metadata"]["uid"] != before["metadata"]["uid"])
         })?;
-        cluster.wait_ready(SCALED)
+        cluster.wait_ready(SCALE_TIMEOUT)
     })?;
     let asked = set(cluster)?["spec"]["volumeClaimTemplates"][0]["spec"].take();
     ensure!(asked["resources"]["requests"]["storage"] == size, "{asked}");
@@ -59,7 +59,7 @@ fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes"]
-fn volumes_grow_and_three_become_five_become_three_become_five() -> Result<()> {
+fn volumes_grow_and_the_group_scales_up_down_and_up() -> Result<()> {
     let mut cluster = Cluster::start("scaling", &Spec::default(), &[])?;
     grow(&mut cluster, "11Gi")?;
     let mut seen: BTreeSet<String> = identities(&cluster)?.into_values().collect();
@@ -70,10 +70,12 @@ fn volumes_grow_and_three_become_five_become_three_become_five() -> Result<()> {
             cluster
                 .up
                 .run(&["scale", &target, "--replicas", &members.to_string()])?;
-            cluster.up.wait(&format!("{members} members"), SCALED, || {
-                Ok(cluster.members()?.len() == members as usize)
-            })?;
-            cluster.wait_ready(SCALED)?;
+            cluster
+                .up
+                .wait(&format!("{members} members"), SCALE_TIMEOUT, || {
+                    Ok(cluster.members()?.len() == members as usize)
+                })?;
+            cluster.wait_ready(SCALE_TIMEOUT)?;
             cluster.refresh_endpoints()
         })?;
         let now = identities(&cluster)?;
@@ -127,14 +129,16 @@ fn fail_a_disk(
     let folder = volume(cluster, &victim.name)?;
     cluster.window(fault, |cluster| {
         fail(&folder, victim.pid)?;
-        cluster.up.wait("a new identity is a voter", SCALED, || {
-            let now = identities(cluster)?;
-            let known = now
-                .get(&victim.name)
-                .is_some_and(|id| *id != before[&victim.name]);
-            Ok(known && now.len() == 3)
-        })?;
-        cluster.wait_ready(SCALED)
+        cluster
+            .up
+            .wait("a new identity is a voter", SCALE_TIMEOUT, || {
+                let now = identities(cluster)?;
+                let known = now
+                    .get(&victim.name)
+                    .is_some_and(|id| *id != before[&victim.name]);
+                Ok(known && now.len() == 3)
+            })?;
+        cluster.wait_ready(SCALE_TIMEOUT)
     })?;
     let after = identities(cluster)?;
     let same = after
@@ -145,7 +149,7 @@ fn fail_a_disk(
 }
 
 #[test]
-fn a_member_whose_disk_fails_returns_as_another() -> Result<()> {
+fn a_member_with_a_failed_disk_rejoins_with_a_new_identity() -> Result<()> {
     let mut cluster = Cluster::start("lost", &Spec::default(), &[])?;
     fail_a_disk(
         &mut cluster,

@@ -46,14 +46,14 @@ fn refused(quorate: &Path, cluster: &Cluster) -> Result<String> {
         .env("PATH", "/none")
         .output()?;
     ensure!(output.status.code() == Some(1), "{:?}", output.status);
-    let said = String::from_utf8(output.stdout)?;
-    ensure!(!said.contains("is ready"), "greeted: {said}");
+    let printed = String::from_utf8(output.stdout)?;
+    ensure!(!printed.contains("is ready"), "greeted: {printed}");
     Ok(String::from_utf8(output.stderr)?)
 }
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes"]
-fn an_up_that_finds_a_ready_resource_believes_only_what_it_sees() -> Result<()> {
+fn a_restarted_up_does_not_trust_a_stored_ready_status() -> Result<()> {
     let spec = Spec {
         members: 1,
         ..Spec::default()
@@ -65,16 +65,19 @@ fn an_up_that_finds_a_ready_resource_believes_only_what_it_sees() -> Result<()> 
         ensure!(ended.success(), "{ended}");
 
         let taken = TcpListener::bind((member.address, PEER_PORT))?;
-        let said = refused(&quorate(), cluster)?;
+        let printed = refused(&quorate(), cluster)?;
         let (port, address) = (PEER_PORT.to_string(), member.address.to_string());
-        ensure!(said.contains(&port) && said.contains(&address), "{said}");
+        ensure!(
+            printed.contains(&port) && printed.contains(&address),
+            "{printed}"
+        );
         drop(taken);
 
         // A copy of `quorate` in its own folder has no member binaries next to it.
         let alone = cluster.state().with_file_name("quorate");
         std::fs::copy(quorate(), &alone)?;
-        let said = refused(&alone, cluster)?;
-        ensure!(said.contains("no binary for image"), "{said}");
+        let printed = refused(&alone, cluster)?;
+        ensure!(printed.contains("no binary for image"), "{printed}");
 
         cluster.up.start_again()?;
         cluster.wait_ready(DEADLINE)?;
@@ -92,8 +95,8 @@ fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>>
             .args(["-sSf", "--max-time", "30", "--retry", "10"])
             .args(arguments)
             .output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{arguments:?}: {said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{arguments:?}: {printed}");
         Ok(String::from_utf8(output.stdout)?)
     };
     let url = |endpoint: &String| format!("{endpoint}/kv/whose");

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::cluster::{DEADLINE, KIND};
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 /// A Secret with a new certificate.
 fn secret() -> Result<Value> {
@@ -34,14 +34,14 @@ impl Secured {
     }
 
     /// Runs the commands that `up` suggested, and returns what the last curl printed.
-    fn try_what_is_told(&self) -> Result<String> {
-        let said = std::fs::read_to_string(self.up.log())?;
-        let told = said
+    fn run_suggested_commands(&self) -> Result<String> {
+        let printed = std::fs::read_to_string(self.up.log())?;
+        let reported = printed
             .lines()
             .map(str::trim)
             .filter(|line| line.starts_with("curl ") || line.starts_with("quorate get secret "));
-        let script: Vec<&str> = told.collect();
-        ensure!(script.len() == 3, "{said}");
+        let script: Vec<&str> = reported.collect();
+        ensure!(script.len() == 3, "{printed}");
         let bin = quorate();
         let path = format!(
             "{}:{}",
@@ -54,13 +54,13 @@ impl Secured {
             .env("PATH", path)
             .env("QUORATE_STATE_DIR", self.folder.path().join("state"))
             .output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{script:?}: {said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{script:?}: {printed}");
         Ok(String::from_utf8(output.stdout)?)
     }
 
     /// The certificate that a member presents.
-    fn shown(&self, address: &str) -> Result<String> {
+    fn served_certificate(&self, address: &str) -> Result<String> {
         let output = Command::new("curl")
             .args(["-sS", "-k", "-w", "%{certs}", "-o", "/dev/null", address])
             .output()?;
@@ -70,7 +70,7 @@ impl Secured {
 
 #[test]
 fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
@@ -85,29 +85,29 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     secured.up.wait_ready(KIND, "secure", DEADLINE)?;
     ensure!(secured.resource()?["status"]["insecure"] == false);
     // A leader may change at any time on a busy machine.
-    let wait_told = || {
+    let wait_commands_work = || {
         secured
             .up
             .wait("the suggested commands work", DEADLINE, || {
-                let told = secured.try_what_is_told()?;
-                ensure!(told == "hello", "{told:?}");
+                let reported = secured.run_suggested_commands()?;
+                ensure!(reported == "hello", "{reported:?}");
                 Ok(true)
             })
     };
-    wait_told()?;
+    wait_commands_work()?;
     let before = secured.up.members()?;
 
     let endpoint = secured.up.endpoints(KIND, "secure")?.remove(0);
-    let old = secured.shown(&endpoint)?;
+    let old = secured.served_certificate(&endpoint)?;
     ensure!(old.contains("BEGIN CERTIFICATE"), "{old}");
     secured.apply(&secret()?)?;
     secured
         .up
         .wait("the renewed certificate is shown", DEADLINE, || {
-            let new = secured.shown(&endpoint)?;
+            let new = secured.served_certificate(&endpoint)?;
             Ok(new.contains("BEGIN CERTIFICATE") && new != old)
         })?;
-    wait_told()?;
+    wait_commands_work()?;
 
     // With a Secret that would fail the next start, the members keep their certificates and the resource is Degraded.
     let says = |words: &str| {
@@ -135,7 +135,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
         let resource = secured.resource()?;
         Ok(condition(&resource, "Degraded").is_some_and(|degraded| degraded.0 == "False"))
     })?;
-    wait_told()?;
+    wait_commands_work()?;
     ensure!(secured.up.members()? == before, "no member was restarted");
     Ok(())
 }

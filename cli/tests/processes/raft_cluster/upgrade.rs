@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};
 
-const UPGRADED: Duration = Duration::from_secs(180);
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(180);
 const NEXT: &str = "quorate.local/raft-cluster:next";
 const BROKEN: &str = "quorate.local/raft-cluster:broken";
 /// The restarts of a broken build to wait for before checking that it did not spread.
@@ -60,7 +60,7 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
         cluster.apply(&upgraded)?;
         cluster
             .up
-            .wait("all three run the new build", UPGRADED, || {
+            .wait("all three run the new build", UPGRADE_TIMEOUT, || {
                 let now = versions(cluster)?;
                 Ok(now.len() == 3 && now.iter().all(|v| v.starts_with("0.2.0")))
             })?;
@@ -103,10 +103,10 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
         cluster.apply(&upgraded)?;
         cluster
             .up
-            .wait("no pod has the broken build", UPGRADED, || {
+            .wait("no pod has the broken build", UPGRADE_TIMEOUT, || {
                 Ok(pods_with_image(cluster, BROKEN)? == 0)
             })?;
-        cluster.wait_ready(UPGRADED)
+        cluster.wait_ready(UPGRADE_TIMEOUT)
     })?;
     ensure!(versions(&cluster)?.iter().all(|v| v.starts_with("0.2.0")));
     cluster.finish()

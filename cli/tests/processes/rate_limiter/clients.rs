@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{DEADLINE, sh, start};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const GHZ: &str = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GRPCURL: &str = "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4";
@@ -27,8 +27,8 @@ echo "$folder/{name}""#
 
 #[test]
 #[ignore = "ghz, grpcurl and Envoy's client must be compiled, for minutes: make soak PART=processes"]
-fn clients_that_others_wrote_find_the_service_and_its_limits() -> Result<()> {
-    let _turn = turn();
+fn third_party_clients_find_the_service_and_its_limits() -> Result<()> {
+    let _lock = lock_machine();
     let (ghz, client) = (built("ghz", GHZ)?, built("client_cmd", CLIENT)?);
     let folder = tempfile::tempdir()?;
     let rule = json!({ "name": "user", "by": ["user"], "limit": 2, "unit": "Hour" });
@@ -46,17 +46,20 @@ fn clients_that_others_wrote_find_the_service_and_its_limits() -> Result<()> {
     let body = json!({ "domain": "shop", "descriptors": [{ "entries": [{ "key": "user", "value": "bob" }] }] });
     let method = "envoy.service.ratelimit.v3.RateLimitService.ShouldRateLimit";
     let grpcurl = built("grpcurl", GRPCURL)?;
-    let said = sh(&format!(
+    let printed = sh(&format!(
         "timeout 60 {grpcurl} -plaintext -d '{body}' {address} {method}"
     ))?;
-    let said: Value = serde_json::from_str(&said)?;
-    ensure!(said["statuses"][0]["limitRemaining"] == 1, "{said}");
+    let printed: Value = serde_json::from_str(&printed)?;
+    ensure!(printed["statuses"][0]["limitRemaining"] == 1, "{printed}");
     let load = format!(
         "{ghz} --insecure --call {method} -d '{body}' -n {REQUESTS} -c 20 -O json {address}"
     );
-    let told: Value = serde_json::from_str(&sh(&load)?)?;
-    ensure!(told["statusCodeDistribution"]["OK"] == REQUESTS, "{told}");
-    let rate = told["rps"].as_f64().context("a rate")?;
+    let report: Value = serde_json::from_str(&sh(&load)?)?;
+    ensure!(
+        report["statusCodeDistribution"]["OK"] == REQUESTS,
+        "{report}"
+    );
+    let rate = report["rps"].as_f64().context("a rate")?;
     println!("rate limiter: ghz asked {rate:.0} times a second");
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");

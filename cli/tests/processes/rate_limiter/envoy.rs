@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::{DEADLINE, remaining, sh};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const CONFIGURATION: &str = include_str!("testdata/envoy.yaml");
 const SHOP: &str = "http://127.78.4.1:10000/shop.txt";
@@ -59,7 +59,7 @@ fn python(folder: &str, program: &str, argument: &str) -> Result<String> {
 }
 
 /// The status and headers of the response to this user's request.
-fn ask(user: &str) -> Result<(String, Vec<(String, String)>)> {
+fn get_as_user(user: &str) -> Result<(String, Vec<(String, String)>)> {
     get(SHOP, user)
 }
 
@@ -91,8 +91,8 @@ fn start(folder: &Path, limiter: &str) -> Result<(String, [Running; 2])> {
 }
 
 #[test]
-fn an_envoy_lets_through_what_the_rules_allow() -> Result<()> {
-    let _turn = turn();
+fn envoy_enforces_the_rules() -> Result<()> {
+    let _turn = lock_machine();
     let folder = tempfile::tempdir()?;
     let rule =
         json!({ "name": "user", "domain": "shop", "by": ["user"], "limit": 3, "unit": "Hour" });
@@ -104,13 +104,18 @@ fn an_envoy_lets_through_what_the_rules_allow() -> Result<()> {
     up.wait("Envoy serves what is behind it", DEADLINE, || {
         Ok(sh(&format!("curl -sS {SHOP}"))? == "open\n")
     })?;
-    let answers = (0..5).map(|_| ask("ann")).collect::<Result<Vec<_>>>()?;
+    let answers = (0..5)
+        .map(|_| get_as_user("ann"))
+        .collect::<Result<Vec<_>>>()?;
     let statuses: Vec<_> = answers.iter().map(|(status, _)| status.as_str()).collect();
     ensure!(
         statuses == ["200", "200", "200", "429", "429"],
         "{answers:?}"
     );
-    ensure!(ask("bob")?.0 == "200", "each user has a separate limit");
+    ensure!(
+        get_as_user("bob")?.0 == "200",
+        "each user has a separate limit"
+    );
 
     // Clients get Envoy's own older headers, and those that the limiter adds.
     let (_, first) = &answers[0];
@@ -134,7 +139,7 @@ fn an_envoy_lets_through_what_the_rules_allow() -> Result<()> {
 
 #[test]
 fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
     let subnet = json!({ "key": "masked_remote_address", "network": "127.0.0.0/8" });
     let rules = json!([
         { "name": "tokens", "by": ["tokens"], "limit": 1000, "unit": "Hour", "overdraft": true },
@@ -180,7 +185,7 @@ fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result
     let (status, _) = get(&url("group"), &"x".repeat(40_000))?;
     ensure!(status == "429", "an oversized request: {status}");
 
-    let (_, headers) = ask("bob")?;
+    let (_, headers) = get_as_user("bob")?;
     let limit = (
         "x-ratelimit-limit".to_owned(),
         r#"2, 2;w=600;name="user""#.to_owned(),

@@ -14,8 +14,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{DEADLINE, KIND, sh, start, written};
-use crate::turn::turn;
+use super::{DEADLINE, KIND, sh, start, write_manifest};
+use crate::turn::lock_machine;
 
 /// Key, sharing mode and unit. All deny while the owner is unreachable, so that their bounds hold on a slow machine too.
 const RULES: [(&str, &str, &str); 4] = [
@@ -49,7 +49,7 @@ struct Limiter {
 impl Limiter {
     fn start(folder: &TempDir, faults: usize) -> Result<Self> {
         let up = start(folder.path(), &strict())?;
-        let mut first = More::default();
+        let mut first = AllowedCounts::default();
         first.use_up(&up)?;
         ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
         let rest = Duration::from_millis(50);
@@ -65,8 +65,8 @@ impl Limiter {
     }
 
     /// Checks that one fault lets no extra request through. `inject` returns when the fault is over.
-    fn suffer(&self, fault: &str, inject: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-        let mut more = More::default();
+    fn with_fault(&self, fault: &str, inject: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+        let mut more = AllowedCounts::default();
         self.load.window(fault, Expect::Service, || {
             // Include unready members, because not every client checks readiness.
             let members = self.up.members()?;
@@ -75,7 +75,7 @@ impl Limiter {
                 let mut members = members.iter().cycle();
                 self.up.wait("the fault is over", 5 * DEADLINE, || {
                     // A member that does not respond has allowed nothing.
-                    let _ = more.ask(members.next().context("a member")?, 1);
+                    let _ = more.send(members.next().context("a member")?, 1);
                     Ok(injected.is_finished())
                 })?;
                 injected.join().unwrap()
@@ -98,10 +98,10 @@ impl Limiter {
 
 /// The allowed requests, by rule and user.
 #[derive(Default)]
-struct More([Vec<usize>; RULES.len()]);
+struct AllowedCounts([Vec<usize>; RULES.len()]);
 
-impl More {
-    fn ask(&mut self, member: &Member, requests: usize) -> Result<()> {
+impl AllowedCounts {
+    fn send(&mut self, member: &Member, requests: usize) -> Result<()> {
         for ((key, ..), sum) in RULES.iter().zip(&mut self.0) {
             let more = allowed_by(key, &[url(member)], requests)?;
             sum.resize(more.len(), 0);
@@ -125,7 +125,7 @@ impl More {
                 members.iter().map(of).collect()
             };
             let before = (self.0.clone(), alone()?);
-            members.iter().try_for_each(|it| self.ask(it, 2))?;
+            members.iter().try_for_each(|it| self.send(it, 2))?;
             Ok(before == (self.0.clone(), alone()?))
         })
     }
@@ -143,7 +143,7 @@ fn is_ready(member: &Member) -> bool {
     sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
 }
 
-fn nothing_is_in_doubt(up: &Up) -> Result<()> {
+fn wait_no_counter_in_doubt(up: &Up) -> Result<()> {
     up.wait("nothing that was counted is lost", DEADLINE, || {
         let last = up.members()?.pop().context("a member")?;
         for (key, ..) in RULES {
@@ -173,12 +173,12 @@ fn wait_written(up: &Up, disk: &CrashFs) -> Result<()> {
 #[test]
 #[ignore = "takes minutes: make soak PART=processes"]
 fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), 4 << 30)?;
     let limiter = Limiter::start(&folder, 5)?;
     let (up, members) = (&limiter.up, limiter.up.members()?);
     wait_written(up, &disk)?;
-    limiter.suffer("one is stopped", || {
+    limiter.with_fault("one is stopped", || {
         signal(members[0].pid, Signal::STOP)?;
         limiter
             .load
@@ -186,7 +186,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
             .and(signal(members[0].pid, Signal::CONT))
     })?;
     wait_written(up, &disk)?;
-    limiter.suffer("one is cut off", || {
+    limiter.with_fault("one is cut off", || {
         let cut = NetworkPartition::between(
             members[1].address,
             &[members[0].address, members[2].address],
@@ -203,20 +203,20 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
         },
     )?;
     wait_written(up, &disk)?;
-    limiter.suffer("one is killed", || {
+    limiter.with_fault("one is killed", || {
         signal(members[2].pid, Signal::KILL)?;
         wait_replaced(up, &members[2..])
     })?;
-    limiter.suffer("all disks are full", || {
+    limiter.with_fault("all disks are full", || {
         members
             .iter()
             .try_for_each(|it| disk.inject(&volume(it), Fault::FreeSpace(0)))?;
-        let borne = limiter.load.wait_served_during_fault();
+        let served = limiter.load.wait_served_during_fault();
         disk.heal();
-        borne
+        served
     })?;
     wait_written(up, &disk)?;
-    limiter.suffer("all are killed, un-synced bytes lost", || {
+    limiter.with_fault("all are killed, un-synced bytes lost", || {
         up.lose_power(&disk, Crash::Lose, DEADLINE)?;
         wait_replaced(up, &members)
     })?;
@@ -225,15 +225,15 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
 
 #[test]
 #[ignore = "takes a minute: make soak PART=processes"]
-fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+fn scaling_and_upgrades_do_not_reset_counters() -> Result<()> {
+    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
     let (up, mut spec) = (&limiter.up, strict());
     // Add and then remove four members, of which two are non-voters that join and leave together.
     for replicas in [7, 3] {
         spec["replicas"] = replicas.into();
-        limiter.suffer(&format!("{replicas} members"), || {
-            up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+        limiter.with_fault(&format!("{replicas} members"), || {
+            up.run(&["apply", "-f", &write_manifest(folder.path(), &spec)?])?;
             up.wait("so many run", DEADLINE, || {
                 Ok(up.members()?.len() == replicas)
             })?;
@@ -241,19 +241,19 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
         })?;
     }
     spec["logging"] = json!({ "format": "Json" });
-    limiter.suffer("a rolling upgrade", || {
+    limiter.with_fault("a rolling upgrade", || {
         let old = up.members()?;
-        up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+        up.run(&["apply", "-f", &write_manifest(folder.path(), &spec)?])?;
         wait_replaced(up, &old)
     })?;
-    nothing_is_in_doubt(up)?;
+    wait_no_counter_in_doubt(up)?;
     limiter.finish()
 }
 
 #[test]
 #[ignore = "takes half a minute: make soak PART=processes"]
 fn without_a_majority_a_member_serves_its_share() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
     let up = start(folder.path(), &spec())?;
     let members = up.members()?;
     let [a, b, c] = [0, 1, 2].map(|at| members[at].address);
@@ -281,15 +281,15 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
 
 #[test]
 #[ignore = "takes half a minute: make soak PART=processes"]
-fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
-    let (_turn, folder, mut spec) = (turn(), tempfile::tempdir()?, strict());
+fn non_voters_own_counters_and_their_failure_is_detected() -> Result<()> {
+    let (_turn, folder, mut spec) = (lock_machine(), tempfile::tempdir()?, strict());
     spec["replicas"] = 7.into();
     let up = start(folder.path(), &spec)?;
     let members = up.members()?;
-    let mut first = More::default();
+    let mut first = AllowedCounts::default();
     first.use_up(&up)?;
     ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
-    nothing_is_in_doubt(&up)?;
+    wait_no_counter_in_doubt(&up)?;
     let last = members.last().context("a member")?;
     let decides = |asked: &Member| -> Result<bool> {
         // The chance that it owns none of the 120 users is one in a hundred million.
@@ -306,9 +306,9 @@ fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
     up.wait("it has them again", DEADLINE, || decides(&members[0]))?;
     // The leader is one of the voters, and the upgrade replaces all of them.
     spec["logging"] = json!({ "format": "Json" });
-    up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+    up.run(&["apply", "-f", &write_manifest(folder.path(), &spec)?])?;
     wait_replaced(&up, &members)?;
-    let mut more = More::default();
+    let mut more = AllowedCounts::default();
     more.use_up(&up)?;
     ensure!(more.0.iter().flatten().all(|it| *it == 0), "{:?}", more.0);
     Ok(())

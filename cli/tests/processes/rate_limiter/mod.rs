@@ -15,7 +15,7 @@ use quorate_world::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{quorate, turn};
+use crate::turn::{lock_machine, quorate};
 
 const KIND: &str = "ratelimiters";
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -24,13 +24,13 @@ const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/rate-lim
 /// Runs a shell command, and returns its standard output.
 fn sh(line: &str) -> Result<String> {
     let output = Command::new("sh").args(["-c", line]).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{line}: {said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{line}: {printed}");
     Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Writes a manifest with this spec, and returns its path.
-fn written(folder: &Path, spec: &Value) -> Result<String> {
+fn write_manifest(folder: &Path, spec: &Value) -> Result<String> {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
         "metadata": { "name": "demo", "namespace": "default" }, "spec": spec,
@@ -53,30 +53,30 @@ fn remaining(endpoint: &str, key: &str, value: &str) -> Result<Option<u64>> {
 
 /// Starts a RateLimiter with this spec, and waits until it is Ready.
 fn start(folder: &Path, spec: &Value) -> Result<Up> {
-    let file = written(folder, spec)?;
+    let file = write_manifest(folder, spec)?;
     let up = Up::start(&quorate(), &folder.join("state"), &["-f", &file])?;
     up.wait_ready(KIND, "demo", DEADLINE)?;
     Ok(up)
 }
 
 #[test]
-fn the_example_limits_who_asks_by_http_and_as_a_redis() -> Result<()> {
-    let _turn = turn();
+fn the_example_limits_http_and_redis_clients() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let mut up = Up::start(&quorate(), &folder.path().join("state"), &["-f", EXAMPLE])?;
     up.wait_ready(KIND, "demo", DEADLINE)?;
     up.wait("the suggested commands work", DEADLINE, || {
-        let said = std::fs::read_to_string(up.log())?;
-        let mut lines = said.lines().map(str::trim);
-        let told = lines.find(|line| line.starts_with("curl -i "));
-        let answer = sh(told.context("no command is suggested yet")?)?;
+        let printed = std::fs::read_to_string(up.log())?;
+        let mut lines = printed.lines().map(str::trim);
+        let suggested = lines.find(|line| line.starts_with("curl -i "));
+        let answer = sh(suggested.context("no command is suggested yet")?)?;
         Ok(answer.contains("ratelimit-policy: \"per-address\";q=100;w=1"))
     })?;
     let endpoint = up.endpoints(KIND, "demo")?.remove(0);
     let address = endpoint.strip_prefix("http://").context("a URL")?;
     let (host, _) = address.split_once(':').context("a port")?;
     let throttle = format!("redis-cli -h {host} cl.throttle somebody 0 1 3600");
-    let refused = [sh(&throttle)?, sh(&throttle)?].map(|said| said.starts_with('1'));
+    let refused = [sh(&throttle)?, sh(&throttle)?].map(|printed| printed.starts_with('1'));
     ensure!(refused == [false, true], "{refused:?}");
     let load = format!(
         "redis-benchmark -h {host} -n 200000 -P 16 -r 10000 -q --csv cl.throttle key:__rand_int__ 15 30 60"
@@ -88,13 +88,13 @@ fn the_example_limits_who_asks_by_http_and_as_a_redis() -> Result<()> {
 }
 
 #[test]
-fn with_a_password_nobody_else_is_answered_and_a_network_is_one_client() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+fn with_a_password_other_clients_are_refused_and_a_network_shares_one_limit() -> Result<()> {
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let rule = json!({
         "name": "network", "by": ["remote_address"], "byNetwork": { "key": "remote_address" }, "limit": 1, "unit": "Hour",
     });
     let spec = json!({ "auth": { "secretName": "password" }, "rules": [rule] });
-    let file = written(folder.path(), &spec)?;
+    let file = write_manifest(folder.path(), &spec)?;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "password", "namespace": "default" },
         "stringData": { "password": "open sesame" },
@@ -111,20 +111,20 @@ fn with_a_password_nobody_else_is_answered_and_a_network_is_one_client() -> Resu
         ("open sesame", "192.0.3.1", "200"),
     ] {
         let check = json!({ "descriptor": { "remote_address": address } });
-        let said = sh(&format!(
+        let printed = sh(&format!(
             "curl -sS -w '%{{http_code}}' --oauth2-bearer '{password}' --data '{check}' http://{host}:8081/api/v1/check"
         ))?;
-        ensure!(said.ends_with(status), "{address}: {said}");
+        ensure!(printed.ends_with(status), "{address}: {printed}");
     }
-    let said = sh(&format!(
+    let printed = sh(&format!(
         "curl -sSi --http2-prior-knowledge -H 'content-type: application/grpc' -X POST \
          http://{host}:8081/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"
     ))?;
-    ensure!(said.contains("grpc-status: 16"), "{said}");
+    ensure!(printed.contains("grpc-status: 16"), "{printed}");
     let throttle = format!("redis-cli -h {host} cl.throttle somebody 0 1 3600");
-    let said = sh(&throttle)?;
-    ensure!(said.contains("NOAUTH"), "{said}");
-    let said = sh(&format!("REDISCLI_AUTH='open sesame' {throttle}"))?;
-    ensure!(said.starts_with('0'), "{said}");
+    let printed = sh(&throttle)?;
+    ensure!(printed.contains("NOAUTH"), "{printed}");
+    let printed = sh(&format!("REDISCLI_AUTH='open sesame' {throttle}"))?;
+    ensure!(printed.starts_with('0'), "{printed}");
     Ok(())
 }

@@ -8,8 +8,8 @@ use quorate_world::{Up, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{DEADLINE, KIND, sh, written};
-use crate::turn::turn;
+use super::{DEADLINE, KIND, sh, write_manifest};
+use crate::turn::lock_machine;
 
 /// Adds a rule without restarting the members, and checks that the existing rule keeps its counts.
 fn rules_change(up: &Up, file: &str, endpoints: &[String]) -> Result<()> {
@@ -25,8 +25,8 @@ fn rules_change(up: &Up, file: &str, endpoints: &[String]) -> Result<()> {
     for endpoint in endpoints {
         let check = json!({ "descriptor": { "closed": "x" } });
         let line = format!("curl -sS --data '{check}' {endpoint}/api/v1/check");
-        let answer: Value = serde_json::from_str(&sh(&line)?)?;
-        ensure!(answer["status"] == 429, "{endpoint}: {answer}");
+        let response: Value = serde_json::from_str(&sh(&line)?)?;
+        ensure!(response["status"] == 429, "{endpoint}: {response}");
     }
     let more = allowed(endpoints, 1)?;
     let kept = more.iter().filter(|more| **more == 0).count();
@@ -37,7 +37,7 @@ fn rules_change(up: &Up, file: &str, endpoints: &[String]) -> Result<()> {
 
 #[test]
 fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let mut spec = spec();
     let add_rule = |spec: &mut Value, rule: Value| -> Result<()> {
@@ -65,18 +65,21 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     ensure!(exact >= first.len() / 2, "{first:?}");
     let closed = json!({ "name": "closed", "by": ["closed"], "limit": 0 });
     add_rule(&mut spec, closed)?;
-    rules_change(&up, &written(folder.path(), &spec)?, &endpoints)?;
+    rules_change(&up, &write_manifest(folder.path(), &spec)?, &endpoints)?;
 
     // A terminated member hands its counters over, and gets them back after its restart.
-    let told = up.members()?.remove(0);
-    signal(told.pid, Signal::TERM)?;
+    let terminated = up.members()?.remove(0);
+    signal(terminated.pid, Signal::TERM)?;
     let mut more = vec![0; first.len()];
     up.wait(
         "another process is there, and all are ready",
         DEADLINE,
         || {
             add(&mut more, &allowed(&endpoints[1..], 1)?);
-            let is_another = up.members()?.first().is_some_and(|it| it.pid != told.pid);
+            let is_another = up
+                .members()?
+                .first()
+                .is_some_and(|it| it.pid != terminated.pid);
             Ok(is_another && up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
         },
     )?;

@@ -5,8 +5,8 @@ use quorate_world::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{DEADLINE, KIND, remaining, sh, start, written};
-use crate::turn::turn;
+use super::{DEADLINE, KIND, remaining, sh, start, write_manifest};
+use crate::turn::lock_machine;
 
 /// Each is also the name of a rule and of its key.
 const SHARINGS: [&str; 3] = ["Owner", "Lease", "Gossip"];
@@ -46,9 +46,10 @@ fn wait_for_remaining(up: &Up, keys: &[&str], expected: u64) -> Result<()> {
 
 #[test]
 fn a_cluster_keeps_usage_across_edits_and_records_overdrafts() -> Result<()> {
-    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let mut up = start(folder.path(), &spec(10, &[]))?;
-    let apply = |up: &Up, spec: Value| up.run(&["apply", "-f", &written(folder.path(), &spec)?]);
+    let apply =
+        |up: &Up, spec: Value| up.run(&["apply", "-f", &write_manifest(folder.path(), &spec)?]);
     let endpoints = up.endpoints(KIND, "demo")?;
     for key in SHARINGS {
         use_up(&up, &endpoints[0], key, 10)?;

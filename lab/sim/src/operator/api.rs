@@ -7,15 +7,15 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
-use quorate_engine::Failure;
-use quorate_model::{Change, Rules, adopt, newest_revision, sync};
+use quorate_engine::HostError;
+use quorate_model::{Change, FeatureGates, adopt, newest_revision, sync};
 use quorate_plan::{OWNER_UID, Object};
 use serde_json::{Value, json};
 
 #[derive(Debug, Default)]
 pub(super) struct Api {
     serial: u64,
-    rules: Rules,
+    rules: FeatureGates,
     pub resource: Option<Value>,
     pub set: Option<StatefulSet>,
     revisions: Vec<ControllerRevision>,
@@ -25,11 +25,11 @@ pub(super) struct Api {
     /// UIDs of pods that an external change orphaned.
     freed: BTreeSet<String>,
     /// Something changed that the StatefulSet's controller has not looked at.
-    pub touched: bool,
+    pub dirty: bool,
 }
 
 impl Api {
-    pub fn new(rules: Rules) -> Self {
+    pub fn new(rules: FeatureGates) -> Self {
         Api {
             rules,
             ..Api::default()
@@ -96,7 +96,7 @@ impl Api {
         object: Object,
         seen: Option<(&str, &str)>,
         now: Timestamp,
-    ) -> Result<Object, Failure> {
+    ) -> Result<Object, HostError> {
         match object {
             Object::StatefulSet(set) => self.apply_set(set, seen, now).map(Object::StatefulSet),
             other => {
@@ -114,47 +114,45 @@ impl Api {
         wanted: StatefulSet,
         seen: Option<(&str, &str)>,
         now: Timestamp,
-    ) -> Result<StatefulSet, Failure> {
+    ) -> Result<StatefulSet, HostError> {
         let name = wanted.metadata.name.clone().unwrap_or_default();
         let (uid, version) = (format!("set-{}", self.serial()), self.serial().to_string());
-        let Some(living) = &mut self.set else {
+        let Some(live) = &mut self.set else {
             if seen.is_some() {
-                return Err(Failure::Conflict(name));
+                return Err(HostError::Conflict(name));
             }
             let mut made = wanted;
             made.metadata.uid = Some(uid);
             made.metadata.resource_version = Some(version);
             made.metadata.generation = Some(1);
             made.metadata.creation_timestamp = Some(Time(now));
-            self.touched = true;
+            self.dirty = true;
             self.revisions.clear();
             return Ok(self.set.insert(made).clone());
         };
-        if living.metadata.owner_references != wanted.metadata.owner_references {
-            return Err(Failure::Foreign(name));
+        if live.metadata.owner_references != wanted.metadata.owner_references {
+            return Err(HostError::Foreign(name));
         }
         let is = (
-            living.metadata.uid.as_deref().unwrap_or_default(),
-            living
-                .metadata
+            live.metadata.uid.as_deref().unwrap_or_default(),
+            live.metadata
                 .resource_version
                 .as_deref()
                 .unwrap_or_default(),
         );
         if seen != Some(is) {
-            return Err(Failure::Conflict(name));
+            return Err(HostError::Conflict(name));
         }
-        if living.spec != wanted.spec || living.metadata.annotations != wanted.metadata.annotations
-        {
+        if live.spec != wanted.spec || live.metadata.annotations != wanted.metadata.annotations {
             let generation =
-                living.metadata.generation.unwrap_or(0) + i64::from(living.spec != wanted.spec);
-            living.spec = wanted.spec;
-            living.metadata.annotations = wanted.metadata.annotations;
-            living.metadata.generation = Some(generation);
-            living.metadata.resource_version = Some(version);
-            self.touched = true;
+                live.metadata.generation.unwrap_or(0) + i64::from(live.spec != wanted.spec);
+            live.spec = wanted.spec;
+            live.metadata.annotations = wanted.metadata.annotations;
+            live.metadata.generation = Some(generation);
+            live.metadata.resource_version = Some(version);
+            self.dirty = true;
         }
-        Ok(living.clone())
+        Ok(live.clone())
     }
 
     /// Deletes the StatefulSet and orphans its pods.
@@ -169,12 +167,12 @@ impl Api {
     }
 
     /// Orphans the pods as an external change.
-    pub fn orphan_set_by_hand(&mut self, uid: &str) {
+    pub fn orphan_set_externally(&mut self, uid: &str) {
         self.orphan_set(uid);
         let free = self.pods.values().filter(|pod| is_free(&pod.metadata));
         let uids = free.filter_map(|pod| pod.metadata.uid.clone());
         self.freed.extend(uids);
-        self.touched = true;
+        self.dirty = true;
     }
 
     /// Raises what a claim requests; its capacity follows.
@@ -184,14 +182,14 @@ impl Api {
         let spec = claim.and_then(|claim| claim.spec.as_mut());
         let resources = spec.map(|spec| spec.resources.get_or_insert_default());
         let requests = resources.map(|resources| resources.requests.get_or_insert_default());
-        self.touched |= requests.is_some();
+        self.dirty |= requests.is_some();
         requests
             .map(|requests| requests.insert("storage".into(), Quantity(size.into())))
             .is_some()
     }
 
     /// Sets the replica count as an external change.
-    pub fn scale_set_by_hand(&mut self, replicas: i32) {
+    pub fn scale_set_externally(&mut self, replicas: i32) {
         let version = self.serial().to_string();
         if let Some(set) = &mut self.set
             && let Some(spec) = &mut set.spec
@@ -199,7 +197,7 @@ impl Api {
             spec.replicas = Some(replicas);
             set.metadata.generation = set.metadata.generation.map(|generation| generation + 1);
             set.metadata.resource_version = Some(version);
-            self.touched = true;
+            self.dirty = true;
         }
     }
 
@@ -212,7 +210,7 @@ impl Api {
     ///
     /// # Errors
     /// If the StatefulSet uses a feature that the model does not support.
-    pub fn control(&mut self, now: Timestamp) -> Result<(), String> {
+    pub fn run_controller(&mut self, now: Timestamp) -> Result<(), String> {
         let Some(set) = &self.set else { return Ok(()) };
         for pod in self.pods.values_mut() {
             adopt(set, pod);
@@ -233,7 +231,7 @@ impl Api {
         )
         .map_err(|error| error.to_string())?;
         self.revisions = outcome.revisions;
-        self.touched = !outcome.changes.is_empty();
+        self.dirty = !outcome.changes.is_empty();
         let version = self.serial().to_string();
         if let Some(set) = &mut self.set
             && set.status.as_ref() != Some(&outcome.status)
@@ -276,7 +274,7 @@ impl Api {
             .filter(|pod| pod.metadata.uid.as_deref() == Some(uid));
         let Some(pod) = pod else { return false };
         pod.metadata.deletion_timestamp.get_or_insert(Time(now));
-        self.touched = true;
+        self.dirty = true;
         true
     }
 
@@ -288,7 +286,7 @@ impl Api {
             .filter(|claim| claim.metadata.uid.as_deref() == Some(uid));
         let Some(claim) = claim else { return false };
         claim.metadata.deletion_timestamp.get_or_insert(Time(now));
-        self.touched = true;
+        self.dirty = true;
         true
     }
 

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::PodStatus;
 use quorate_plan::INCARNATION;
-use quorate_plan::testing::group::{Id, text};
+use quorate_plan::testing::group::{Id, format_id};
 use quorate_wire::MemberState;
 use serde_json::Value;
 
 use super::SET;
-use super::nodes::{Ailments, BROKEN, timestamp};
+use super::nodes::{BROKEN, PodFaults, timestamp};
 use super::world::World;
 
 impl World {
@@ -25,22 +25,22 @@ impl World {
             9..12 => self.lose_disk(),
             12..14 => self.wipe_disk(),
             14..17 => self.damage(),
-            17..20 => self.ail("member silent", |ailments, until| ailments.silent = until),
+            17..20 => self.degrade("member silent", |faults, until| faults.silent = until),
             20 => self.silence_all(),
-            21..23 => self.cut(),
-            23..26 => self.ail("member slow", |ailments, until| ailments.slow = until),
-            26..28 => self.ail("member busy", |ailments, until| ailments.busy = until),
+            21..23 => self.isolate(),
+            23..26 => self.degrade("member slow", |faults, until| faults.slow = until),
+            26..28 => self.degrade("member busy", |faults, until| faults.busy = until),
             28 => self.lose_status(),
-            29 => self.scale_by_hand(),
-            30 => self.add_by_hand(),
-            31 => self.orphan_by_hand(),
+            29 => self.scale_externally(),
+            30 => self.add_learner_externally(),
+            31 => self.orphan_externally(),
             _ => {}
         }
     }
 
     /// Interleaves events between two effects of the operator: a controller sync, a transient fault, or the loss of a new group.
     pub(super) fn interfere(&mut self) {
-        if self.faults_allowed() && self.api.touched && self.rng.u8(..) < 24 {
+        if self.faults_allowed() && self.api.dirty && self.rng.u8(..) < 24 {
             self.counters.add("controller between two effects");
             self.control();
         }
@@ -84,34 +84,35 @@ impl World {
                 phase: Some("Failed".into()),
                 ..PodStatus::default()
             });
-            self.api.touched = true;
+            self.api.dirty = true;
             self.counters.add("pod failed");
             self.trace(|| format!("{name} has failed"));
         }
     }
 
-    fn ail(&mut self, what: &'static str, set: impl FnOnce(&mut Ailments, i64)) {
+    fn degrade(&mut self, what: &'static str, set: impl FnOnce(&mut PodFaults, i64)) {
         let Some(pod) = self.any_pod() else { return };
         let time = self.rng.i64(500..9000);
         let until = self.now + time;
-        set(self.nodes.ailments.entry(pod.clone()).or_default(), until);
+        set(self.nodes.faults.entry(pod.clone()).or_default(), until);
         self.counters.add(what);
         self.trace(|| format!("{what}: {pod}, for {time} ms"));
     }
 
-    fn cut(&mut self) {
+    fn isolate(&mut self) {
         let Some(pod) = self.any_pod() else { return };
         let time = self.rng.i64(500..9000);
-        self.nodes.cut(&pod, &self.group, self.now, self.now + time);
+        self.nodes
+            .isolate(&pod, &self.group, self.now, self.now + time);
         self.counters.add("member cut off");
         self.trace(|| format!("member cut off: {pod}, for {time} ms"));
     }
 
     /// Sometimes isolates a learner as soon as it is added.
-    pub(super) fn cut_learner(&mut self, name: &str) {
+    pub(super) fn isolate_learner(&mut self, name: &str) {
         if self.faults_allowed() && self.rng.u8(..) < 32 {
             let until = self.now + self.rng.i64(1000..9000);
-            self.nodes.cut(name, &self.group, self.now, until);
+            self.nodes.isolate(name, &self.group, self.now, until);
             self.counters.add("learner cut off when it was added");
             self.trace(|| format!("{name} is cut off, though it was added"));
         }
@@ -126,7 +127,7 @@ impl World {
                 .disk_of(pod)
                 .is_some_and(|disk| disk.content == MemberState::Running)
             {
-                nodes.ailments.entry(pod.clone()).or_default().silent = until;
+                nodes.faults.entry(pod.clone()).or_default().silent = until;
             }
         }
         self.counters.add("status lost while the group is silent");
@@ -135,7 +136,7 @@ impl World {
     fn silence_all(&mut self) {
         let until = self.now + self.rng.i64(1000..6000);
         for pod in self.api.pods.keys() {
-            self.nodes.ailments.entry(pod.clone()).or_default().silent = until;
+            self.nodes.faults.entry(pod.clone()).or_default().silent = until;
         }
         self.counters.add("all members silent");
         self.trace(|| "all members are silent for a while".into());
@@ -145,25 +146,25 @@ impl World {
     /// Before the bootstrap only the founder's disk matters, because it may just have become the group.
     fn survives_without(&mut self, id: Id) -> bool {
         let Some(configuration) = self.group.configuration() else {
-            return self.spares_founder(id);
+            return self.survives_without_founder(id);
         };
-        if configuration.seat(id).is_none() {
+        if configuration.member(id).is_none() {
             return true;
         }
         let disks = self.nodes.disks.values();
-        let sound: BTreeSet<Id> = disks
+        let healthy: BTreeSet<Id> = disks
             .filter(|disk| disk.content == MemberState::Running && disk.id != id)
             .map(|disk| disk.id)
             .collect();
         // They must elect a leader by what each knows, and then commit by the newest configuration.
-        let commits = configuration.is_quorum(|member| sound.contains(&member));
-        commits && !self.group.electable(&sound).is_empty()
+        let commits = configuration.is_quorum(|member| healthy.contains(&member));
+        commits && !self.group.electable(&healthy).is_empty()
     }
 
     /// False if this is a founder that may have got the bootstrap request. Without status, only its claim shows that.
-    fn spares_founder(&self, id: Id) -> bool {
+    fn survives_without_founder(&self, id: Id) -> bool {
         match self.group_in_status() {
-            Some(group) => group["incarnation"] != text(id) || group["asked"] != true,
+            Some(group) => group["incarnation"] != format_id(id) || group["asked"] != true,
             None => !self.is_marked(id),
         }
     }
@@ -176,7 +177,9 @@ impl World {
         let mut claims = self.api.claims.values();
         claims.any(|claim| {
             let annotations = claim.metadata.annotations.iter().flatten();
-            annotations.into_iter().any(|(_, value)| *value == text(id))
+            annotations
+                .into_iter()
+                .any(|(_, value)| *value == format_id(id))
         })
     }
 
@@ -193,18 +196,19 @@ impl World {
             .filter(|group| group["asked"] == true);
         let mut disks = self.nodes.disks.values();
         self.group.configuration().is_none()
-            && asked.is_some_and(|group| !disks.any(|disk| group["incarnation"] == text(disk.id)))
+            && asked
+                .is_some_and(|group| !disks.any(|disk| group["incarnation"] == format_id(disk.id)))
     }
 
     /// Whether a claim names a founder whose disk is gone. Only status shows that it was never bootstrapped, so losing status
     /// now makes the group unrecoverable.
-    fn mourns_founder(&self) -> bool {
+    fn has_claim_of_lost_founder(&self) -> bool {
         let mut claims = self.api.claims.values();
         let marked = claims.any(|claim| {
             let mut annotations = claim.metadata.annotations.iter().flatten();
             annotations.any(|(key, value)| {
                 let mut disks = self.nodes.disks.values();
-                key == INCARNATION && !disks.any(|disk| text(disk.id) == *value)
+                key == INCARNATION && !disks.any(|disk| format_id(disk.id) == *value)
             })
         });
         self.group.configuration().is_none() && marked
@@ -222,7 +226,7 @@ impl World {
         let founder = self
             .group
             .configuration()
-            .is_none_or(|configuration| configuration.seats.len() == 1);
+            .is_none_or(|configuration| configuration.members.len() == 1);
         if founder && self.user.members > 1 && self.rng.u8(..) < 10 {
             self.counters.add("founder's disk lost");
             self.beyond_survival = true;
@@ -239,7 +243,12 @@ impl World {
         let Some(seat) = self
             .group
             .configuration()
-            .and_then(|in_force| in_force.seats.first().filter(|_| in_force.seats.len() == 1))
+            .and_then(|current| {
+                current
+                    .members
+                    .first()
+                    .filter(|_| current.members.len() == 1)
+            })
             .filter(|_| unsaid)
         else {
             return;
@@ -293,21 +302,21 @@ impl World {
             return;
         };
         disk.content = MemberState::Damaged;
-        disk.can_set_aside = self.rng.bool();
+        disk.can_quarantine = self.rng.bool();
         self.group.forget(id);
         self.counters.add("disk damaged");
         self.trace(|| format!("the disk of {pod} is damaged"));
     }
 
     fn lose_status(&mut self) {
-        self.beyond_survival |= self.mourns_founder();
+        self.beyond_survival |= self.has_claim_of_lost_founder();
         self.counters.add("status lost");
         self.trace(|| "the resource's status is lost".into());
         if self.rng.bool() {
             self.silence_group();
         }
         // The rollback target is lost with the status.
-        self.user.trusts = false;
+        self.user.relies_on_rollback = false;
         self.status_lost = true;
         self.api.set_status(Value::Null);
         if let Some(resource) = self.api.resource.as_mut().and_then(Value::as_object_mut) {
@@ -322,29 +331,29 @@ impl World {
         image.is_some_and(|image| image.ends_with(BROKEN))
     }
 
-    fn scale_by_hand(&mut self) {
+    fn scale_externally(&mut self) {
         let replicas = self.rng.i32(0..8);
         self.counters.add("StatefulSet scaled externally");
         self.trace(|| format!("an external change scales the StatefulSet to {replicas}"));
         // Without pods, the controller makes the newest revision current. If that is broken, no good one is left.
         self.beyond_survival |= replicas == 0 && self.newest_is_broken();
-        self.api.scale_set_by_hand(replicas);
+        self.api.scale_set_externally(replicas);
     }
 
     /// Deletes the StatefulSet externally and orphans its pods.
-    fn orphan_by_hand(&mut self) {
+    fn orphan_externally(&mut self) {
         let set = self.api.set.as_ref();
         let Some(uid) = set.and_then(|set| set.metadata.uid.clone()) else {
             return;
         };
         self.counters.add("StatefulSet orphaned externally");
         self.trace(|| "an external change orphans the pods".into());
-        self.api.orphan_set_by_hand(&uid);
+        self.api.orphan_set_externally(&uid);
     }
 
     /// Adds a nonexistent learner externally, possibly under the name of a real member.
-    fn add_by_hand(&mut self) {
-        let index = self.group.configuration().map(|in_force| in_force.index);
+    fn add_learner_externally(&mut self) {
+        let index = self.group.configuration().map(|current| current.index);
         let (Some(leader), Some(index)) = (self.group.leader, index) else {
             return;
         };

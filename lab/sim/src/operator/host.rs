@@ -3,16 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use quorate_engine::{Failure, Host, Key, Snapshot};
+use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_model::is_synced;
-use quorate_plan::testing::group::{Group, text};
-use quorate_plan::{Action, Answer, AnyKind, Env, Event, Object, Observed, is_analysed, is_pod_of};
+use quorate_plan::testing::group::{FakeGroup, format_id};
+use quorate_plan::{
+    Action, AnyKind, Env, Event, Object, Observed, StatusResponse, is_analysed, is_pod_of,
+};
 use quorate_wire::{MemberRequest, MemberState, MemberStatus};
 use serde_json::Value;
 
 use super::COUNT;
 use super::nodes::timestamp;
-use super::world::{Late, World};
+use super::world::{DelayedRequest, World};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 
@@ -38,14 +40,14 @@ impl<'w> SimHost<'w> {
     }
 
     /// Between two effects, other events may happen and the operator may be killed.
-    fn moment(&mut self) -> Result<(), Failure> {
+    fn crash_point(&mut self) -> Result<(), HostError> {
         self.world.interfere();
         self.killed |= self.world.faults_allowed() && self.world.rng.u32(..1000) < 4;
         if self.killed {
             self.world
                 .counters
                 .add("operator killed between two effects");
-            return Err(Failure::Unavailable("the operator was killed".into()));
+            return Err(HostError::Unavailable("the operator was killed".into()));
         }
         Ok(())
     }
@@ -53,18 +55,18 @@ impl<'w> SimHost<'w> {
     fn effect<T>(
         &mut self,
         what: &str,
-        carry_out: impl FnOnce(&mut Self) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        self.moment()?;
+        carry_out: impl FnOnce(&mut Self) -> Result<T, HostError>,
+    ) -> Result<T, HostError> {
+        self.crash_point()?;
         let done = carry_out(self);
         if let Err(failure) = &done {
             self.world.trace(|| format!("{what}: {failure}"));
         }
-        self.moment()?;
+        self.crash_point()?;
         done
     }
 
-    fn look(&mut self) -> Option<Snapshot> {
+    fn observe_world(&mut self) -> Option<Snapshot> {
         let world = &mut *self.world;
         let faults = world.faults_allowed();
         let old = world.stale.take().filter(|_| faults);
@@ -105,8 +107,8 @@ impl<'w> SimHost<'w> {
             }
         };
         world.api.resource.as_ref()?;
-        seen.observed.members = self.ask(&seen.observed);
-        seen.observed.shown = self.metrics(&seen);
+        seen.observed.members = self.query_members(&seen.observed);
+        seen.observed.metrics = self.metrics(&seen);
         let world = &mut *self.world;
         // Keep the responses of deleted pods, to replay them for their replacements.
         world.answers.extend(seen.observed.members.clone());
@@ -128,14 +130,17 @@ impl<'w> SimHost<'w> {
         };
         let slo = desired.slo();
         let shown = seen.observed.pods.keys().filter_map(|pod| {
-            let answered = world.nodes.answered(pod, world.now)?;
-            Some((pod.clone(), slo.shown(answered.requests, answered.errors)))
+            let answered = world.nodes.request_stats(pod, world.now)?;
+            Some((
+                pod.clone(),
+                slo.fake_metrics(answered.requests, answered.errors),
+            ))
         });
         shown.collect()
     }
 
     /// Each pod's status. Sometimes it replays an older response, more often if that is from a previous pod.
-    fn ask(&mut self, observed: &Observed) -> BTreeMap<String, Answer> {
+    fn query_members(&mut self, observed: &Observed) -> BTreeMap<String, StatusResponse> {
         let world = &mut *self.world;
         let faults = world.faults_allowed();
         let mut answers = BTreeMap::new();
@@ -152,7 +157,7 @@ impl<'w> SimHost<'w> {
             let often = if of_earlier { 128 } else { 12 };
             let answer = match old.filter(|_| world.rng.u8(..) < often) {
                 Some(old) => old.clone(),
-                None => Answer {
+                None => StatusResponse {
                     pod_uid: uid,
                     at: timestamp(world.now),
                     status,
@@ -184,7 +189,7 @@ impl<'w> SimHost<'w> {
         let repair = needs_repair(&self.world.group, &seen.observed, self.world.now);
         self.count_seen(&seen.observed);
         // The operator must ignore responses that are stale or from previous pods.
-        let of_pod = |(name, answer): (&String, &Answer)| {
+        let of_pod = |(name, answer): (&String, &StatusResponse)| {
             let pod = seen.observed.pods.get(name)?;
             let is_its_own = pod.metadata.uid.as_ref() == Some(&answer.pod_uid);
             is_its_own.then(|| answer.at.as_millisecond())
@@ -193,15 +198,16 @@ impl<'w> SimHost<'w> {
         let usable = answers.filter(|at| at + 5000 >= self.world.now);
         let as_of = usable.fold(at, i64::min);
         let world = &mut *self.world;
-        world.judge.wanted_at_read = spec[COUNT.as_str()]
+        world.checker.wanted_at_read = spec[COUNT.as_str()]
             .as_i64()
             .and_then(|members| members.try_into().ok())
             .unwrap_or(0);
-        world.judge.paused_at_read = spec["paused"] == true;
-        world.judge.deletes_scaled_at_read = spec["storage"]["retention"]["whenScaled"] == "Delete";
-        world.judge.repair_needed_at_read = repair;
-        world.judge_now(|judge, scene| {
-            judge.look(scene, as_of);
+        world.checker.paused_at_read = spec["paused"] == true;
+        world.checker.deletes_scaled_at_read =
+            spec["storage"]["retention"]["whenScaled"] == "Delete";
+        world.checker.repair_needed_at_read = repair;
+        world.check(|checker, scene| {
+            checker.on_observe(scene, as_of);
             Ok(())
         });
     }
@@ -225,7 +231,7 @@ impl<'w> SimHost<'w> {
             .add_if("ready answer of an earlier pod", of_earlier);
     }
 
-    fn carry_out(&mut self, action: &Action) -> Result<(), Failure> {
+    fn execute_action(&mut self, action: &Action) -> Result<(), HostError> {
         let now = timestamp(self.world.now);
         let owner = OwnerReference {
             uid: self.resource_uid.clone(),
@@ -233,7 +239,7 @@ impl<'w> SimHost<'w> {
             ..OwnerReference::default()
         };
         let world = &mut *self.world;
-        world.judge_now(|judge, _| judge.anything(action.name()));
+        world.check(|checker, _| checker.check_not_paused(action.name()));
         match action {
             Action::MarkClaim {
                 name,
@@ -246,7 +252,7 @@ impl<'w> SimHost<'w> {
                     .claims
                     .get_mut(name)
                     .filter(|claim| claim.metadata.uid.as_ref() == Some(uid));
-                let claim = claim.ok_or_else(|| Failure::Conflict(name.clone()))?;
+                let claim = claim.ok_or_else(|| HostError::Conflict(name.clone()))?;
                 claim
                     .metadata
                     .annotations
@@ -258,18 +264,18 @@ impl<'w> SimHost<'w> {
             Action::GrowClaim { name, uid, size } => {
                 if world.faults_allowed() && world.rng.u8(..) < 64 {
                     world.counters.add("growth denied");
-                    return Err(Failure::Denied(name.clone()));
+                    return Err(HostError::Denied(name.clone()));
                 }
                 let grown = world.api.grow_claim(name, uid, size);
                 grown
                     .then_some(())
-                    .ok_or_else(|| Failure::Conflict(name.clone()))
+                    .ok_or_else(|| HostError::Conflict(name.clone()))
             }
             Action::OwnPod { name, uid, owned } => {
                 let pod = world.api.pods.get_mut(name);
                 let pod = pod
                     .filter(|pod| pod.metadata.uid.as_ref() == Some(uid))
-                    .ok_or_else(|| Failure::Conflict(name.clone()))?;
+                    .ok_or_else(|| HostError::Conflict(name.clone()))?;
                 let owners = pod.metadata.owner_references.get_or_insert_default();
                 owners.retain(|other| other.uid != owner.uid);
                 owners.extend(owned.then_some(owner));
@@ -279,13 +285,13 @@ impl<'w> SimHost<'w> {
                 .api
                 .orphan_set(uid)
                 .then_some(())
-                .ok_or_else(|| Failure::Conflict(name.clone())),
+                .ok_or_else(|| HostError::Conflict(name.clone())),
             Action::DeleteClaim { name, uid } => {
-                world.judge_now(|judge, scene| judge.wipe(scene, name));
+                world.check(|checker, scene| checker.check_wipe(scene, name));
                 if world.api.delete_claim(name, uid, now) {
                     Ok(())
                 } else {
-                    Err(Failure::Conflict(name.clone()))
+                    Err(HostError::Conflict(name.clone()))
                 }
             }
             Action::DeletePod { name, uid } => {
@@ -295,13 +301,13 @@ impl<'w> SimHost<'w> {
                     .get(name)
                     .is_some_and(|pod| pod.metadata.uid.as_ref() == Some(uid));
                 if !same {
-                    return Err(Failure::Conflict(name.clone()));
+                    return Err(HostError::Conflict(name.clone()));
                 }
-                world.judge_now(|judge, scene| judge.restart(scene, name));
+                world.check(|checker, scene| checker.check_restart(scene, name));
                 world.stop_pod(name);
                 Ok(())
             }
-            Action::Ask {
+            Action::AdminRequest {
                 pod,
                 pod_uid,
                 request,
@@ -310,9 +316,9 @@ impl<'w> SimHost<'w> {
     }
 
     /// A request may be lost, its answer may be lost, and it may arrive once more, later.
-    fn send(&mut self, pod: &str, pod_uid: &str, request: &MemberRequest) -> Result<(), Failure> {
+    fn send(&mut self, pod: &str, pod_uid: &str, request: &MemberRequest) -> Result<(), HostError> {
         let world = &mut *self.world;
-        let lost = || Failure::Unavailable("the request timed out".into());
+        let lost = || HostError::Unavailable("the request timed out".into());
         let fate = if world.faults_allowed() {
             world.rng.u8(..)
         } else {
@@ -320,9 +326,9 @@ impl<'w> SimHost<'w> {
         };
         let silent = world
             .nodes
-            .ailments
+            .faults
             .get(pod)
-            .is_some_and(|ailments| ailments.silent > world.now);
+            .is_some_and(|pod_faults| pod_faults.silent > world.now);
         if fate < 12 || silent {
             world.counters.add("member request lost");
             return Err(lost());
@@ -330,7 +336,7 @@ impl<'w> SimHost<'w> {
         if fate < 36 {
             world.counters.add("member request delivered again later");
             let due = world.now + world.rng.i64(0..6000);
-            world.late.push(Late {
+            world.late.push(DelayedRequest {
                 due,
                 pod: pod.to_owned(),
                 pod_uid: pod_uid.to_owned(),
@@ -342,12 +348,12 @@ impl<'w> SimHost<'w> {
             world.counters.add("answer of a member lost");
             return Err(lost());
         }
-        answer.map_err(Failure::Refused)
+        answer.map_err(HostError::Refused)
     }
 }
 
 /// Whether a member's status shows that a voter's disk is lost or damaged.
-fn needs_repair(group: &Group, observed: &Observed, now: i64) -> bool {
+fn needs_repair(group: &FakeGroup, observed: &Observed, now: i64) -> bool {
     let Some(configuration) = group.configuration() else {
         return false;
     };
@@ -362,7 +368,7 @@ fn needs_repair(group: &Group, observed: &Observed, now: i64) -> bool {
         });
         let fresh = timestamp(now).duration_since(answer.at).as_millis() <= 5000;
         let lost = |status: &MemberStatus| {
-            status.state == MemberState::Damaged || status.incarnation != text(seat.id)
+            status.state == MemberState::Damaged || status.incarnation != format_id(seat.id)
         };
         same && fresh && answer.status.as_ref().is_ok_and(lost)
     })
@@ -382,16 +388,16 @@ impl Host for SimHost<'_> {
         timestamp(self.world.now)
     }
 
-    async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, Failure> {
-        self.moment()?;
-        Ok(self.look())
+    async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, HostError> {
+        self.crash_point()?;
+        Ok(self.observe_world())
     }
 
-    async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
+    async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let Object::StatefulSet(set) = &object else {
             // Other objects do not affect the simulation, but each apply is a crash point.
             let now = timestamp(self.world.now);
-            self.moment()?;
+            self.crash_point()?;
             return self.world.api.apply(object, None, now);
         };
         let set = set.clone();
@@ -412,15 +418,15 @@ impl Host for SimHost<'_> {
                 .api
                 .set
                 .as_ref()
-                .is_none_or(|living| living.spec != set.spec);
+                .is_none_or(|live| live.spec != set.spec);
             let is_around_pods = current.is_none() && !world.api.pods.is_empty();
             let is_anew = current.is_none() && world.api.has_own_claims();
             if seen == current && differs {
                 // Orphaned pods get their StatefulSet back even while the resource is paused.
                 if !is_around_pods {
-                    world.judge_now(|judge, _| judge.anything("a StatefulSet is applied"));
+                    world.check(|checker, _| checker.check_not_paused("a StatefulSet is applied"));
                 }
-                world.judge_now(|judge, scene| judge.apply(scene, &set));
+                world.check(|checker, scene| checker.check_apply(scene, &set));
                 world.trace_set(&set);
             }
             let applied = world.api.apply(object, seen, now);
@@ -431,23 +437,23 @@ impl Host for SimHost<'_> {
         })
     }
 
-    async fn act(&mut self, action: &Action) -> Result<(), Failure> {
+    async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
         self.effect(action.name(), |host| {
             host.world.trace(|| format!("{action:?}"));
-            host.carry_out(action)?;
+            host.execute_action(action)?;
             host.world.counters.add(action.name());
             Ok(())
         })
     }
 
-    async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
+    async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
         self.world
             .trace(|| format!("event {}: {}", event.reason, event.message));
         self.world.counters.add("Emit");
         Ok(())
     }
 
-    async fn write_status(&mut self, status: Value) -> Result<String, Failure> {
+    async fn write_status(&mut self, status: Value) -> Result<String, HostError> {
         self.effect("status", |host| {
             let world = &mut *host.world;
             let current = world.api.resource.as_ref();
@@ -455,7 +461,7 @@ impl Host for SimHost<'_> {
                 .and_then(|resource| resource.pointer("/metadata/resourceVersion")?.as_str());
             if version != Some(host.resource_version.as_str()) {
                 world.counters.add("status write in conflict");
-                return Err(Failure::Conflict("the resource".into()));
+                return Err(HostError::Conflict("the resource".into()));
             }
             world.counters.add("WriteStatus");
             Ok(world.api.set_status(status))

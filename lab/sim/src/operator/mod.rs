@@ -2,12 +2,12 @@
 //! two effects of the operator.
 
 pub(crate) mod api;
-mod ending;
+mod checker;
+mod convergence;
 mod faults;
 mod host;
-mod judge;
 pub(crate) mod nodes;
-mod runs;
+mod simulation;
 mod user;
 pub(crate) mod world;
 
@@ -23,7 +23,7 @@ pub struct Operator;
 const NAME: &str = "a";
 
 /// Its StatefulSet's name.
-static SET: LazyLock<String> = LazyLock::new(|| KIND.sets(NAME).swap_remove(0));
+static SET: LazyLock<String> = LazyLock::new(|| KIND.set_names(NAME).swap_remove(0));
 
 /// The kind that is simulated: the first whose members all vote in one group.
 static KIND: LazyLock<&'static dyn AnyKind> = LazyLock::new(|| {

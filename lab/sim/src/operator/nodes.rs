@@ -8,9 +8,9 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::jiff::Timestamp;
 use quorate_forecast::version;
-use quorate_plan::testing::group::{Group, Id, text};
-use quorate_plan::testing::sound_member;
-use quorate_wire::{GroupStatus, MemberState, MemberStatus, Part, RestartBlocker, Role};
+use quorate_plan::testing::group::{FakeGroup, Id, format_id};
+use quorate_plan::testing::healthy_member;
+use quorate_wire::{GroupStatus, MemberState, MemberStatus, RestartBlocker, Role, Suffrage};
 
 use super::api::Api;
 use crate::rollout::{FAULTY_SUFFIX, RequestStats};
@@ -29,7 +29,7 @@ pub(super) struct Disk {
     pub id: Id,
     pub content: MemberState,
     /// Whether damaged data can be quarantined: its identity is readable, and the disk is still writable.
-    pub can_set_aside: bool,
+    pub can_quarantine: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -47,14 +47,14 @@ pub(super) struct Process {
 
 /// A pod's transient faults. Each field is the time in milliseconds at which the fault ends.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Ailments {
+pub(super) struct PodFaults {
     /// The operator does not reach it.
     pub silent: i64,
     /// It is partitioned from its peers.
-    pub cut: i64,
-    cut_since: i64,
+    pub isolated: i64,
+    isolated_since: i64,
     /// The group status that an isolated member keeps reporting.
-    cut_view: Option<GroupStatus>,
+    frozen_view: Option<GroupStatus>,
     /// Its disk or its network is slow.
     pub slow: i64,
     /// It reports a restart blocker.
@@ -67,13 +67,13 @@ pub(super) struct Nodes {
     pub disks: BTreeMap<String, Disk>,
     /// By the pod's name.
     pub processes: BTreeMap<String, Process>,
-    pub ailments: BTreeMap<String, Ailments>,
+    pub faults: BTreeMap<String, PodFaults>,
     pub contacts: u32,
 }
 
-impl Ailments {
-    fn is_known_to_be_cut(&self, now: i64) -> bool {
-        self.cut > now && self.cut_since + ELECTION_TIMEOUT <= now
+impl PodFaults {
+    fn knows_it_is_isolated(&self, now: i64) -> bool {
+        self.isolated > now && self.isolated_since + ELECTION_TIMEOUT <= now
     }
 }
 
@@ -94,20 +94,18 @@ impl Nodes {
 
     /// The identities that run, are undamaged and reach their peers.
     pub fn alive(&self, now: i64) -> BTreeSet<Id> {
-        self.sound(|ailments| ailments.cut <= now)
+        self.healthy(|faults| faults.isolated <= now)
     }
 
     /// Like `alive`, but includes members whose isolation is not noticed yet.
-    pub fn heard(&self, now: i64) -> BTreeSet<Id> {
-        self.sound(|ailments| !ailments.is_known_to_be_cut(now))
+    pub fn believed_alive(&self, now: i64) -> BTreeSet<Id> {
+        self.healthy(|faults| !faults.knows_it_is_isolated(now))
     }
 
-    fn sound(&self, reached: impl Fn(&Ailments) -> bool) -> BTreeSet<Id> {
+    fn healthy(&self, reached: impl Fn(&PodFaults) -> bool) -> BTreeSet<Id> {
         self.processes
             .iter()
-            .filter(|(pod, process)| {
-                process.running && self.ailments.get(*pod).is_none_or(&reached)
-            })
+            .filter(|(pod, process)| process.running && self.faults.get(*pod).is_none_or(&reached))
             .filter_map(|(pod, _)| self.disk_of(pod))
             .filter(|disk| disk.content == MemberState::Running)
             .map(|disk| disk.id)
@@ -115,10 +113,7 @@ impl Nodes {
     }
 
     fn slow(&self, now: i64) -> BTreeSet<Id> {
-        let slow = self
-            .ailments
-            .iter()
-            .filter(|(_, ailments)| ailments.slow > now);
+        let slow = self.faults.iter().filter(|(_, faults)| faults.slow > now);
         slow.filter_map(|(pod, _)| self.disk_of(pod))
             .map(|disk| disk.id)
             .collect()
@@ -131,7 +126,7 @@ impl Nodes {
     pub fn step(
         &mut self,
         api: &mut Api,
-        group: &mut Group,
+        group: &mut FakeGroup,
         rng: &mut Rng,
         now: i64,
     ) -> Result<(), String> {
@@ -139,8 +134,8 @@ impl Nodes {
         self.end(api, now);
         self.start(api.resource_uid(), rng, now);
         group.step(&self.alive(now), &self.slow(now), rng)?;
-        self.hear(group, rng, now);
-        self.answer(group);
+        self.apply_membership(group, rng, now);
+        self.serve_traffic(group);
         self.release_claims(api, group);
         self.report(api, group, now);
         Ok(())
@@ -183,9 +178,9 @@ impl Nodes {
             .collect();
         for pod in ended {
             self.processes.remove(&pod);
-            self.ailments.remove(&pod);
+            self.faults.remove(&pod);
             api.pods.remove(&pod);
-            api.touched = true;
+            api.dirty = true;
         }
         // A pod without a claim has no process that could end.
         let orphans = |(name, pod): &(&String, &Pod)| {
@@ -217,7 +212,7 @@ impl Nodes {
                 cluster: cluster.to_owned(),
                 id: rng.u64(1..),
                 content: MemberState::Empty,
-                can_set_aside: false,
+                can_quarantine: false,
             };
             let disk = self
                 .disks
@@ -245,15 +240,15 @@ impl Nodes {
         process.running = false;
         process.answered = RequestStats::default();
         process.starts = now + rng.i64(200..5000);
-        if let Some(ailments) = self.ailments.get_mut(pod) {
+        if let Some(faults) = self.faults.get_mut(pod) {
             // An isolated member restarts without a leader.
-            ailments.cut_since = now - ELECTION_TIMEOUT;
+            faults.isolated_since = now - ELECTION_TIMEOUT;
         }
         true
     }
 
     /// Erases a disk and keeps its claim.
-    pub fn wipe(&mut self, pod: &str, group: &mut Group) {
+    pub fn wipe(&mut self, pod: &str, group: &mut FakeGroup) {
         let Some(process) = self.processes.get_mut(pod) else {
             return;
         };
@@ -264,7 +259,7 @@ impl Nodes {
     }
 
     /// Sends client traffic to every ready member.
-    fn answer(&mut self, group: &Group) {
+    fn serve_traffic(&mut self, group: &FakeGroup) {
         let leader = group.leader.and_then(|id| self.pod_of(id));
         let leader = leader.and_then(|pod| self.processes.get(pod));
         let led_badly = leader.is_some_and(|process| process.version.ends_with(FAULTY_SUFFIX));
@@ -282,23 +277,23 @@ impl Nodes {
     }
 
     /// A running member's request counts, if the operator reaches it.
-    pub fn answered(&self, pod: &str, now: i64) -> Option<RequestStats> {
+    pub fn request_stats(&self, pod: &str, now: i64) -> Option<RequestStats> {
         let process = self.processes.get(pod).filter(|process| process.running)?;
-        let ailments = self.ailments.get(pod);
-        let is_silent = ailments.is_some_and(|ailments| ailments.silent > now);
+        let faults = self.faults.get(pod);
+        let is_silent = faults.is_some_and(|faults| faults.silent > now);
         (!is_silent).then_some(process.answered)
     }
 
     /// Lets running members learn from the leader that they were added or removed.
-    fn hear(&mut self, group: &mut Group, rng: &mut Rng, now: i64) {
-        let (Some(_), Some(in_force)) = (group.leader, group.configuration().cloned()) else {
+    fn apply_membership(&mut self, group: &mut FakeGroup, rng: &mut Rng, now: i64) {
+        let (Some(_), Some(current)) = (group.leader, group.configuration().cloned()) else {
             return;
         };
         for (pod, process) in self.processes.iter().filter(|(_, process)| process.running) {
             let cut = self
-                .ailments
+                .faults
                 .get(pod)
-                .is_some_and(|ailments| ailments.cut > now);
+                .is_some_and(|faults| faults.isolated > now);
             let Some(disk) = self
                 .disks
                 .get_mut(&process.claim_uid)
@@ -306,7 +301,7 @@ impl Nodes {
             else {
                 continue;
             };
-            let knows = in_force.seat(disk.id).is_some();
+            let knows = current.member(disk.id).is_some();
             match disk.content {
                 MemberState::Empty if knows => {
                     disk.content = MemberState::Running;
@@ -322,7 +317,7 @@ impl Nodes {
         }
     }
 
-    fn release_claims(&mut self, api: &mut Api, group: &mut Group) {
+    fn release_claims(&mut self, api: &mut Api, group: &mut FakeGroup) {
         let going = api
             .claims
             .iter()
@@ -338,19 +333,19 @@ impl Nodes {
             if let Some(disk) = self.disks.remove(&uid) {
                 group.forget(disk.id);
             }
-            api.touched = true;
+            api.dirty = true;
         }
     }
 
     /// The kubelets' probes: Ready means a voter within its lag bound.
-    fn report(&mut self, api: &mut Api, group: &Group, now: i64) {
+    fn report(&mut self, api: &mut Api, group: &FakeGroup, now: i64) {
         for (name, pod) in &mut api.pods {
             let running = self
                 .processes
                 .get(name)
                 .is_some_and(|process| process.running);
-            let cut = self.ailments.get(name);
-            let cut = cut.is_some_and(|ailments| ailments.is_known_to_be_cut(now));
+            let cut = self.faults.get(name);
+            let cut = cut.is_some_and(|faults| faults.knows_it_is_isolated(now));
             let hears = running && !cut;
             let ready = hears && self.disk_of(name).is_some_and(|disk| is_ready(disk, group));
             let was = pod
@@ -363,28 +358,33 @@ impl Nodes {
             if was == Some("Failed") || (was.is_some() && same) {
                 continue;
             }
-            api.touched = true;
+            api.dirty = true;
             pod.status = Some(pod_status(pod, ready, broken, now));
         }
     }
 
     /// Partitions a pod from its peers. It keeps reporting its last view of the group.
-    pub fn cut(&mut self, pod: &str, group: &Group, now: i64, until: i64) {
-        let heard = self.heard(now);
+    pub fn isolate(&mut self, pod: &str, group: &FakeGroup, now: i64, until: i64) {
+        let heard = self.believed_alive(now);
         let running = self
             .disk_of(pod)
             .filter(|disk| disk.content == MemberState::Running);
         let view = running.and_then(|disk| group.status(disk.id, &heard));
-        let ailments = self.ailments.entry(pod.to_owned()).or_default();
-        if ailments.cut <= now {
-            (ailments.cut_since, ailments.cut_view) = (now, view);
+        let faults = self.faults.entry(pod.to_owned()).or_default();
+        if faults.isolated <= now {
+            (faults.isolated_since, faults.frozen_view) = (now, view);
         }
-        ailments.cut = until;
+        faults.isolated = until;
     }
 
     /// The member's status, or the error of the request.
-    pub fn status(&mut self, pod: &str, group: &Group, now: i64) -> Result<MemberStatus, String> {
-        let heard = self.heard(now);
+    pub fn status(
+        &mut self,
+        pod: &str,
+        group: &FakeGroup,
+        now: i64,
+    ) -> Result<MemberStatus, String> {
+        let heard = self.believed_alive(now);
         let process = self
             .processes
             .get(pod)
@@ -394,20 +394,20 @@ impl Nodes {
             .disks
             .get(&process.claim_uid)
             .ok_or("connection refused")?;
-        let ailments = self.ailments.entry(pod.to_owned()).or_default();
-        if ailments.silent > now {
+        let faults = self.faults.entry(pod.to_owned()).or_default();
+        if faults.silent > now {
             return Err("timed out".into());
         }
-        let alone = ailments.is_known_to_be_cut(now);
+        let alone = faults.knows_it_is_isolated(now);
         let mut groups = Vec::new();
         if disk.content == MemberState::Running {
             let view = group.status(disk.id, &heard);
-            let frozen = ailments.cut_view.clone().filter(|_| ailments.cut > now);
+            let frozen = faults.frozen_view.clone().filter(|_| faults.isolated > now);
             let view = frozen.or(view);
             groups.extend(view.map(|view| if alone { leaderless(view) } else { view }));
         }
         let damaged = disk.content == MemberState::Damaged;
-        let can_set_aside = damaged && disk.can_set_aside;
+        let can_set_aside = damaged && disk.can_quarantine;
         let blocker = RestartBlocker {
             code: "SendingSnapshot".into(),
             message: "a snapshot is being sent".into(),
@@ -418,7 +418,7 @@ impl Nodes {
             name: pod.to_owned(),
             version: process.version.clone(),
             cluster: disk.cluster.clone(),
-            incarnation: text(if damaged && !can_set_aside {
+            incarnation: format_id(if damaged && !can_set_aside {
                 0
             } else {
                 disk.id
@@ -426,19 +426,19 @@ impl Nodes {
             state: disk.content,
             reason: damaged.then(|| "a checksum does not hold".into()),
             ready: !alone && is_ready(disk, group),
-            can_set_aside,
-            restart_blockers: Vec::from_iter((ailments.busy > now).then_some(blocker)),
+            can_quarantine: can_set_aside,
+            restart_blockers: Vec::from_iter((faults.busy > now).then_some(blocker)),
             groups,
-            ..sound_member()
+            ..healthy_member()
         })
     }
 }
 
-fn is_ready(disk: &Disk, group: &Group) -> bool {
+fn is_ready(disk: &Disk, group: &FakeGroup) -> bool {
     let votes = group
         .configuration()
-        .and_then(|configuration| configuration.seat(disk.id))
-        .is_some_and(|seat| seat.part != Part::Learner);
+        .and_then(|configuration| configuration.member(disk.id))
+        .is_some_and(|seat| seat.part != Suffrage::Learner);
     disk.content == MemberState::Running
         && votes
         && group.leader.is_some()

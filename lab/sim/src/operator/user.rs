@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 use quorate_plan::ROLLOUT;
-use quorate_wire::Part;
+use quorate_wire::Suffrage;
 use serde_json::{Value, json};
 
 use super::nodes::{BROKEN, timestamp};
@@ -20,7 +20,7 @@ pub(super) struct User {
     paused: bool,
     policy: Policy,
     /// The user leaves a bad version to the automatic rollback.
-    pub trusts: bool,
+    pub relies_on_rollback: bool,
     retention: (bool, bool),
     releases: u32,
     /// The size of each volume.
@@ -28,7 +28,7 @@ pub(super) struct User {
     next: i64,
     /// When the deletion of the resource began. It is recreated afterwards.
     deleting: Option<i64>,
-    made_anew: bool,
+    has_recreated: bool,
     /// When to delete the claims of the earlier resource.
     clears_claims: Option<i64>,
 }
@@ -45,13 +45,13 @@ impl User {
             good: "1.0.1".into(),
             paused: false,
             policy: Policy::any(rng),
-            trusts: false,
+            relies_on_rollback: false,
             retention: (rng.bool(), rng.bool()),
             releases: 1,
             gibibytes: 1,
             next: 0,
             deleting: None,
-            made_anew: false,
+            has_recreated: false,
             clears_claims: None,
         }
     }
@@ -80,8 +80,8 @@ impl User {
     }
 
     /// Whether the user has nothing left to revert.
-    pub fn is_content(&self) -> bool {
-        let is_seen_to = !self.is_bad() || self.trusts;
+    pub fn is_done(&self) -> bool {
+        let is_seen_to = !self.is_bad() || self.relies_on_rollback;
         is_seen_to && !self.paused && self.deleting.is_none()
     }
 }
@@ -94,25 +94,25 @@ impl World {
             self.finish_deletion(since);
             return;
         }
-        let rare = self.is_bare() || self.has_unreached_learner();
+        let rare = self.has_orphaned_pods() || self.has_unreached_learner();
         let hurries = rare && self.faults_allowed() && self.rng.u8(..) < 64;
         if self.now < self.user.next && !hurries {
             return;
         }
         self.user.next = self.now + self.rng.i64(800..10_000);
-        if self.answers() {
+        if self.respond_to_rollout() {
             return;
         }
-        if !self.user.is_content() {
+        if !self.user.is_done() {
             self.undo();
         } else if self.faults_allowed() {
-            self.change_mind();
+            self.random_edit();
         }
     }
 
     fn undo(&mut self) {
         self.user.paused = false;
-        if self.user.is_bad() && !self.user.trusts {
+        if self.user.is_bad() && !self.user.relies_on_rollback {
             let forward = self.rng.u8(..) < 80;
             self.user.version = if forward {
                 self.release()
@@ -127,7 +127,7 @@ impl World {
     }
 
     /// Responds to a rollout that awaits a command. Returns whether there was one.
-    fn answers(&mut self) -> bool {
+    fn respond_to_rollout(&mut self) -> bool {
         let status = self.api.resource.as_ref().map(|it| &it["status"]);
         let said = status.and_then(|status| user_response(status, &self.user.version));
         let Some((what, text)) = said else {
@@ -140,7 +140,7 @@ impl World {
     }
 
     /// Whether status has a stable revision to roll back to.
-    fn ran(&self) -> bool {
+    fn has_stable_revision(&self) -> bool {
         let resource = self.api.resource.as_ref();
         resource.is_some_and(|it| !it["status"]["stable"].is_null())
     }
@@ -152,17 +152,17 @@ impl World {
 
     /// Picks the next edit, biased towards short, risky windows: a deletion while the pods have no StatefulSet, and scaling
     /// while a learner is unreached and would not learn of its removal.
-    fn whim(&mut self) -> u8 {
+    fn choose_edit(&mut self) -> u8 {
         match () {
             () if self.rng.bool() => self.rng.u8(0..20),
-            () if self.is_bare() => 17,
+            () if self.has_orphaned_pods() => 17,
             () if self.has_unreached_learner() => 0,
             () => self.rng.u8(0..20),
         }
     }
 
-    fn change_mind(&mut self) {
-        match self.whim() {
+    fn random_edit(&mut self) {
+        match self.choose_edit() {
             0..6 => {
                 self.user.members = [1, 3, 3, 5, 5, 7][self.rng.usize(0..6)];
                 self.counters.add("edit: scale");
@@ -176,7 +176,8 @@ impl World {
             }
             12..15 => {
                 self.user.version = BROKEN.into();
-                self.user.trusts = self.ran() && self.user.policy != Policy::None;
+                self.user.relies_on_rollback =
+                    self.has_stable_revision() && self.user.policy != Policy::None;
                 self.counters.add("edit: broken version");
                 self.edit("a broken version");
             }
@@ -185,9 +186,9 @@ impl World {
                 self.counters.add("edit: pause");
                 self.edit("pause");
             }
-            19 if self.ran() && self.user.policy.analyses() => {
+            19 if self.has_stable_revision() && self.user.policy.analyses() => {
                 self.user.version = self.release() + FAULTY_SUFFIX;
-                self.user.trusts = true;
+                self.user.relies_on_rollback = true;
                 self.counters.add("edit: version that answers with errors");
                 self.edit("a version that answers with errors");
             }
@@ -195,10 +196,10 @@ impl World {
                 self.user.retention = (self.rng.bool(), self.rng.bool());
                 self.edit("another retention");
             }
-            17 if !self.user.made_anew => {
+            17 if !self.user.has_recreated => {
                 self.trace(|| "the user deletes the resource".into());
-                self.count_bare();
-                self.user.made_anew = true;
+                self.count_orphaned_edit();
+                self.user.has_recreated = true;
                 self.user.deleting = Some(self.now);
                 let now = timestamp(self.now).to_string();
                 if let Some(resource) = &mut self.api.resource {
@@ -216,30 +217,30 @@ impl World {
 
     fn edit(&mut self, why: &str) {
         let spec = self.user.spec();
-        let words = format!(
+        let line = format!(
             "the user edits ({why}): {} members, version {}",
             self.user.members, self.user.version
         );
-        self.trace(|| words);
-        self.count_bare();
+        self.trace(|| line);
+        self.count_orphaned_edit();
         self.api.edit_spec(spec);
     }
 
-    fn count_bare(&mut self) {
-        let is_bare = self.is_bare();
+    fn count_orphaned_edit(&mut self) {
+        let is_bare = self.has_orphaned_pods();
         self.counters
             .add_if("edited or deleted without a StatefulSet", is_bare);
     }
 
     /// Whether pods run without a StatefulSet.
-    fn is_bare(&self) -> bool {
+    fn has_orphaned_pods(&self) -> bool {
         self.api.set.is_none() && !self.api.pods.is_empty()
     }
 
     fn has_unreached_learner(&self) -> bool {
-        let in_force = self.group.configuration();
-        let seats = in_force.into_iter().flat_map(|in_force| &in_force.seats);
-        let mut learners = seats.filter(|seat| seat.part == Part::Learner);
+        let current = self.group.configuration();
+        let seats = current.into_iter().flat_map(|current| &current.members);
+        let mut learners = seats.filter(|seat| seat.part == Suffrage::Learner);
         learners.any(|seat| !self.group.held.contains_key(&seat.id))
     }
 
@@ -264,11 +265,11 @@ impl World {
         self.trace(|| "the user recreates the resource".into());
         self.counters.add("deleted and recreated");
         self.count_group();
-        self.group = self.group.anew();
+        self.group = self.group.recreated();
         self.late.clear();
         self.status_lost = false;
         self.user.deleting = None;
-        self.user.trusts = false;
+        self.user.relies_on_rollback = false;
         let spec = self.user.spec();
         self.api.create_resource(NAME, spec, timestamp(self.now));
         self.user.clears_claims = Some(self.now + self.rng.i64(1000..8000));

@@ -5,16 +5,16 @@ use std::fmt::Write as _;
 
 use fastrand::Rng;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_engine::{Key, Memory, Round, Snapshot, reconcile};
-use quorate_forecast::finish;
-use quorate_model::Rules;
-use quorate_plan::Answer;
-use quorate_plan::testing::group::{Group, Id, Refused};
+use quorate_engine::{Expectations, Key, ReconcileOutcome, Snapshot, reconcile};
+use quorate_forecast::block_on;
+use quorate_model::FeatureGates;
+use quorate_plan::StatusResponse;
+use quorate_plan::testing::group::{FakeGroup, Id, RequestError};
 use quorate_wire::{GroupRequest, MemberRequest, MemberState};
 
 use super::api::Api;
+use super::checker::{Checker, ClusterState};
 use super::host::SimHost;
-use super::judge::{Judge, Scene};
 use super::nodes::{Nodes, timestamp};
 use super::user::User;
 use super::{KIND, NAME};
@@ -23,7 +23,7 @@ use crate::counters::Counters;
 
 /// A duplicate of a request, delivered later.
 #[derive(Clone, Debug)]
-pub(super) struct Late {
+pub(super) struct DelayedRequest {
     pub due: i64,
     pub pod: String,
     pub pod_uid: String,
@@ -36,28 +36,28 @@ pub(super) struct World {
     pub rng: Rng,
     pub api: Api,
     pub nodes: Nodes,
-    pub group: Group,
-    pub judge: Judge,
+    pub group: FakeGroup,
+    pub checker: Checker,
     pub counters: Counters,
     /// A stale observation to replay, with the time at which it was current.
     pub stale: Option<(i64, Snapshot)>,
     /// The members' last status responses.
-    pub answers: BTreeMap<String, Answer>,
-    pub late: Vec<Late>,
+    pub answers: BTreeMap<String, StatusResponse>,
+    pub late: Vec<DelayedRequest>,
     pub user: User,
-    memory: Memory,
+    expectations: Expectations,
     next_round: i64,
     controller: Controller,
     /// When faults begin.
-    trouble_from: i64,
+    faults_start: i64,
     /// When they end.
-    pub calm_from: i64,
+    pub faults_end: i64,
     /// Whether the status was ever lost. A group that also lost its only disk then leaves no trace.
     pub status_lost: bool,
     /// The faults exceeded what a group survives. It must stay safe, but need not recover.
     pub beyond_survival: bool,
     /// The first violated invariant.
-    pub broken: Option<String>,
+    pub violation: Option<String>,
     print: bool,
     hash: u64,
 }
@@ -65,18 +65,18 @@ pub(super) struct World {
 impl World {
     pub fn new(seed: u64, print: bool) -> Self {
         let mut rng = Rng::with_seed(seed);
-        let api = Api::new(Rules {
+        let api = Api::new(FeatureGates {
             max_unavailable_gate: rng.bool(),
         });
         let now = 1_000_000;
         // Often delay the faults, or few seeds would get as far as a formed group.
-        let trouble_from = now
+        let faults_start = now
             + if rng.bool() {
                 rng.i64(2_000..15_000)
             } else {
                 0
             };
-        let calm_from = trouble_from + rng.i64(6_000..32_000);
+        let faults_end = faults_start + rng.i64(6_000..32_000);
         let user = User::new(&mut rng);
         let controller = Controller::any(&mut rng);
         let mut world = World {
@@ -84,21 +84,21 @@ impl World {
             rng,
             api,
             nodes: Nodes::default(),
-            group: Group::within("default"),
-            judge: Judge::default(),
+            group: FakeGroup::in_namespace("default"),
+            checker: Checker::default(),
             counters: Counters::default(),
             stale: None,
             answers: BTreeMap::new(),
             late: Vec::new(),
             user,
-            memory: Memory::default(),
+            expectations: Expectations::default(),
             next_round: now,
             controller,
-            trouble_from,
-            calm_from,
+            faults_start,
+            faults_end,
             status_lost: false,
             beyond_survival: false,
-            broken: None,
+            violation: None,
             print,
             hash: 0xcbf2_9ce4_8422_2325,
         };
@@ -108,7 +108,7 @@ impl World {
     }
 
     pub fn faults_allowed(&self) -> bool {
-        (self.trouble_from..self.calm_from).contains(&self.now)
+        (self.faults_start..self.faults_end).contains(&self.now)
     }
 
     /// A line of the trace; the hash of all lines is the seed's fingerprint.
@@ -167,20 +167,23 @@ impl World {
     }
 
     /// Runs a check. The first violation ends the seed.
-    pub fn judge_now(&mut self, ask: impl FnOnce(&mut Judge, &Scene<'_>) -> Result<(), String>) {
-        let scene = Scene {
+    pub fn check(
+        &mut self,
+        ask: impl FnOnce(&mut Checker, &ClusterState<'_>) -> Result<(), String>,
+    ) {
+        let state = ClusterState {
             api: &self.api,
             nodes: &self.nodes,
             group: &self.group,
             now: self.now,
         };
-        if let Err(verdict) = ask(&mut self.judge, &scene) {
-            self.break_with(verdict);
+        if let Err(verdict) = ask(&mut self.checker, &state) {
+            self.fail(verdict);
         }
     }
 
-    pub fn break_with(&mut self, what: String) {
-        self.broken.get_or_insert(what);
+    pub fn fail(&mut self, what: String) {
+        self.violation.get_or_insert(what);
     }
 
     /// Advances by 200 milliseconds.
@@ -194,19 +197,19 @@ impl World {
             .nodes
             .step(&mut self.api, &mut self.group, &mut self.rng, self.now)
         {
-            self.break_with(lost);
+            self.fail(lost);
         }
         self.deliver_late();
         let faults = self.faults_allowed().then_some(&mut self.rng);
-        if self.controller.is_due(self.api.touched, self.now, faults) {
+        if self.controller.is_due(self.api.dirty, self.now, faults) {
             self.control();
             self.next_round = self.next_round.min(self.now + 400);
         }
-        self.judge_now(|judge, scene| {
-            judge.watch(scene);
+        self.check(|checker, state| {
+            checker.record_health(state);
             Ok(())
         });
-        if self.now >= self.next_round && self.broken.is_none() {
+        if self.now >= self.next_round && self.violation.is_none() {
             self.operate();
         }
     }
@@ -215,37 +218,37 @@ impl World {
     pub fn control(&mut self) {
         self.controller.mark_reconciled();
         let mut granted = BTreeSet::new();
-        self.judge_now(|judge, scene| {
-            granted = judge.granted(scene);
+        self.check(|checker, state| {
+            granted = checker.granted(state);
             Ok(())
         });
-        if let Err(unsupported) = self.api.control(timestamp(self.now)) {
-            self.break_with(unsupported);
+        if let Err(unsupported) = self.api.run_controller(timestamp(self.now)) {
+            self.fail(unsupported);
         }
-        self.judge_now(|judge, scene| {
-            judge.use_grants(scene, &granted);
+        self.check(|checker, state| {
+            checker.use_grants(state, &granted);
             Ok(())
         });
     }
 
     /// Runs one reconcile.
     fn operate(&mut self) {
-        let mut memory = std::mem::take(&mut self.memory);
+        let mut expectations = std::mem::take(&mut self.expectations);
         let key = Key {
             namespace: "default".into(),
             name: NAME.into(),
         };
         let mut host = SimHost::new(self);
-        let round = finish(reconcile(&mut host, *KIND, &key, &mut memory));
+        let round = block_on(reconcile(&mut host, *KIND, &key, &mut expectations));
         if host.killed {
-            memory = Memory::default();
+            expectations = Expectations::default();
             self.stale = None;
             self.answers.clear();
             self.trace(|| "the operator restarts".into());
         }
-        self.memory = memory;
+        self.expectations = expectations;
         let pause = match round {
-            Ok(Round::Done {
+            Ok(ReconcileOutcome::Done {
                 requeue_after,
                 refusals,
                 ..
@@ -255,9 +258,9 @@ impl World {
                 }
                 i64::try_from(requeue_after.as_millis()).unwrap_or(1000)
             }
-            Ok(Round::Gone) => 1000,
-            Ok(Round::Rejected(why)) => {
-                self.break_with(format!("a valid spec was rejected: {why}"));
+            Ok(ReconcileOutcome::Gone) => 1000,
+            Ok(ReconcileOutcome::Rejected(why)) => {
+                self.fail(format!("a valid spec was rejected: {why}"));
                 1000
             }
             Err(_) => 400,
@@ -298,7 +301,7 @@ impl World {
             .into_iter()
             .partition(|late| late.due <= self.now);
         self.late = later;
-        let due: Vec<Late> = due;
+        let due: Vec<DelayedRequest> = due;
         for late in due {
             let _ = self.deliver(&late.pod, &late.pod_uid, &late.request);
         }
@@ -326,9 +329,9 @@ impl World {
             .cloned()
             .ok_or("connection refused")?;
         let id = |text: &str| Id::from_str_radix(text, 16).unwrap_or(0);
-        let refuse = |refused: Refused| format!("{refused:?}");
+        let refuse = |refused: RequestError| format!("{refused:?}");
         self.trace(|| format!("{pod} is asked: {request:?}"));
-        let request = GroupRequest::read(&request.path, &request.body);
+        let request = GroupRequest::parse(&request.path, &request.body);
         match request.ok_or("there is no such request")? {
             GroupRequest::Bootstrap(bootstrap) => {
                 if id(&bootstrap.incarnation) != disk.id {
@@ -337,14 +340,14 @@ impl World {
                 if disk.content == MemberState::Empty {
                     // Unless it was lost, status records the earlier bootstrap.
                     let told = (!self.status_lost).then(|| "the status".to_owned());
-                    let known = super::judge::who_knows_a_group(&self.api, &self.nodes, disk.id);
+                    let known = super::checker::evidence_of_group(&self.api, &self.nodes, disk.id);
                     let known = known.or(told);
                     self.group.bootstrap(disk.id, pod);
                     if let Some(disk) = self.nodes.disks.get_mut(&claim) {
                         disk.content = MemberState::Running;
                     }
                     if let Some(who) = known.filter(|_| self.group.bootstraps > 1) {
-                        self.break_with(format!(
+                        self.fail(format!(
                             "{pod} forms a second group, and {who} knows the first"
                         ));
                     }
@@ -353,19 +356,23 @@ impl World {
             }
             GroupRequest::AddLearner(add) => {
                 let learner = id(&add.id);
-                let judged = |judge: &mut Judge, scene: &Scene<'_>| judge.add(scene, learner);
-                self.change(disk.id, add.configuration_index, judged, |group| {
+                let check = |checker: &mut Checker, state: &ClusterState<'_>| {
+                    checker.check_add(state, learner)
+                };
+                self.change(disk.id, add.configuration_index, check, |group| {
                     group
                         .add_learner(disk.id, add.configuration_index, learner, &add.name)
                         .map_err(refuse)
                 })?;
-                self.cut_learner(&add.name);
+                self.isolate_learner(&add.name);
                 Ok(())
             }
             GroupRequest::Promote { id: member, change } => {
                 let member = id(&member);
-                let judged = |judge: &mut Judge, scene: &Scene<'_>| judge.promote(scene, member);
-                self.change(disk.id, change.configuration_index, judged, |group| {
+                let check = |checker: &mut Checker, state: &ClusterState<'_>| {
+                    checker.check_promote(state, member)
+                };
+                self.change(disk.id, change.configuration_index, check, |group| {
                     group
                         .promote(disk.id, change.configuration_index, member)
                         .map_err(refuse)
@@ -373,26 +380,28 @@ impl World {
             }
             GroupRequest::Remove { id: member, change } => {
                 let member = id(&member);
-                let judged = |judge: &mut Judge, scene: &Scene<'_>| judge.remove(scene, member);
-                self.change(disk.id, change.configuration_index, judged, |group| {
+                let check = |checker: &mut Checker, state: &ClusterState<'_>| {
+                    checker.check_remove(state, member)
+                };
+                self.change(disk.id, change.configuration_index, check, |group| {
                     group
                         .remove(disk.id, change.configuration_index, member)
                         .map_err(refuse)
                 })
             }
-            GroupRequest::SetAside(asked) => {
+            GroupRequest::Quarantine(asked) => {
                 if id(&asked.incarnation) != disk.id {
                     return Err("another disk has come into its place".into());
                 }
                 match disk.content {
                     MemberState::Removed => return Ok(()),
-                    MemberState::Damaged if disk.can_set_aside => {}
+                    MemberState::Damaged if disk.can_quarantine => {}
                     _ => return Err("there is nothing damaged to quarantine".into()),
                 }
-                self.judge_now(|judge, scene| judge.set_aside(scene, pod, &disk));
+                self.check(|checker, state| checker.check_quarantine(state, pod, &disk));
                 let no_room = self.rng.u8(..8) == 0;
                 if let Some(disk) = self.nodes.disks.get_mut(&claim) {
-                    disk.can_set_aside = false;
+                    disk.can_quarantine = false;
                     if !no_room {
                         disk.content = MemberState::Removed;
                     }
@@ -403,7 +412,7 @@ impl World {
                 }
             }
             GroupRequest::RaiseLevel(raise) => {
-                self.group.raise(disk.id, raise.level).map_err(refuse)
+                self.group.raise_level(disk.id, raise.level).map_err(refuse)
             }
             GroupRequest::TransferLeader(transfer) => {
                 let alive = self.nodes.alive(self.now);
@@ -418,15 +427,15 @@ impl World {
         &mut self,
         asked: Id,
         index: u64,
-        judged: impl FnOnce(&mut Judge, &Scene<'_>) -> Result<(), String>,
-        make: impl FnOnce(&mut Group) -> Result<(), String>,
+        check: impl FnOnce(&mut Checker, &ClusterState<'_>) -> Result<(), String>,
+        make: impl FnOnce(&mut FakeGroup) -> Result<(), String>,
     ) -> Result<(), String> {
-        let in_force = self.group.configuration();
+        let current = self.group.configuration();
         let will = self.group.leader == Some(asked)
-            && in_force
+            && current
                 .is_some_and(|c| c.index == index && c.index <= self.group.commit && !c.is_joint());
         if will {
-            self.judge_now(judged);
+            self.check(check);
         }
         make(&mut self.group)
     }

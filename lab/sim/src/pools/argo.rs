@@ -48,7 +48,7 @@ impl World {
     pub(super) fn argo(&self) -> Argo {
         let named = self.runs.as_ref().zip(analysis_run(&self.api.resource));
         let run = named.and_then(|(runs, name)| runs.get(name)?.at(self.now));
-        Argo::of(self.runs.is_some(), Some("http://prometheus".into()), None).with(run)
+        Argo::of(self.runs.is_some(), Some("http://prometheus".into()), None).with_run(run)
     }
 
     /// Creates a run, unless one with its name exists.

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_forecast::{Api, set_of};
+use quorate_forecast::{FakeApi, set_of};
 use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
 use quorate_plan::testing::group::{Configuration, Id};
-use quorate_wire::Part;
+use quorate_wire::Suffrage;
 use serde_json::Value;
 
 use super::members::Members;
@@ -35,7 +35,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub fn observe(&mut self, api: &Api, members: &Members, idle: BTreeSet<String>, now: i64) {
+    pub fn observe(&mut self, api: &FakeApi, members: &Members, idle: BTreeSet<String>, now: i64) {
         // A Raft member counts only if it reports its own status.
         let is_silent = |pod: &String| {
             let process = members.processes.get(pod);
@@ -72,7 +72,7 @@ impl Checker {
     }
 
     /// Drops disrupted pods that are back, or gone and unwanted. A scaled-in pod is missing only once its set grows again.
-    pub fn update_disrupted(&mut self, api: &Api, members: &Members, now: i64) {
+    pub fn update_disrupted(&mut self, api: &FakeApi, members: &Members, now: i64) {
         let mut disrupted = std::mem::take(&mut self.disrupted);
         disrupted.retain(|name, uid| {
             let pod = api.pods.get(name);
@@ -91,7 +91,7 @@ impl Checker {
     /// Describes the violation.
     pub fn check_apply(
         &self,
-        api: &Api,
+        api: &FakeApi,
         members: &Members,
         wanted: &StatefulSet,
     ) -> Result<(), String> {
@@ -114,8 +114,8 @@ impl Checker {
             if may_be_busy {
                 return Err(format!("{pod} is scaled in without being drained"));
             }
-            let seats = self.configuration.iter().flat_map(|c| &c.seats);
-            let mut seats = seats.filter(|seat| seat.part != Part::Learner);
+            let seats = self.configuration.iter().flat_map(|c| &c.members);
+            let mut seats = seats.filter(|seat| seat.part != Suffrage::Learner);
             if grouped && seats.any(|seat| seat.name == *pod) {
                 return Err(format!("{pod} is scaled in while it votes"));
             }
@@ -172,8 +172,8 @@ impl Checker {
             return Ok(());
         };
         let votes = configuration
-            .seat(id)
-            .is_some_and(|seat| seat.part != Part::Learner);
+            .member(id)
+            .is_some_and(|seat| seat.part != Suffrage::Learner);
         let alone = configuration.voters().count() == 1;
         let counts = |other| other != id && self.healthy.contains(&other);
         if self.is_disabled
@@ -195,7 +195,7 @@ impl Checker {
     /// Another pod of the same pool is still disrupted.
     pub fn check_disruption(
         &mut self,
-        api: &Api,
+        api: &FakeApi,
         members: &Members,
         pod: &str,
     ) -> Result<(), String> {

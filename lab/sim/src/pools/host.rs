@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use quorate_engine::{Failure, Host, Key, Snapshot};
+use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_plan::{
-    Action, AnalysisRun, Answer, AnyKind, Budget, Env, Event, Object, Observed, is_analysed,
+    Action, AnalysisRun, AnyKind, Env, ErrorBudget, Event, Object, Observed, StatusResponse,
+    is_analysed,
 };
 use serde_json::Value;
 
@@ -49,24 +50,24 @@ impl<'w> SimHost<'w> {
     }
 
     /// Randomly kills the operator between two effects.
-    fn maybe_kill(&mut self) -> Result<(), Failure> {
+    fn maybe_kill(&mut self) -> Result<(), HostError> {
         self.killed |= self.world.faults_allowed() && self.world.rng.u32(..1000) < 4;
         if self.killed {
             self.world.count("operator killed between two effects");
-            return Err(Failure::Unavailable("the operator was killed".into()));
+            return Err(HostError::Unavailable("the operator was killed".into()));
         }
         Ok(())
     }
 
     /// Injects faults. It is called before and after each write.
-    fn fault_point(&mut self, side: Side) -> Result<(), Failure> {
+    fn fault_point(&mut self, side: Side) -> Result<(), HostError> {
         let world = &mut *self.world;
         world.writes += u32::from(side == Side::Before);
         world.last_write = world.now;
         let is_due = |fault: &WriteFault| fault.write == world.writes && fault.side == side;
         if let Some(fault) = world.write_fault.take_if(|fault| is_due(fault)) {
             self.killed = fault.kills;
-            return Err(Failure::Unavailable("the request timed out".into()));
+            return Err(HostError::Unavailable("the request timed out".into()));
         }
         self.maybe_kill()
     }
@@ -103,11 +104,11 @@ impl<'w> SimHost<'w> {
         let burns = world.members.any_returns_errors() && world.user.is_bad();
         Snapshot {
             observed: Observed {
-                shown,
+                metrics: shown,
                 argo: world.argo(),
-                budget: Some(Budget {
-                    left: Some(0.5),
-                    burns: Some(burns),
+                budget: Some(ErrorBudget {
+                    remaining: Some(0.5),
+                    is_burning: Some(burns),
                 }),
                 stateful_sets: world.api.sets.clone(),
                 pods: world.api.pods.clone(),
@@ -121,7 +122,7 @@ impl<'w> SimHost<'w> {
     }
 
     /// Each pod's status. Under faults it is often the stale status of an earlier pod with that name, with its old timestamp.
-    fn poll_members(&mut self) -> BTreeMap<String, Answer> {
+    fn poll_members(&mut self) -> BTreeMap<String, StatusResponse> {
         let world = &mut *self.world;
         let (faults, mut has_stale_status) = (world.faults_allowed(), false);
         for (name, pod) in &world.api.pods {
@@ -132,7 +133,7 @@ impl<'w> SimHost<'w> {
                 has_stale_status |= old.status.as_ref().is_ok_and(|status| status.ready);
                 continue;
             }
-            let answer = Answer {
+            let answer = StatusResponse {
                 pod_uid,
                 at: timestamp(world.now),
                 status: world.members.status(name, world.now),
@@ -161,13 +162,18 @@ impl<'w> SimHost<'w> {
         let slo = desired.slo();
         let shown = world.api.pods.keys().filter_map(|pod| {
             let counts = world.members.request_counts(pod, world.now)?;
-            Some((pod.clone(), slo.shown(counts.requests, counts.errors)))
+            Some((
+                pod.clone(),
+                slo.fake_metrics(counts.requests, counts.errors),
+            ))
         });
         shown.collect()
     }
 
-    fn execute(&mut self, action: &Action) -> Result<(), Failure> {
-        let (world, conflict) = (&mut *self.world, || Failure::Conflict(action.name().into()));
+    fn execute(&mut self, action: &Action) -> Result<(), HostError> {
+        let (world, conflict) = (&mut *self.world, || {
+            HostError::Conflict(action.name().into())
+        });
         match action {
             Action::DeletePod { name, uid } => {
                 let pod = world.api.pods.get(name);
@@ -194,12 +200,12 @@ impl<'w> SimHost<'w> {
                 let now = Time(timestamp(world.now));
                 claim.ok_or_else(conflict)?.metadata.deletion_timestamp = Some(now);
             }
-            Action::Ask {
+            Action::AdminRequest {
                 pod,
                 pod_uid,
                 request,
             } => {
-                let lost = || Failure::Unavailable("the request timed out".into());
+                let lost = || HostError::Unavailable("the request timed out".into());
                 let roll = if world.faults_allowed() {
                     world.rng.u8(..)
                 } else {
@@ -215,7 +221,7 @@ impl<'w> SimHost<'w> {
                     world.count("answer of a member lost");
                     return Err(lost());
                 }
-                answer.map_err(Failure::Refused)?;
+                answer.map_err(HostError::Refused)?;
             }
             // This simulation never expands volumes.
             Action::GrowClaim { .. } | Action::OwnPod { .. } | Action::OrphanSet { .. } => {
@@ -240,12 +246,12 @@ impl Host for SimHost<'_> {
         timestamp(self.world.now)
     }
 
-    async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, Failure> {
+    async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, HostError> {
         self.maybe_kill()?;
         Ok((!self.world.api.resource.is_null()).then(|| self.snapshot()))
     }
 
-    async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
+    async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let changes = !self.world.api.is_applied(&object);
         if changes {
             self.fault_point(Side::Before)?;
@@ -283,7 +289,7 @@ impl Host for SimHost<'_> {
         Ok(applied)
     }
 
-    async fn act(&mut self, action: &Action) -> Result<(), Failure> {
+    async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
         self.fault_point(Side::Before)?;
         self.world.trace(|| format!("{action:?}"));
         let done = self.execute(action);
@@ -293,23 +299,23 @@ impl Host for SimHost<'_> {
         self.fault_point(Side::After)
     }
 
-    async fn analyse(&mut self, run: &AnalysisRun) -> Result<(), Failure> {
+    async fn create_analysis_run(&mut self, run: &AnalysisRun) -> Result<(), HostError> {
         self.fault_point(Side::Before)?;
         self.world.create_run(run);
         self.fault_point(Side::After)
     }
 
-    async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
+    async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
         self.world
             .trace(|| format!("event {}: {}", event.reason, event.message));
         Ok(())
     }
 
-    async fn write_status(&mut self, status: Value) -> Result<String, Failure> {
+    async fn write_status(&mut self, status: Value) -> Result<String, HostError> {
         self.fault_point(Side::Before)?;
         let current = self.world.api.resource["metadata"]["resourceVersion"].as_str();
         if current != Some(self.version.as_str()) {
-            return Err(Failure::Conflict("the resource".into()));
+            return Err(HostError::Conflict("the resource".into()));
         }
         let world = &mut *self.world;
         // The user retries a good version, so only bad ones count as rejected.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use quorate_forecast::{Api, version};
+use quorate_forecast::{FakeApi, version};
 use quorate_model::is_ready;
 use quorate_plan::testing;
 use quorate_wire::{GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
@@ -29,13 +29,13 @@ pub(super) struct Process {
 #[derive(Clone, Debug)]
 pub(super) struct Members {
     /// The fake members and their Raft group.
-    pub all: testing::Members,
+    pub all: testing::FakeMembers,
     /// Processes by pod name, whether running or not.
     pub processes: BTreeMap<String, Process>,
 }
 
 impl Members {
-    pub fn of(all: testing::Members) -> Self {
+    pub fn of(all: testing::FakeMembers) -> Self {
         Members {
             all,
             processes: BTreeMap::new(),
@@ -46,7 +46,7 @@ impl Members {
     ///
     /// # Errors
     /// The group has lost committed entries.
-    pub fn step(&mut self, api: &mut Api, rng: &mut Rng, now: i64) -> Result<(), String> {
+    pub fn step(&mut self, api: &mut FakeApi, rng: &mut Rng, now: i64) -> Result<(), String> {
         for (name, pod) in &api.pods {
             let pod_uid = pod.metadata.uid.clone().unwrap_or_default();
             let claim = api.claims.get(&format!("data-{name}"));
@@ -73,7 +73,7 @@ impl Members {
             api.pods.remove(&pod);
         }
         for claim in api.release_claims() {
-            self.all.lose(&claim);
+            self.all.lose_disk(&claim);
         }
         self.start(rng, now);
         self.all.step(rng)?;
@@ -128,7 +128,7 @@ impl Members {
         process.is_some_and(|process| process.version.ends_with(FAULTY_SUFFIX))
     }
 
-    fn update_pod_statuses(&self, api: &mut Api, now: i64) {
+    fn update_pod_statuses(&self, api: &mut FakeApi, now: i64) {
         for (name, pod) in &mut api.pods {
             let ready = self.is_ready(name, now);
             let process = self.processes.get(name);
@@ -149,7 +149,7 @@ impl Members {
 
     /// The member's status, or the connection error.
     pub fn status(&self, pod: &str, now: i64) -> Result<MemberStatus, String> {
-        let (process, document) = (self.processes.get(pod), self.all.document(pod));
+        let (process, document) = (self.processes.get(pod), self.all.status(pod));
         let (process, document) = process.zip(document).ok_or("connection refused")?;
         if process.silent_until > now {
             return Err("timed out".into());
@@ -194,11 +194,13 @@ impl Members {
             process.drained_until = now + 3000;
             return Ok(());
         }
-        let Some(request) = GroupRequest::read(&member_request.path, &member_request.body) else {
-            let is_known = self.all.tell(&member_request.path, &member_request.body);
+        let Some(request) = GroupRequest::parse(&member_request.path, &member_request.body) else {
+            let is_known = self
+                .all
+                .handle_kind_request(&member_request.path, &member_request.body);
             return is_known.then_some(()).ok_or("no such request".into());
         };
-        let done = self.all.ask(pod, &request);
+        let done = self.all.handle_request(pod, &request);
         done.map_err(|refused| format!("{refused:?}"))
     }
 }

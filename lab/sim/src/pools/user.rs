@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 use quorate_plan::ROLLOUT;
-use quorate_plan::testing::{Example, Size};
+use quorate_plan::testing::{Example, PoolSize};
 use serde_json::{Value, json};
 
 use super::world::World;
@@ -26,7 +26,7 @@ pub(super) struct User {
 
 impl User {
     pub fn new(example: &'static Example, rng: &mut Rng) -> Self {
-        let pick = |size: &Size| size.members[rng.usize(..size.members.len())];
+        let pick = |size: &PoolSize| size.members[rng.usize(..size.members.len())];
         let members = example.pools.iter().map(pick).collect();
         let starts_broken = rng.u8(..) < 20;
         let policy = Policy::any(rng);

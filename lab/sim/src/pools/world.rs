@@ -5,11 +5,11 @@ use std::fmt::Write as _;
 
 use fastrand::Rng;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_engine::{Key, Memory, Round, reconcile};
-use quorate_forecast::{Api, finish, set_of};
+use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
+use quorate_forecast::{FakeApi, block_on, set_of};
 use quorate_model::{is_ready, is_terminating};
 use quorate_plan::testing;
-use quorate_plan::{Answer, AnyKind};
+use quorate_plan::{AnyKind, StatusResponse};
 use serde_json::{Value, json};
 
 use super::NAME;
@@ -28,7 +28,7 @@ pub(super) struct World {
     pub now: i64,
     pub rng: Rng,
     pub kind: &'static dyn AnyKind,
-    pub api: Api,
+    pub api: FakeApi,
     pub members: Members,
     pub checker: Checker,
     pub user: User,
@@ -37,8 +37,8 @@ pub(super) struct World {
     /// `None` if Argo Rollouts is not installed.
     pub runs: Option<Runs>,
     /// Each member's latest status.
-    pub answers: BTreeMap<String, Answer>,
-    memory: Memory,
+    pub answers: BTreeMap<String, StatusResponse>,
+    memory: Expectations,
     pub next_reconcile: i64,
     /// The number of the operator's attempted writes, and the time of the last.
     pub writes: u32,
@@ -77,15 +77,15 @@ impl World {
             "apiVersion": names.api_version, "kind": names.kind,
             "metadata": { "name": NAME, "namespace": "default", "uid": "resource", "generation": 0 },
         });
-        let mut api = Api {
+        let mut api = FakeApi {
             resource,
-            ..Api::default()
+            ..FakeApi::default()
         };
         api.edit_spec(user.spec());
         let mut checker = Checker::default();
         checker.drains = requests.contains(&"Drain");
         let members =
-            testing::Members::new(kind, kind.example().voters, "default", NAME, "resource");
+            testing::FakeMembers::new(kind, kind.example().voters, "default", NAME, "resource");
         World {
             now,
             kind,
@@ -97,7 +97,7 @@ impl World {
             controller: Controller::default(),
             runs: None,
             answers: BTreeMap::new(),
-            memory: Memory::default(),
+            memory: Expectations::default(),
             next_reconcile: now,
             writes: 0,
             write_fault: None,
@@ -186,7 +186,7 @@ impl World {
         let faults = self.faults_allowed().then_some(&mut self.rng);
         if self.controller.is_due(true, self.now, faults) {
             self.controller.mark_reconciled();
-            for set in self.kind.sets(NAME) {
+            for set in self.kind.set_names(NAME) {
                 self.run_set_controller(&set);
             }
         }
@@ -199,7 +199,7 @@ impl World {
 
     /// Runs the StatefulSet controller once.
     fn run_set_controller(&mut self, set: &str) {
-        match self.api.control(set, timestamp(self.now)) {
+        match self.api.run_controller(set, timestamp(self.now)) {
             Ok(deleted) => deleted.iter().for_each(|pod| self.disrupt(pod)),
             Err(unsupported) => self.record(Err(unsupported)),
         }
@@ -257,15 +257,15 @@ impl World {
         };
         let kind = self.kind;
         let mut host = SimHost::new(self);
-        let round = finish(reconcile(&mut host, kind, &key, &mut memory));
+        let round = block_on(reconcile(&mut host, kind, &key, &mut memory));
         if host.killed {
-            memory = Memory::default();
+            memory = Expectations::default();
             self.answers.clear();
             self.trace(|| "the operator restarts".into());
         }
         self.memory = memory;
         let pause = match round {
-            Ok(Round::Done {
+            Ok(ReconcileOutcome::Done {
                 requeue_after,
                 refusals,
                 ..
@@ -278,8 +278,8 @@ impl World {
                     .unwrap_or(1000)
                     .min(1000)
             }
-            Ok(Round::Gone) => 1000,
-            Ok(Round::Rejected(why)) => {
+            Ok(ReconcileOutcome::Gone) => 1000,
+            Ok(ReconcileOutcome::Rejected(why)) => {
                 self.record(Err(format!("a valid spec was rejected: {why}")));
                 1000
             }
@@ -290,7 +290,7 @@ impl World {
 
     /// The desired replicas per StatefulSet.
     pub fn wanted(&self) -> BTreeMap<String, i32> {
-        let sets = self.kind.sets(NAME).into_iter();
+        let sets = self.kind.set_names(NAME).into_iter();
         sets.zip(self.user.members.iter().copied()).collect()
     }
 

@@ -6,7 +6,7 @@ use quorate_wire::cache as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
+use crate::rules::{IMAGE, NAME, Rule, VERSION, attach_bounds};
 use crate::{
     Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy,
     RolloutSpec, Service, Slo, Storage, Tls,
@@ -25,31 +25,31 @@ pub const REPLICAS: Rule = (
 );
 
 /// Failover needs a majority, and two members have none once either fails.
-pub const A_MAJORITY_DECIDES: Rule = (
+pub const CLUSTER_NEEDS_QUORUM: Rule = (
     "self.mode != 'Cluster' || self.shards * (1 + self.replicas) >= 3",
     "shards times (1 + replicas) must be at least 3 in mode Cluster: failover needs a majority of the first three members",
 );
 
 /// Replica acknowledgement needs a replica.
-pub const WHO_ACKNOWLEDGES: Rule = (
+pub const REPLICA_ACK_NEEDS_REPLICAS: Rule = (
     "self.replication.acknowledge != 'Replica' || self.replicas > 0",
     "replication.acknowledge can be Replica only with replicas: raise replicas, or let the primary acknowledge",
 );
 
 /// Rejects replication settings that mode `Standalone` would silently ignore.
-pub const REPLICAS_ARE_OF_A_CLUSTER: Rule = (
+pub const REPLICAS_NEED_CLUSTER_MODE: Rule = (
     "self.mode == 'Cluster' || self.replicas <= 1 && self.replication.acknowledge == 'Primary'",
     "replicas and replication are for mode Cluster: set mode to Cluster, or omit them",
 );
 
 /// Standalone members do not know each other, so they cannot become a cluster.
-pub const MODE_IS_FIXED: Rule = (
+pub const MODE_IMMUTABLE: Rule = (
     "self.mode == oldSelf.mode",
     "mode cannot change on an existing cache: create a new cache and fill it",
 );
 
 /// Members with TLS cannot connect to members without it.
-pub const TLS_STAYS: Rule = (
+pub const TLS_IMMUTABLE: Rule = (
     "self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)",
     "tls cannot be switched on or off on an existing cache in mode Cluster: create a new cache and fill it (tls.secretName \
      may change)",
@@ -62,7 +62,7 @@ pub const MEMORY_IS_A_QUANTITY: Rule = (
 );
 
 /// Minimum memory, which leaves room for the engine's tables.
-pub const MEMORY_SUFFICES: Rule = (
+pub const MIN_MEMORY: Rule = (
     "!isQuantity(self) || quantity(self).compareTo(quantity('32Mi')) >= 0",
     "memory must be a quantity of at least 32Mi, such as 1Gi or 512Mi (512m is half a byte): tables and connections use \
      part of it",
@@ -125,11 +125,11 @@ pub const SLO_CLASSES: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(
     validation = VALUES_FIT,
-    validation = A_MAJORITY_DECIDES,
-    validation = WHO_ACKNOWLEDGES,
-    validation = REPLICAS_ARE_OF_A_CLUSTER,
-    validation = MODE_IS_FIXED,
-    validation = TLS_STAYS
+    validation = CLUSTER_NEEDS_QUORUM,
+    validation = REPLICA_ACK_NEEDS_REPLICAS,
+    validation = REPLICAS_NEED_CLUSTER_MODE,
+    validation = MODE_IMMUTABLE,
+    validation = TLS_IMMUTABLE
 )]
 pub struct CacheSpec {
     /// Whether members run independently or as a Redis Cluster.
@@ -156,7 +156,7 @@ pub struct CacheSpec {
     /// requests an eighth more, plus 64Mi, for the process itself.
     #[serde(default = "default_memory")]
     #[schemars(schema_with = "crate::quantity::size_schema")]
-    #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MEMORY_SUFFICES)]
+    #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MIN_MEMORY)]
     pub memory: Quantity,
     /// The eviction policy.
     #[serde(default)]
@@ -354,29 +354,29 @@ impl Default for CacheLimits {
 }
 
 fn limit_rules(schema: &mut schemars::Schema) {
-    bound(schema, "limits", &limits::LIMITS);
+    attach_bounds(schema, "limits", &limits::LIMITS);
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_wire::Least;
+    use quorate_wire::Margin;
 
     use super::*;
 
     #[test]
-    fn the_largest_cluster_is_the_one_that_members_have_room_for() {
+    fn largest_allowed_cluster_equals_max_members() {
         let most = |(rule, _): Rule| rule.rsplit_once("<= ").unwrap().1.parse::<usize>().unwrap();
-        assert_eq!(most(SHARDS) * (1 + most(REPLICAS)), limits::MOST_MEMBERS);
+        assert_eq!(most(SHARDS) * (1 + most(REPLICAS)), limits::MAX_MEMBERS);
     }
 
     /// A CEL rule is a string constant, so it repeats the number from the limit table.
     #[test]
-    fn the_least_memory_is_the_members_own() {
-        let least = format!("'{}Mi'", limits::MEMORY_BYTES.least >> 20);
-        for (rule, _) in [MEMORY_SUFFICES, VALUES_FIT] {
+    fn memory_rules_match_the_limit_table() {
+        let least = format!("'{}Mi'", limits::MEMORY_BYTES.min >> 20);
+        for (rule, _) in [MIN_MEMORY, VALUES_FIT] {
             assert!(rule.contains(&least), "{rule}");
         }
-        let Least::Times(times) = limits::VALUES_FIT.least else {
+        let Margin::Times(times) = limits::VALUES_FIT.margin else {
             panic!("{:?}", limits::VALUES_FIT)
         };
         let (rule, words) = VALUES_FIT;

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Formation, Status};
+use crate::{GroupBootstrap, Status};
 
 /// Observed state of a Cache.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct CacheStatus {
     pub shard_selector: Option<String>,
     /// The metadata Raft group, in mode `Cluster`. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<Formation>,
+    pub group: Option<GroupBootstrap>,
     /// The status that each member reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

@@ -5,7 +5,7 @@ use quorate_wire::commit_log as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
+use crate::rules::{IMAGE, NAME, Rule, VERSION, attach_bounds};
 use crate::{
     Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Storage, Tls,
 };
@@ -17,13 +17,13 @@ pub const BROKERS: Rule = (
 );
 
 /// A single broker runs without the metadata group, so a cluster cannot shrink to one.
-pub const BROKERS_STAY: Rule = (
+pub const NO_SCALE_DOWN_TO_ONE: Rule = (
     "self.brokers > 1 || oldSelf.brokers == 1",
     "brokers cannot become 1 again: a cluster scales down to 3 at the least. Create a smaller commit log and copy the topics",
 );
 
 /// Brokers with and without certificates do not speak to one another.
-pub const TLS_STAYS: Rule = (
+pub const TLS_IMMUTABLE: Rule = (
     "oldSelf.brokers == 1 || has(self.tls) == has(oldSelf.tls)",
     "tls cannot be switched on or off on an existing commit log with several brokers: create a new one (tls.secretName may \
      change)",
@@ -63,7 +63,7 @@ pub const SLO_CLASSES: Rule = (
     printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(validation = BROKERS_STAY, validation = TLS_STAYS)]
+#[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE)]
 pub struct CommitLogSpec {
     /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
     /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
@@ -181,9 +181,9 @@ impl Default for CommitLogLimits {
 }
 
 fn topic_rules(schema: &mut schemars::Schema) {
-    bound(schema, "topics", &limits::LIMITS);
+    attach_bounds(schema, "topics", &limits::LIMITS);
 }
 
 fn limit_rules(schema: &mut schemars::Schema) {
-    bound(schema, "limits", &limits::LIMITS);
+    attach_bounds(schema, "limits", &limits::LIMITS);
 }

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Formation, Status};
+use crate::{GroupBootstrap, Status};
 
 /// Observed state of a CommitLog.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct CommitLogStatus {
     pub common: Status,
     /// The metadata Raft group, if there are several brokers. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<Formation>,
+    pub group: Option<GroupBootstrap>,
     /// The status that each broker reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

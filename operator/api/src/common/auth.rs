@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::rules::{Rule, attach};
 
 /// The name of a Secret is a DNS subdomain.
-pub const PASSWORD_IS_A_NAME: Rule = (
+pub const PASSWORD_SECRET_NAME: Rule = (
     "self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')",
     "auth.secretName must be the name of a Secret in the same namespace, with the key password",
 );
@@ -22,5 +22,5 @@ pub struct Auth {
 }
 
 fn rules(schema: &mut schemars::Schema) {
-    attach(schema, &[PASSWORD_IS_A_NAME]);
+    attach(schema, &[PASSWORD_SECRET_NAME]);
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::rules::{Rule, attach};
 
 /// Accepts a safe subset of tracing's filter grammar, because an invalid filter would stop members from starting.
-pub const FILTER_IS_ONE: Rule = (
+pub const FILTER_SYNTAX: Rule = (
     "self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')",
     "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, \
      alone or after MODULE=, separated by commas without spaces",
@@ -44,5 +44,5 @@ impl Default for Logging {
 }
 
 fn rules(schema: &mut schemars::Schema) {
-    attach(schema, &[FILTER_IS_ONE]);
+    attach(schema, &[FILTER_SYNTAX]);
 }

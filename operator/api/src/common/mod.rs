@@ -17,10 +17,10 @@ pub use monitoring::Monitoring;
 pub use pods::{PodOverrides, Pods, Resources, Spread, Toleration};
 pub use rollout::{
     Counted, Progress, Release, Rollback, Rollout, RolloutPhase, RolloutSpec, RolloutStep,
-    STEPS_GO_UP,
+    STEPS_ASCEND,
 };
 pub use service::{Service, ServiceType};
 pub use slo::{ClassSlo, Share, Slo};
-pub use status::{ConditionType, Endpoints, Formation, Status, condition, set_condition};
+pub use status::{ConditionType, Endpoints, GroupBootstrap, Status, condition, set_condition};
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::Tls;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::rules::{Rule, attach};
 
 /// A step never reduces the number of updated members.
-pub const STEPS_GO_UP: Rule = (
+pub const STEPS_ASCEND: Rule = (
     "!has(self.steps) || self.steps.map(step, step.members).isSorted()",
     "rollout.steps must go up: each step must update at least as many members as the previous one",
 );
@@ -148,7 +148,7 @@ pub enum RolloutPhase {
 impl RolloutPhase {
     /// Whether the rollout waits for a user's decision or a spec change.
     #[must_use]
-    pub fn asks(self) -> bool {
+    pub fn needs_user_action(self) -> bool {
         matches!(self, RolloutPhase::Paused | RolloutPhase::RolledBack)
     }
 }
@@ -164,5 +164,5 @@ pub struct Counted {
 }
 
 fn rules(schema: &mut schemars::Schema) {
-    attach(schema, &[STEPS_GO_UP]);
+    attach(schema, &[STEPS_ASCEND]);
 }

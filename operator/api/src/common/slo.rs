@@ -60,7 +60,7 @@ pub struct Share(pub String);
 
 impl Share {
     /// The error budget per 100,000 requests. It is 0 for an invalid value, which validation rejects.
-    pub fn rest(&self) -> u32 {
+    pub fn error_budget(&self) -> u32 {
         let thousandths = self.0.strip_suffix('%').and_then(|number| {
             let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
             format!("{whole}{fraction:0<3}").parse::<u32>().ok()
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_leaves_a_rest() {
+    fn error_budget_is_the_complement_of_the_target() {
         for (text, rest) in [
             ("99.9%", 100),
             ("99%", 1000),
@@ -113,7 +113,7 @@ mod tests {
             ("99.9", 0),
             ("all", 0),
         ] {
-            assert_eq!(Share(text.into()).rest(), rest, "{text}");
+            assert_eq!(Share(text.into()).error_budget(), rest, "{text}");
         }
     }
 }

@@ -129,7 +129,7 @@ pub struct Status {
 /// Bootstrap record of a Raft group. It is written before bootstrap and never removed, so a group is bootstrapped only once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Formation {
+pub struct GroupBootstrap {
     /// The group ID within the cluster.
     pub id: i64,
     /// Disk identity of the only member that may bootstrap the group.
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_transition_moves_only_when_the_status_does() {
+    fn transition_time_changes_only_with_the_status() {
         let mut conditions = Vec::new();
         let mut set = |status, reason, second| {
             set_condition(

@@ -13,20 +13,20 @@ pub const SIZE_IS_A_QUANTITY: Rule = (
 );
 
 /// The log, a snapshot and the free-space reserve must fit together.
-pub const SIZE_SUFFICES: Rule = (
+pub const MIN_SIZE: Rule = (
     "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0",
     "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit",
 );
 
 /// Volumes cannot shrink.
-pub const SIZE_GROWS: Rule = (
+pub const SIZE_ONLY_GROWS: Rule = (
     "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0",
     "storage.size can only grow: to have smaller volumes, create a new cluster and copy the data",
 );
 
 /// An existing claim cannot change its class. The rule is on the parent, because a rule on an optional field is skipped when the
 /// field is removed.
-pub const CLASS_IS_FIXED: Rule = (
+pub const CLASS_IMMUTABLE: Rule = (
     "has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)",
     "storage.storageClassName cannot change on an existing cluster: create a new cluster with the other class and copy the data",
 );
@@ -89,10 +89,10 @@ fn rules(schema: &mut schemars::Schema) {
         schema,
         &[
             SIZE_IS_A_QUANTITY,
-            SIZE_SUFFICES,
-            SIZE_GROWS,
+            MIN_SIZE,
+            SIZE_ONLY_GROWS,
             CLASS_IS_A_NAME,
-            CLASS_IS_FIXED,
+            CLASS_IMMUTABLE,
         ],
     );
 }

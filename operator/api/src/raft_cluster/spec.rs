@@ -5,7 +5,7 @@ use quorate_wire::raft_cluster as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, attach, bound, relate};
+use crate::rules::{IMAGE, NAME, Rule, VERSION, attach, attach_bounds, attach_relations};
 use crate::{
     Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Storage, Tls,
 };
@@ -17,25 +17,25 @@ pub const MEMBERS_ARE_ODD: Rule = (
 );
 
 /// Every additional member replicates every write.
-pub const MEMBERS_ARE_FEW: Rule = (
+pub const MAX_MEMBERS: Rule = (
     "self <= 7",
     "members must be 1, 3, 5 or 7: more would only slow every write, which a majority must have on disk",
 );
 
 /// A cluster with no members could never be scaled up again.
-pub const MEMBERS_ARE_SOME: Rule = (
+pub const MEMBERS_NOT_ZERO: Rule = (
     "self != 0",
     "members must be 1, 3, 5 or 7: 0 would leave no member to hold the data; to remove a cluster, delete its resource",
 );
 
 /// Catches a stray minus sign.
-pub const MEMBERS_ARE_COUNTED: Rule = (
+pub const MEMBERS_NOT_NEGATIVE: Rule = (
     "self >= 0",
     "members must be 1, 3, 5 or 7: it cannot be negative",
 );
 
 /// Members with TLS cannot connect to members without it, so no restart order keeps a quorum.
-pub const TLS_IS_FIXED: Rule = (
+pub const TLS_IMMUTABLE: Rule = (
     "has(self.tls) == has(oldSelf.tls)",
     "tls cannot be switched on or off on an existing cluster: create a new cluster and copy the data (tls.secretName may \
      change)",
@@ -43,7 +43,7 @@ pub const TLS_IS_FIXED: Rule = (
 
 /// A log that is due for compaction, its snapshot and the reserve must fit at once, or members refuse writes forever. The sum
 /// uses doubles to avoid integer overflow. Other rules report an invalid size.
-pub const THE_LOG_FITS: Rule = (
+pub const STORAGE_FITS_LOG: Rule = (
     "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 \
      || quantity(self.storage.size).asApproximateFloat() \
      >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)",
@@ -52,7 +52,7 @@ pub const THE_LOG_FITS: Rule = (
 );
 
 /// A key beyond the limit can be neither read nor deleted.
-pub const KEYS_STAY_IN_REACH: Rule = (
+pub const KEY_LIMIT_ONLY_GROWS: Rule = (
     "self.maxKeyBytes >= oldSelf.maxKeyBytes",
     "limits.maxKeyBytes can only grow: longer keys that are there already could be neither read nor deleted",
 );
@@ -105,12 +105,12 @@ pub const SLO_CLASSES: Rule = (
     printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(validation = TLS_IS_FIXED, validation = THE_LOG_FITS)]
+#[x_kube(validation = TLS_IMMUTABLE, validation = STORAGE_FITS_LOG)]
 pub struct RaftClusterSpec {
     /// Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
     #[serde(default = "default_members")]
-    #[x_kube(validation = MEMBERS_ARE_ODD, validation = MEMBERS_ARE_FEW)]
-    #[x_kube(validation = MEMBERS_ARE_SOME, validation = MEMBERS_ARE_COUNTED)]
+    #[x_kube(validation = MEMBERS_ARE_ODD, validation = MAX_MEMBERS)]
+    #[x_kube(validation = MEMBERS_NOT_ZERO, validation = MEMBERS_NOT_NEGATIVE)]
     pub members: i32,
     /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -308,17 +308,17 @@ impl Default for RaftClusterLimits {
 }
 
 fn timing_rules(schema: &mut schemars::Schema) {
-    bound(schema, "timing", &limits::LIMITS);
-    relate(schema, "timing", &limits::RELATIONS);
+    attach_bounds(schema, "timing", &limits::LIMITS);
+    attach_relations(schema, "timing", &limits::RELATIONS);
 }
 
 fn snapshot_rules(schema: &mut schemars::Schema) {
-    bound(schema, "snapshots", &limits::LIMITS);
-    relate(schema, "snapshots", &limits::RELATIONS);
+    attach_bounds(schema, "snapshots", &limits::LIMITS);
+    attach_relations(schema, "snapshots", &limits::RELATIONS);
 }
 
 fn limit_rules(schema: &mut schemars::Schema) {
-    bound(schema, "limits", &limits::LIMITS);
-    relate(schema, "limits", &limits::RELATIONS);
-    attach(schema, &[KEYS_STAY_IN_REACH]);
+    attach_bounds(schema, "limits", &limits::LIMITS);
+    attach_relations(schema, "limits", &limits::RELATIONS);
+    attach(schema, &[KEY_LIMIT_ONLY_GROWS]);
 }

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Formation, Status};
+use crate::{GroupBootstrap, Status};
 
 /// Observed state of a RaftCluster.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct RaftClusterStatus {
     pub common: Status,
     /// The Raft group. Recorded before bootstrap and never removed, so it is bootstrapped only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<Formation>,
+    pub group: Option<GroupBootstrap>,
     /// The status that each member reports, with its replication progress from the leader.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

@@ -10,7 +10,7 @@ use super::{
     RateLimitAlgorithm, RateLimitMode, RateLimitOnPartition, RateLimitRule, RateLimitSharing,
     RateLimitUnit,
 };
-use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
+use crate::rules::{IMAGE, NAME, Rule, VERSION, attach_bounds};
 use crate::{
     Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy,
     RolloutSpec, Service, Slo, Storage, Tls,
@@ -20,26 +20,26 @@ use crate::{
 pub const REPLICAS: Rule = ("self >= 1 && self <= 100", "replicas must be 1 to 100");
 
 /// Keeps scaling from silently multiplying the limits.
-pub const ONE_KEEPS_THE_LIMITS: Rule = (
+pub const STANDALONE_HAS_ONE_REPLICA: Rule = (
     "self.mode != 'Standalone' || self.replicas <= 1",
     "replicas must be 1 in mode Standalone: members do not share counters, so two would allow twice the limit. Use mode \
      Cluster to share counters, or PerMember for a limit per member",
 );
 
 /// Counter ownership needs a majority of the first five members.
-pub const A_MAJORITY_DECIDES: Rule = (
+pub const CLUSTER_NEEDS_QUORUM: Rule = (
     "self.mode != 'Cluster' || self.replicas != 2",
     "replicas must be 1, or 3 and more in mode Cluster: counter ownership needs a majority, and two members tolerate no failure",
 );
 
 /// Only members in mode `Cluster` have volumes.
-pub const MODE_IS_FIXED: Rule = (
+pub const MODE_IMMUTABLE: Rule = (
     "(self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')",
     "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost",
 );
 
 /// Members with TLS cannot connect to members without it.
-pub const TLS_STAYS: Rule = (
+pub const TLS_IMMUTABLE: Rule = (
     "self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)",
     "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)",
 );
@@ -80,10 +80,10 @@ pub const SLO_CLASSES: Rule = (
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(
-    validation = ONE_KEEPS_THE_LIMITS,
-    validation = A_MAJORITY_DECIDES,
-    validation = MODE_IS_FIXED,
-    validation = TLS_STAYS
+    validation = STANDALONE_HAS_ONE_REPLICA,
+    validation = CLUSTER_NEEDS_QUORUM,
+    validation = MODE_IMMUTABLE,
+    validation = TLS_IMMUTABLE
 )]
 pub struct RateLimiterSpec {
     /// The scope of a limit: global on one member (`Standalone`), global across several members (`Cluster`), or separate for each
@@ -269,5 +269,5 @@ impl Default for RateLimiterLimits {
 }
 
 fn limit_rules(schema: &mut schemars::Schema) {
-    bound(schema, "limits", &limits::LIMITS);
+    attach_bounds(schema, "limits", &limits::LIMITS);
 }

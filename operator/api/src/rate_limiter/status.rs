@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Formation, Status};
+use crate::{GroupBootstrap, Status};
 
 /// Observed state of a RateLimiter.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct RateLimiterStatus {
     pub common: Status,
     /// The Raft group that stores counter ownership, in mode `Cluster`. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<Formation>,
+    pub group: Option<GroupBootstrap>,
     /// The status that each member reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

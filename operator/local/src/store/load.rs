@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::object::{CLAIMS, ObjectKey, is_transient, version_of};
-use crate::resources::{ResourceType, Sorts, Writers};
+use crate::resources::{ResourceType, ResourceTypes, Writers};
 use crate::state_dir::{StateDirError, io_error};
 
 /// The suffix of a quarantined file.
-const SET_ASIDE: &str = ".damaged";
+const QUARANTINE_SUFFIX: &str = ".damaged";
 
 /// What the files hold.
 #[derive(Debug, Default)]
@@ -22,18 +22,18 @@ pub(super) struct Loaded {
     /// Objects that were there and whose file is damaged.
     pub lost: BTreeSet<ObjectKey>,
     /// Warnings for the user.
-    pub words: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The quarantine path of a damaged file.
-pub(super) fn set_aside(file: &Path) -> PathBuf {
+pub(super) fn quarantine_path(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
-    name.push(SET_ASIDE);
+    name.push(QUARANTINE_SUFFIX);
     name.into()
 }
 
 /// Reads everything below the folder.
-pub(super) fn load(folder: &Path, sorts: &Sorts) -> Result<Loaded, StateDirError> {
+pub(super) fn load(folder: &Path, sorts: &ResourceTypes) -> Result<Loaded, StateDirError> {
     let mut loaded = Loaded::default();
     for objects in entries(folder)? {
         let plural = name_of(&objects);
@@ -41,38 +41,38 @@ pub(super) fn load(folder: &Path, sorts: &Sorts) -> Result<Loaded, StateDirError
             Some(resource) if objects.is_dir() => {
                 for namespace in entries(&objects)? {
                     if !namespace.is_dir() {
-                        loaded.foreign(&namespace);
+                        loaded.warn_unknown(&namespace);
                         continue;
                     }
                     for file in entries(&namespace)? {
-                        loaded.take(resource, &name_of(&namespace), &file)?;
+                        loaded.load_file(resource, &name_of(&namespace), &file)?;
                     }
                 }
             }
-            _ => loaded.foreign(&objects),
+            _ => loaded.warn_unknown(&objects),
         }
     }
     Ok(loaded)
 }
 
 impl Loaded {
-    fn foreign(&mut self, path: &Path) {
-        self.words.push(format!(
+    fn warn_unknown(&mut self, path: &Path) {
+        self.warnings.push(format!(
             "{}: unknown to this `quorate`; left alone",
             path.display()
         ));
     }
 
-    fn take(
+    fn load_file(
         &mut self,
         resource: &ResourceType,
         namespace: &str,
         file: &Path,
     ) -> Result<(), StateDirError> {
         let name = name_of(file);
-        if let Some(object) = name.strip_suffix(&format!(".json{SET_ASIDE}")) {
+        if let Some(object) = name.strip_suffix(&format!(".json{QUARANTINE_SUFFIX}")) {
             if !file.with_extension("").exists() {
-                self.lose(
+                self.mark_lost(
                     resource,
                     ObjectKey::new(&resource.plural, namespace, object),
                     file,
@@ -86,13 +86,13 @@ impl Loaded {
             return fs::remove_file(file).map_err(io_error("cannot remove", file));
         }
         let Some(object) = name.strip_suffix(".json").filter(|_| file.is_file()) else {
-            self.foreign(file);
+            self.warn_unknown(file);
             return Ok(());
         };
         let key = ObjectKey::new(&resource.plural, namespace, object);
         match read(file, &key) {
             Ok(found)
-                if resource.is_of(&found)
+                if resource.matches(&found)
                     && ObjectKey::of(&resource.plural, &found).is_ok_and(|found| found == key) =>
             {
                 self.version = self.version.max(version_of(&found));
@@ -100,33 +100,33 @@ impl Loaded {
             }
             Ok(_) => {
                 // Perhaps from a newer release. Its dependents must not be garbage collected.
-                self.foreign(file);
+                self.warn_unknown(file);
                 self.lost.insert(key);
             }
             Err(error) if is_transient(&key.plural) => {
-                self.words
+                self.warnings
                     .push(format!("{key}: its file is damaged ({error}): recreated"));
                 fs::remove_file(file).map_err(io_error("cannot remove", file))?;
             }
             Err(error) => {
-                let aside = set_aside(file);
+                let aside = quarantine_path(file);
                 fs::rename(file, &aside).map_err(io_error("cannot set aside", file))?;
-                self.lose(resource, key, &aside, &error);
+                self.mark_lost(resource, key, &aside, &error);
             }
         }
         Ok(())
     }
 
-    fn lose(&mut self, resource: &ResourceType, key: ObjectKey, aside: &Path, error: &str) {
+    fn mark_lost(&mut self, resource: &ResourceType, key: ObjectKey, aside: &Path, error: &str) {
         let next = if key.plural == CLAIMS {
             "its member waits, and its data is untouched: remove the file to recreate the claim, or restore it from a \
              backup and restart `quorate up`"
-        } else if resource.writers == Writers::People {
+        } else if resource.writers == Writers::Users {
             "the objects that it owns keep running: apply it again to resume with the same identity and data"
         } else {
             "it is recreated"
         };
-        self.words.push(format!(
+        self.warnings.push(format!(
             "{key}: its file is damaged ({error}) and was moved to {}; {next}",
             aside.display()
         ));
@@ -170,7 +170,7 @@ mod tests {
 
     use super::super::{Store, StoreError};
     use super::*;
-    use crate::resources::sorts;
+    use crate::resources::resource_types;
 
     fn owner(of: &Value) -> Value {
         json!([{ "apiVersion": of["apiVersion"], "kind": of["kind"], "name": of["metadata"]["name"], "uid": of["metadata"]["uid"] }])
@@ -178,7 +178,7 @@ mod tests {
 
     /// A resource, a set of it, and what the set owns.
     fn filled(folder: &Path) -> Vec<(ObjectKey, Value)> {
-        let store = Store::open(folder, sorts()).unwrap();
+        let store = Store::open(folder, resource_types()).unwrap();
         let resource = json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "a" }, "spec": {} });
         let resource = store.create("raftclusters", resource).unwrap();
         let set = json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": { "name": "a", "ownerReferences": owner(&resource) } });
@@ -204,15 +204,21 @@ mod tests {
     }
 
     #[test]
-    fn any_torn_file_costs_its_own_object_at_most_and_is_said_by_name() {
+    fn a_corrupt_file_loses_only_its_object_and_is_reported() {
         for torn in ["", "{", "null", "{}"] {
             let temp = tempfile::tempdir().unwrap();
             for (key, _) in filled(temp.path()) {
                 let temp = tempfile::tempdir().unwrap();
                 let others = filled(temp.path());
-                fs::write(Store::open(temp.path(), sorts()).unwrap().file(&key), torn).unwrap();
+                fs::write(
+                    Store::open(temp.path(), resource_types())
+                        .unwrap()
+                        .file(&key),
+                    torn,
+                )
+                .unwrap();
                 for _ in 0..2 {
-                    let store = Store::open(temp.path(), sorts()).unwrap();
+                    let store = Store::open(temp.path(), resource_types()).unwrap();
                     let here: Vec<_> = others
                         .iter()
                         .filter(|(key, _)| store.get(key).is_some())
@@ -223,56 +229,64 @@ mod tests {
                     assert_eq!(store.orphans(), [], "{key} {torn:?}");
                     let transient = is_transient(&key.plural);
                     let said = store
-                        .words()
+                        .load_warnings()
                         .iter()
                         .any(|words| words.contains(&key.to_string()));
-                    assert!(said || transient, "{key}: {:?}", store.words());
+                    assert!(said || transient, "{key}: {:?}", store.load_warnings());
                 }
             }
         }
     }
 
     #[test]
-    fn what_is_made_again_is_who_it_was() {
+    fn a_recreated_object_keeps_its_uid() {
         for lost in ["raftclusters", "statefulsets"] {
             let temp = tempfile::tempdir().unwrap();
             let made = filled(temp.path());
             let (key, before) = made.iter().find(|(key, _)| key.plural == lost).unwrap();
-            fs::write(Store::open(temp.path(), sorts()).unwrap().file(key), "").unwrap();
-            let store = Store::open(temp.path(), sorts()).unwrap();
+            fs::write(
+                Store::open(temp.path(), resource_types())
+                    .unwrap()
+                    .file(key),
+                "",
+            )
+            .unwrap();
+            let store = Store::open(temp.path(), resource_types()).unwrap();
             let mut again = before.clone();
             for field in ["uid", "resourceVersion"] {
                 again["metadata"].as_object_mut().unwrap().remove(field);
             }
             let after = store.create(lost, again).unwrap();
             assert_eq!(after["metadata"]["uid"], before["metadata"]["uid"]);
-            let store = Store::open(temp.path(), sorts()).unwrap();
-            assert_eq!(store.words(), <[String; 0]>::default());
+            let store = Store::open(temp.path(), resource_types()).unwrap();
+            assert_eq!(store.load_warnings(), <[String; 0]>::default());
             assert_eq!(store.orphans(), []);
         }
     }
 
     #[test]
-    fn a_claim_is_not_made_anew_over_its_data() {
+    fn a_claim_is_not_recreated_over_its_data() {
         let temp = tempfile::tempdir().unwrap();
         let made = filled(temp.path());
         let (key, claim) = made.iter().find(|(key, _)| key.plural == CLAIMS).unwrap();
-        let file = Store::open(temp.path(), sorts()).unwrap().file(key);
+        let file = Store::open(temp.path(), resource_types())
+            .unwrap()
+            .file(key);
         fs::write(&file, "").unwrap();
-        let refused = Store::open(temp.path(), sorts())
+        let refused = Store::open(temp.path(), resource_types())
             .unwrap()
             .create(CLAIMS, claim.clone());
         assert!(
-            matches!(refused, Err(StoreError::SetAside { .. })),
+            matches!(refused, Err(StoreError::Quarantined { .. })),
             "{refused:?}"
         );
-        fs::remove_file(set_aside(&file)).unwrap();
-        let store = Store::open(temp.path(), sorts()).unwrap();
+        fs::remove_file(quarantine_path(&file)).unwrap();
+        let store = Store::open(temp.path(), resource_types()).unwrap();
         assert!(store.create(CLAIMS, claim.clone()).is_ok());
     }
 
     #[test]
-    fn foreign_files_and_sorts_are_named_and_left_alone() {
+    fn unknown_files_and_types_are_reported_and_kept() {
         let temp = tempfile::tempdir().unwrap();
         filled(temp.path());
         let foreign = [
@@ -287,9 +301,19 @@ mod tests {
         }
         let half = temp.path().join("secrets/default/a-0.json.new");
         fs::write(&half, "{").unwrap();
-        let store = Store::open(temp.path(), sorts()).unwrap();
-        assert_eq!(store.words().len(), foreign.len(), "{:?}", store.words());
-        assert!(store.words().iter().any(|words| words.contains("mangoes")));
+        let store = Store::open(temp.path(), resource_types()).unwrap();
+        assert_eq!(
+            store.load_warnings().len(),
+            foreign.len(),
+            "{:?}",
+            store.load_warnings()
+        );
+        assert!(
+            store
+                .load_warnings()
+                .iter()
+                .any(|words| words.contains("mangoes"))
+        );
         assert!(
             foreign
                 .iter()

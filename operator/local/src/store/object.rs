@@ -81,7 +81,7 @@ pub enum StoreError {
     /// The object's file is quarantined, and its data may still exist.
     #[error("{key} cannot be recreated: its file is damaged and was moved to {}; remove that file, or restore it from a backup and \
      restart `quorate up`", file.display())]
-    SetAside {
+    Quarantined {
         /// The object.
         key: ObjectKey,
         /// The damaged file.

@@ -2,7 +2,7 @@
 
 use super::object::version_of;
 use super::*;
-use crate::resources::sorts;
+use crate::resources::resource_types;
 
 fn config_map(name: &str, data: &str) -> Value {
     json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name }, "data": { "a": data } })
@@ -10,7 +10,7 @@ fn config_map(name: &str, data: &str) -> Value {
 
 fn store() -> (tempfile::TempDir, Store) {
     let temp = tempfile::tempdir().unwrap();
-    let store = Store::open(temp.path(), sorts()).unwrap();
+    let store = Store::open(temp.path(), resource_types()).unwrap();
     (temp, store)
 }
 
@@ -74,7 +74,7 @@ fn the_next_up_finds_the_same_objects() {
         })
         .unwrap();
     drop(store);
-    let store = Store::open(temp.path(), sorts()).unwrap();
+    let store = Store::open(temp.path(), resource_types()).unwrap();
     assert_eq!(
         store.list("configmaps", None),
         std::slice::from_ref(&edited)
@@ -106,12 +106,12 @@ fn a_pod_stays_until_its_process_has_ended_and_orphans_are_named() {
 }
 
 #[test]
-fn what_cannot_be_kept_is_refused_and_pods_are_shown_all_the_same() {
+fn write_failures_are_errors_but_pod_status_stays_current() {
     let (temp, store) = store();
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "p" } });
     store.create("pods", pod).unwrap();
     store.create("configmaps", config_map("a", "1")).unwrap();
-    assert_eq!(store.trouble(), None);
+    assert_eq!(store.write_error(), None);
     // Files in place of directories make writes fail even for root.
     for folder in ["pods", "configmaps"] {
         fs::remove_dir_all(temp.path().join(folder)).unwrap();
@@ -121,7 +121,7 @@ fn what_cannot_be_kept_is_refused_and_pods_are_shown_all_the_same() {
     let ready = |pod: &mut Value| pod["status"] = json!({ "ready": true });
     store.edit(&key, None, None, ready).unwrap();
     assert_eq!(store.get(&key).unwrap()["status"]["ready"], true);
-    assert!(store.trouble().unwrap().contains("has free space"));
+    assert!(store.write_error().unwrap().contains("has free space"));
     assert!(matches!(
         store.replace("configmaps", config_map("a", "2")),
         Err(StoreError::State(_))
@@ -130,7 +130,7 @@ fn what_cannot_be_kept_is_refused_and_pods_are_shown_all_the_same() {
     assert_eq!(store.get(&key).unwrap()["data"]["a"], "1");
     fs::remove_file(temp.path().join("configmaps")).unwrap();
     store.replace("configmaps", config_map("a", "2")).unwrap();
-    assert_eq!(store.trouble(), None);
+    assert_eq!(store.write_error(), None);
 }
 
 #[test]

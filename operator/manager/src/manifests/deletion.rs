@@ -9,7 +9,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 use quorate_plan::{AnyKind, Registry};
 use serde_json::Value;
 
-use super::metadata::named;
+use super::metadata::cluster_scoped;
 
 /// Its value is the resource's own name, so that a copied file confirms nothing.
 const CONFIRMATION: &str = "quorate.dev/confirm-deletion";
@@ -35,7 +35,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
          ' {CONFIRMATION}=' + oldObject.metadata.name"
     );
     Ok(ValidatingAdmissionPolicy {
-        metadata: named(POLICY),
+        metadata: cluster_scoped(POLICY),
         spec: Some(ValidatingAdmissionPolicySpec {
             failure_policy: Some("Fail".to_owned()),
             match_constraints: Some(MatchResources {
@@ -69,7 +69,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
 /// Binds the policy in all namespaces.
 pub(super) fn binding() -> ValidatingAdmissionPolicyBinding {
     ValidatingAdmissionPolicyBinding {
-        metadata: named(POLICY),
+        metadata: cluster_scoped(POLICY),
         spec: Some(ValidatingAdmissionPolicyBindingSpec {
             policy_name: Some(POLICY.to_owned()),
             validation_actions: Some(vec!["Deny".to_owned()]),

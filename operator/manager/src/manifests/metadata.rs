@@ -16,7 +16,7 @@ pub(super) fn selector() -> LabelSelector {
 }
 
 /// Metadata of a cluster-scoped object.
-pub(super) fn named(name: &str) -> ObjectMeta {
+pub(super) fn cluster_scoped(name: &str) -> ObjectMeta {
     ObjectMeta {
         name: Some(name.to_owned()),
         labels: selector().match_labels,
@@ -25,9 +25,9 @@ pub(super) fn named(name: &str) -> ObjectMeta {
 }
 
 /// Metadata of an object in the operator's namespace.
-pub(super) fn inside(name: &str) -> ObjectMeta {
+pub(super) fn namespaced(name: &str) -> ObjectMeta {
     ObjectMeta {
         namespace: Some(NAMESPACE.to_owned()),
-        ..named(name)
+        ..cluster_scoped(name)
     }
 }

@@ -11,7 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 #[cfg(test)]
 use serde_json::json;
 
-use crate::{Change, Rules, sync};
+use crate::{Change, FeatureGates, sync};
 
 pub use trace::{Edit, Replay, Step, TRACES, Trace, View, edit, is_ended, plain, status_of};
 
@@ -59,7 +59,7 @@ pub struct Objects {
 /// A host that executes the model's changes immediately.
 #[derive(Clone, Debug)]
 pub struct World {
-    rules: Rules,
+    rules: FeatureGates,
     /// The current objects.
     pub objects: Objects,
     /// In seconds; every pod became ready at 0.
@@ -69,7 +69,7 @@ pub struct World {
 
 impl World {
     /// A set without a pod.
-    pub fn new(rules: Rules, set: StatefulSet) -> Self {
+    pub fn new(rules: FeatureGates, set: StatefulSet) -> Self {
         World {
             rules,
             objects: Objects {
@@ -84,7 +84,7 @@ impl World {
     }
 
     #[cfg(test)]
-    pub(crate) fn running(rules: Rules, set: StatefulSet) -> Self {
+    pub(crate) fn running(rules: FeatureGates, set: StatefulSet) -> Self {
         let mut world = World::new(rules, set);
         world.settle();
         world

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Objects, World};
-use crate::{Rules, is_terminating, ordinal, revision_of};
+use crate::{FeatureGates, is_terminating, ordinal, revision_of};
 
 /// All of them, as YAML: a list of [`Trace`].
 pub const TRACES: &str = include_str!("../../testdata/traces.yaml");
@@ -214,7 +214,7 @@ impl Replay {
     /// Creates the StatefulSet and lets it settle.
     #[must_use]
     pub fn of(set: StatefulSet) -> Self {
-        let mut world = World::new(Rules::default(), set);
+        let mut world = World::new(FeatureGates::default(), set);
         // Far past any `minReadySeconds`.
         world.now = 86_400;
         let mut begun = Self {
@@ -233,7 +233,7 @@ impl Replay {
     }
 
     /// Applies one step and lets the model settle.
-    pub fn take(&mut self, step: &Step) {
+    pub fn apply_step(&mut self, step: &Step) {
         let objects = &mut self.world.objects;
         self.before = Some(objects.clone());
         let name = objects.set.metadata.name.clone().unwrap();
@@ -274,13 +274,13 @@ impl Replay {
             let moved = self.world.round();
             let objects = &mut self.world.objects;
             let name = objects.set.metadata.name.clone().unwrap();
-            let mut told = false;
+            let mut status_changed = false;
             for pod in objects.pods.values_mut().filter(|pod| !is_ended(pod)) {
-                let says = serde_json::from_value(status_of(&name, pod, &self.down)).unwrap();
-                told |= pod.status != Some(says);
+                let status = serde_json::from_value(status_of(&name, pod, &self.down)).unwrap();
+                status_changed |= pod.status != Some(status);
                 pod.status = serde_json::from_value(status_of(&name, pod, &self.down)).unwrap();
             }
-            if !moved && !told {
+            if !moved && !status_changed {
                 return;
             }
         }

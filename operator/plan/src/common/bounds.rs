@@ -12,7 +12,7 @@ pub(crate) fn exceeded(schema: &Value, spec: &Value) -> Vec<Invalid> {
 }
 
 fn walk(path: &str, schema: &Value, value: &Value, faults: &mut Vec<Invalid>) {
-    if let Some(message) = words(schema, value) {
+    if let Some(message) = violation(schema, value) {
         let field = path.to_owned();
         faults.push(Invalid { field, message });
     }
@@ -34,9 +34,9 @@ fn walk(path: &str, schema: &Value, value: &Value, faults: &mut Vec<Invalid>) {
     }
 }
 
-fn words(schema: &Value, value: &Value) -> Option<String> {
-    let bounds = |least: &str, most: &str| (schema[least].as_f64(), schema[most].as_f64());
-    let (number, (least, most), unit) = match value {
+fn violation(schema: &Value, value: &Value) -> Option<String> {
+    let bounds = |min: &str, max: &str| (schema[min].as_f64(), schema[max].as_f64());
+    let (number, (min, max), unit) = match value {
         Value::Number(number) => (number.as_f64()?, bounds("minimum", "maximum"), ""),
         Value::String(text) => {
             if let Some(known) = schema["enum"].as_array()
@@ -62,12 +62,11 @@ fn words(schema: &Value, value: &Value) -> Option<String> {
         }
         Value::Null | Value::Bool(_) => return None,
     };
-    let outside =
-        least.is_some_and(|least| number < least) || most.is_some_and(|most| number > most);
-    let words = match (least, most) {
-        (Some(least), Some(most)) => format!("must be {least} to {most}{unit}"),
-        (Some(least), None) => format!("must be at least {least}{unit}"),
-        (None, Some(most)) => format!("must be at most {most}{unit}"),
+    let outside = min.is_some_and(|min| number < min) || max.is_some_and(|max| number > max);
+    let words = match (min, max) {
+        (Some(min), Some(max)) => format!("must be {min} to {max}{unit}"),
+        (Some(min), None) => format!("must be at least {min}{unit}"),
+        (None, Some(max)) => format!("must be at most {max}{unit}"),
         (None, None) => return None,
     };
     outside.then_some(words)

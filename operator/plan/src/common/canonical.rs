@@ -8,7 +8,7 @@ use quorate_api::{Resources, Toleration, quantity};
 use serde_json::{Value, json};
 
 /// Pod template fields that the API server defaults, with the default as JSON.
-const GRANTED: [(&str, &str); 26] = [
+const API_DEFAULTS: [(&str, &str); 26] = [
     ("spec.dnsPolicy", r#""ClusterFirst""#),
     ("spec.schedulerName", r#""default-scheduler""#),
     ("spec.shareProcessNamespace", "false"),
@@ -44,7 +44,7 @@ const GRANTED: [(&str, &str); 26] = [
 ];
 
 /// Pod template fields for which empty equals absent. This is not true of all: an empty `emptyDir` is a volume.
-const HOLDERS: [&str; 16] = [
+const OMIT_WHEN_EMPTY: [&str; 16] = [
     "affinity",
     "annotations",
     "dnsConfig",
@@ -64,7 +64,7 @@ const HOLDERS: [&str; 16] = [
 ];
 
 /// Fields that map resource names to quantities.
-const AMOUNTS: [&str; 3] = ["limits", "overhead", "requests"];
+const QUANTITY_FIELDS: [&str; 3] = ["limits", "overhead", "requests"];
 
 /// Canonical quantities. A limit without a request also becomes the request, as in Kubernetes.
 pub(crate) fn resources(given: &Resources) -> Resources {
@@ -90,11 +90,11 @@ pub(crate) fn set(given: &[String]) -> Vec<String> {
 
 /// Removes a toleration's empty and default fields.
 pub(crate) fn toleration(given: &Toleration) -> Toleration {
-    let said = |field: &Option<String>| field.clone().filter(|text| !text.is_empty());
+    let non_empty = |field: &Option<String>| field.clone().filter(|text| !text.is_empty());
     Toleration {
-        key: said(&given.key),
-        operator: said(&given.operator).filter(|operator| operator != "Equal"),
-        value: said(&given.value),
+        key: non_empty(&given.key),
+        operator: non_empty(&given.operator).filter(|operator| operator != "Equal"),
+        value: non_empty(&given.value),
         ..given.clone()
     }
 }
@@ -105,37 +105,37 @@ pub(crate) fn template(merged: PodTemplateSpec, own: &PodTemplateSpec) -> PodTem
     let (Ok(mut json), Ok(own)) = (serde_json::to_value(&merged), serde_json::to_value(own)) else {
         return merged;
     };
-    for (path, value) in GRANTED {
+    for (path, value) in API_DEFAULTS {
         let steps: Vec<_> = path.split('.').collect();
         let value = serde_json::from_str(value).unwrap_or_default();
-        drop_granted(&mut json, &own, &steps, &value);
+        drop_default(&mut json, &own, &steps, &value);
     }
-    tidy(&mut json);
+    prune_empty(&mut json);
     serde_json::from_value(json).unwrap_or(merged)
 }
 
-fn drop_granted(node: &mut Value, own: &Value, steps: &[&str], granted: &Value) {
+fn drop_default(node: &mut Value, own: &Value, steps: &[&str], default_value: &Value) {
     let Some((step, rest)) = steps.split_first() else {
         return;
     };
     match node {
         Value::Object(fields) if rest.is_empty() => {
-            let is_granted = fields.get(*step) == Some(granted);
-            if is_granted && own[*step].is_null() {
+            let is_default = fields.get(*step) == Some(default_value);
+            if is_default && own[*step].is_null() {
                 fields.remove(*step);
             }
         }
         Value::Object(fields) => {
             for (name, field) in fields.iter_mut() {
                 if *step == "*" || *step == name.as_str() {
-                    drop_granted(field, &own[name.as_str()], rest, granted);
+                    drop_default(field, &own[name.as_str()], rest, default_value);
                 }
             }
         }
         // A merge appends, so the indices match those in `own`.
         Value::Array(items) if *step == "*" => {
             for (at, item) in items.iter_mut().enumerate() {
-                drop_granted(item, &own[at], rest, granted);
+                drop_default(item, &own[at], rest, default_value);
             }
         }
         _ => {}
@@ -143,26 +143,29 @@ fn drop_granted(node: &mut Value, own: &Value, steps: &[&str], granted: &Value) 
 }
 
 /// Removes empty fields bottom-up, and normalizes quantities.
-fn tidy(node: &mut Value) {
+fn prune_empty(node: &mut Value) {
     match node {
-        Value::Array(items) => items.iter_mut().for_each(tidy),
+        Value::Array(items) => items.iter_mut().for_each(prune_empty),
         Value::Object(fields) => {
             fields.retain(|name, field| {
-                tidy(field);
-                if AMOUNTS.contains(&name.as_str()) {
+                prune_empty(field);
+                if QUANTITY_FIELDS.contains(&name.as_str()) {
                     field
                         .as_object_mut()
                         .into_iter()
                         .flatten()
-                        .for_each(|(_, amount)| one_form(amount));
+                        .for_each(|(_, amount)| canonicalize_quantity(amount));
                 }
                 if name == "emptyDir" {
-                    field.get_mut("sizeLimit").into_iter().for_each(one_form);
+                    field
+                        .get_mut("sizeLimit")
+                        .into_iter()
+                        .for_each(canonicalize_quantity);
                 }
                 match field {
                     Value::Array(items) => !items.is_empty(),
                     Value::Object(fields) => {
-                        !fields.is_empty() || !HOLDERS.contains(&name.as_str())
+                        !fields.is_empty() || !OMIT_WHEN_EMPTY.contains(&name.as_str())
                     }
                     _ => true,
                 }
@@ -172,7 +175,7 @@ fn tidy(node: &mut Value) {
     }
 }
 
-fn one_form(amount: &mut Value) {
+fn canonicalize_quantity(amount: &mut Value) {
     if let Value::String(text) = amount {
         *amount = json!(quantity::canonical(&Quantity(std::mem::take(text))));
     }
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_override_that_says_what_holds_anyway_changes_nothing() {
+    fn an_override_that_restates_defaults_changes_nothing() {
         let own = json!({ "metadata": { "labels": { "a": "" } }, "spec": {
             "containers": [{
                 "name": "member", "ports": [{ "containerPort": 1, "protocol": "TCP" }],

@@ -36,19 +36,19 @@ impl<T> Deref for Checked<T> {
 
 /// Collects the validation errors of a resource.
 #[derive(Debug, Default)]
-pub(crate) struct Faults(Vec<Invalid>);
+pub(crate) struct ValidationErrors(Vec<Invalid>);
 
-impl From<Vec<Invalid>> for Faults {
+impl From<Vec<Invalid>> for ValidationErrors {
     fn from(faults: Vec<Invalid>) -> Self {
         Self(faults)
     }
 }
 
 /// Messages for invalid labels and annotations.
-const NO_KEY: &str = "is not a valid key: write NAME or DOMAIN/NAME, where NAME has at most 63 letters, digits, '-', '_' and '.'";
-const NO_VALUE: &str = "must be at most 63 letters, digits, '-', '_' and '.', and begin and end with a letter or digit";
+const INVALID_KEY: &str = "is not a valid key: write NAME or DOMAIN/NAME, where NAME has at most 63 letters, digits, '-', '_' and '.'";
+const INVALID_VALUE: &str = "must be at most 63 letters, digits, '-', '_' and '.', and begin and end with a letter or digit";
 
-impl Faults {
+impl ValidationErrors {
     /// Validates the labels and annotations below `path`.
     pub(crate) fn metadata(&mut self, path: &str, meta: &ObjectMeta) {
         if let Some(labels) = &meta.labels {
@@ -64,7 +64,7 @@ impl Faults {
         self.annotations(path, labels);
         for (key, value) in labels {
             if is_label_key(key) && !value.is_empty() && !is_label_value(value) {
-                self.add(format!("{path}.{key}"), NO_VALUE);
+                self.add(format!("{path}.{key}"), INVALID_VALUE);
             }
         }
     }
@@ -72,7 +72,7 @@ impl Faults {
     /// Validates annotation keys.
     pub(crate) fn annotations(&mut self, path: &str, annotations: &BTreeMap<String, String>) {
         for key in annotations.keys().filter(|key| !is_label_key(key)) {
-            self.add(format!("{path}.{key}"), NO_KEY);
+            self.add(format!("{path}.{key}"), INVALID_KEY);
         }
     }
 
@@ -85,7 +85,7 @@ impl Faults {
     }
 
     /// Returns `value` if there are no errors.
-    pub(crate) fn unless_any<T>(self, value: T) -> Result<T, Vec<Invalid>> {
+    pub(crate) fn into_result<T>(self, value: T) -> Result<T, Vec<Invalid>> {
         if self.0.is_empty() {
             Ok(value)
         } else {

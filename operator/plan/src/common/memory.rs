@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::{Resources, quantity};
 
-use super::check::Faults;
+use super::check::ValidationErrors;
 
 const MEMORY: &str = "memory";
 pub(crate) const MIB: u128 = 1 << 20;
@@ -17,17 +17,17 @@ pub(crate) fn with_memory(
     needed: u128,
     parts: &str,
     field: &str,
-    faults: &mut Faults,
+    faults: &mut ValidationErrors,
 ) -> Resources {
     let mut resources = resources.clone();
     let amount =
         |amounts: &BTreeMap<String, Quantity>| amounts.get(MEMORY).and_then(quantity::whole);
     let mebibytes = format!("{}Mi", needed / MIB);
     if amount(&resources.limits).is_some_and(|limit| limit < needed) {
-        let words = format!(
+        let message = format!(
             "must be at least {mebibytes} ({parts}), or a full member would be OOM-killed: raise it, or lower {field}"
         );
-        faults.add("spec.resources.limits.memory", words);
+        faults.add("spec.resources.limits.memory", message);
     } else if amount(&resources.requests).is_none_or(|request| request < needed) {
         let requests = &mut resources.requests;
         requests.insert(MEMORY.to_owned(), Quantity(mebibytes));

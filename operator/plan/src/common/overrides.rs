@@ -11,7 +11,7 @@ use quorate_api::PodOverrides;
 use serde_json::Value;
 
 use super::canonical;
-use super::check::{Faults, is_dns_subdomain};
+use super::check::{ValidationErrors, is_dns_subdomain};
 use super::names::KindNames;
 
 const ROOT: &str = "spec.podOverrides";
@@ -33,10 +33,10 @@ const OWN_MOUNT: &str = "the operator mounts something there, above or below: ch
 
 /// A path pattern into a pod template. List items are addressed by merge key, and a trailing `*` matches any suffix.
 /// A mount path also matches its parents and children.
-type Steps = &'static [&'static str];
+type FieldPath = &'static [&'static str];
 
 /// The fields that `podOverrides` must not set, each with the reason.
-pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (Steps, String)> {
+pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (FieldPath, String)> {
     let ports = kind.ports.iter();
     let ports: Vec<_> = ports
         .map(|port| format!("{} {}", port.number, port.name))
@@ -48,10 +48,10 @@ pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (Steps, Stri
         .chain([(PORTS, ports)])
 }
 
-const PORTS: Steps = &["spec", "containers", "member", "ports"];
+const PORTS: FieldPath = &["spec", "containers", "member", "ports"];
 
 /// The fields that are forbidden for every kind.
-const FORBIDDEN: &[(Steps, &str)] = &[
+const FORBIDDEN: &[(FieldPath, &str)] = &[
     (&["metadata", "name"], IDENTITY),
     (&["metadata", "generateName"], IDENTITY),
     (
@@ -273,7 +273,7 @@ impl Overrides {
         overrides: Option<&PodOverrides>,
         tls: bool,
         kind: KindNames,
-        faults: &mut Faults,
+        faults: &mut ValidationErrors,
     ) -> Self {
         let Some(PodOverrides(fields)) = overrides else {
             return Self::default();
@@ -288,7 +288,7 @@ impl Overrides {
         };
         // Deserializing drops unknown fields and fills in required ones, so a round trip reveals both.
         let understood = serde_json::to_value(&template).unwrap_or_default();
-        misunderstood(ROOT, &given, &understood, faults);
+        check_unknown_fields(ROOT, &given, &understood, faults);
         for (pattern, reason) in forbidden_overrides(kind) {
             forbidden(ROOT, &given, pattern, &reason, faults);
         }
@@ -298,13 +298,13 @@ impl Overrides {
         if let Some(metadata) = &template.metadata {
             faults.metadata(&format!("{ROOT}.metadata"), metadata);
         }
-        incomplete(&given, faults);
+        check_images(&given, faults);
         mounts(&given, tls, faults);
         Self(template)
     }
 
     /// Applies the overrides as a strategic merge: objects by field, keyed lists by key, other lists as a whole.
-    pub(crate) fn over(&self, own: PodTemplateSpec) -> PodTemplateSpec {
+    pub(crate) fn merge_into(&self, own: PodTemplateSpec) -> PodTemplateSpec {
         if self.0 == PodTemplateSpec::default() {
             return own;
         }
@@ -334,13 +334,13 @@ fn restrict(container: &mut Container) {
 }
 
 /// Checks that each volume has exactly one source, and an allowed one. Without any, the API server would add an `emptyDir`.
-fn volumes(given: &Value, faults: &mut Faults) {
+fn volumes(given: &Value, faults: &mut ValidationErrors) {
     for (name, volume) in children(&given["spec"]["volumes"]) {
         let sources: Vec<_> = children(volume)
             .map(|(field, _)| field)
             .filter(|field| *field != "name")
             .collect();
-        let words = match sources.len() {
+        let message = match sources.len() {
             0 => Some(format!(
                 "has no source: use one of {}",
                 VOLUME_SOURCES.join(", ")
@@ -351,8 +351,8 @@ fn volumes(given: &Value, faults: &mut Faults) {
                 sources.join(", ")
             )),
         };
-        if let Some(words) = words {
-            faults.add(format!("{ROOT}.spec.volumes.{name}"), words);
+        if let Some(message) = message {
+            faults.add(format!("{ROOT}.spec.volumes.{name}"), message);
         }
         for source in sources {
             if !VOLUME_SOURCES.contains(&source) {
@@ -365,7 +365,12 @@ fn volumes(given: &Value, faults: &mut Faults) {
     }
 }
 
-fn misunderstood(path: &str, given: &Value, understood: &Value, faults: &mut Faults) {
+fn check_unknown_fields(
+    path: &str,
+    given: &Value,
+    understood: &Value,
+    faults: &mut ValidationErrors,
+) {
     match (given, understood) {
         (Value::Null, _) => faults.add(
             path,
@@ -375,12 +380,14 @@ fn misunderstood(path: &str, given: &Value, understood: &Value, faults: &mut Fau
             for (name, value) in given {
                 let path = format!("{path}.{name}");
                 match understood.get(name) {
-                    None if value.is_null() => misunderstood(&path, value, &Value::Null, faults),
+                    None if value.is_null() => {
+                        check_unknown_fields(&path, value, &Value::Null, faults)
+                    }
                     None => faults.add(
                         path,
                         "is not a field of a PodTemplateSpec; check its spelling",
                     ),
-                    Some(understood) => misunderstood(&path, value, understood, faults),
+                    Some(understood) => check_unknown_fields(&path, value, understood, faults),
                 }
             }
             for (name, value) in understood {
@@ -391,26 +398,32 @@ fn misunderstood(path: &str, given: &Value, understood: &Value, faults: &mut Fau
         }
         (Value::Array(given), Value::Array(understood)) => {
             for (at, (given, understood)) in given.iter().zip(understood).enumerate() {
-                misunderstood(&format!("{path}[{at}]"), given, understood, faults);
+                check_unknown_fields(&format!("{path}[{at}]"), given, understood, faults);
             }
         }
         _ => {}
     }
 }
 
-fn forbidden(path: &str, node: &Value, pattern: &[&str], reason: &str, faults: &mut Faults) {
+fn forbidden(
+    path: &str,
+    node: &Value,
+    pattern: &[&str],
+    reason: &str,
+    faults: &mut ValidationErrors,
+) {
     let Some((step, rest)) = pattern.split_first() else {
         faults.add(path, reason);
         return;
     };
     let matches = |name: &str| {
         if step.starts_with('/') {
-            let own = places(step);
+            let own = path_components(step);
             own.iter()
-                .zip(places(name))
-                .all(|(own, other)| is(own, other))
+                .zip(path_components(name))
+                .all(|(own, other)| matches_pattern(own, other))
         } else {
-            is(step, name)
+            matches_pattern(step, name)
         }
     };
     for (name, child) in children(node).filter(|(name, _)| matches(name)) {
@@ -418,7 +431,7 @@ fn forbidden(path: &str, node: &Value, pattern: &[&str], reason: &str, faults: &
     }
 }
 
-fn is(step: &str, name: &str) -> bool {
+fn matches_pattern(step: &str, name: &str) -> bool {
     match step.strip_suffix('*') {
         Some(prefix) => name.starts_with(prefix),
         None => name == step,
@@ -426,7 +439,7 @@ fn is(step: &str, name: &str) -> bool {
 }
 
 /// The components of a path, with `.` and `..` resolved.
-fn places(path: &str) -> Vec<&str> {
+fn path_components(path: &str) -> Vec<&str> {
     let mut places = Vec::new();
     for place in path.split('/') {
         match place {
@@ -439,24 +452,24 @@ fn places(path: &str) -> Vec<&str> {
 }
 
 /// Rejects invalid and duplicate names.
-fn names(given: &Value, faults: &mut Faults) {
+fn names(given: &Value, faults: &mut ValidationErrors) {
     let spec = &given["spec"];
     for list in ["volumes", "containers", "initContainers"] {
         let path = format!("{ROOT}.spec.{list}");
         for (name, item) in children(&spec[list]) {
             let mounts = &item["volumeMounts"];
-            once(&format!("{path}.{name}.volumeMounts"), mounts, faults);
+            check_unique(&format!("{path}.{name}.volumeMounts"), mounts, faults);
             if !is_dns_subdomain(name) || name.contains('.') || name.len() > 63 {
-                let words = "must be lower-case letters, digits and '-', at most 63, and begin and end with a letter or digit";
-                faults.add(format!("{path}.{name}.name"), words);
+                let message = "must be lower-case letters, digits and '-', at most 63, and begin and end with a letter or digit";
+                faults.add(format!("{path}.{name}.name"), message);
             }
         }
-        once(&path, &spec[list], faults);
+        check_unique(&path, &spec[list], faults);
     }
 }
 
 /// Rejects duplicate keys in a list, because the merge would combine their items.
-fn once(path: &str, list: &Value, faults: &mut Faults) {
+fn check_unique(path: &str, list: &Value, faults: &mut ValidationErrors) {
     let mut keys = BTreeSet::new();
     for (key, _) in children(list) {
         if !keys.insert(key) {
@@ -466,22 +479,22 @@ fn once(path: &str, list: &Value, faults: &mut Faults) {
 }
 
 /// The longest `NAME=VALUE` that Linux passes to a program: MAX_ARG_STRLEN without the terminating NUL.
-const LONGEST_VARIABLE: usize = 131_071;
+const MAX_ENV_VAR_BYTES: usize = 131_071;
 
 /// Rejects oversized variables. The container would fail to start with only "argument list too long".
-fn variables(given: &Value, faults: &mut Faults) {
+fn variables(given: &Value, faults: &mut ValidationErrors) {
     let spec = &given["spec"];
     for list in ["containers", "initContainers"] {
         for (container, fields) in children(&spec[list]) {
             for (name, variable) in children(&fields["env"]) {
                 let value = variable["value"].as_str().unwrap_or_default();
                 let bytes = name.len() + 1 + value.len();
-                if bytes > LONGEST_VARIABLE {
+                if bytes > MAX_ENV_VAR_BYTES {
                     faults.add(
                         format!("{ROOT}.spec.{list}.{container}.env.{name}.value"),
                         format!(
                             "is too long: with its name it has {bytes} bytes, and no program on Linux gets more than \
-                             {LONGEST_VARIABLE}; mount it as a file, from a ConfigMap or a Secret"
+                             {MAX_ENV_VAR_BYTES}; mount it as a file, from a ConfigMap or a Secret"
                         ),
                     );
                 }
@@ -491,7 +504,7 @@ fn variables(given: &Value, faults: &mut Faults) {
 }
 
 /// Requires an image for added containers. The API server would report that only on the StatefulSet.
-fn incomplete(given: &Value, faults: &mut Faults) {
+fn check_images(given: &Value, faults: &mut ValidationErrors) {
     let spec = &given["spec"];
     for list in ["containers", "initContainers"] {
         for (name, container) in children(&spec[list]) {
@@ -503,7 +516,7 @@ fn incomplete(given: &Value, faults: &mut Faults) {
 }
 
 /// Checks that each mount names one of the operator's volumes or an added one.
-fn mounts(given: &Value, tls: bool, faults: &mut Faults) {
+fn mounts(given: &Value, tls: bool, faults: &mut ValidationErrors) {
     let spec = &given["spec"];
     let given = children(&spec["volumes"]).map(|(name, _)| name);
     let own = ["data", "config", "tmp"]

@@ -9,7 +9,7 @@ use kube::core::Resource;
 use quorate_api::Status;
 use serde_json::{Value, json};
 
-use super::check::Faults;
+use super::check::ValidationErrors;
 use super::names::{KindNames, PoolName, set_name};
 
 /// Label of claims and pods: the UID of their resource. It tells them from those of an earlier resource with the same name.
@@ -44,7 +44,7 @@ impl Owner {
     pub(crate) fn checked<K: Resource<DynamicType = ()>>(
         names: KindNames,
         meta: &ObjectMeta,
-        faults: &mut Faults,
+        faults: &mut ValidationErrors,
     ) -> Self {
         let text = |field: &Option<String>| field.clone().unwrap_or_default();
         let (name, uid) = (text(&meta.name), text(&meta.uid));

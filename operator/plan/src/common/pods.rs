@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{
 use quorate_api::{Pods, Resources, Spread, quantity};
 
 use super::canonical;
-use super::check::{Checked, Faults, is_dns_subdomain};
+use super::check::{Checked, ValidationErrors, is_dns_subdomain};
 use super::owner::matching;
 use crate::Platform;
 
@@ -26,18 +26,18 @@ const NODE: &str = "kubernetes.io/hostname";
 pub const USER: i64 = 65532;
 
 /// Validates the parts of `spec.pods` that CRD rules do not cover.
-pub(crate) fn checked(pods: &Pods, faults: &mut Faults) -> Checked<Pods> {
+pub(crate) fn checked(pods: &Pods, faults: &mut ValidationErrors) -> Checked<Pods> {
     for (at, toleration) in pods.tolerations.iter().enumerate() {
         let exists = toleration.operator.as_deref() == Some("Exists");
         let path = format!("spec.pods.tolerations[{at}]");
         if toleration.key.as_deref().is_none_or(str::is_empty) && !exists {
-            let words = "is missing: name a key, or use operator Exists for every key";
-            faults.add(format!("{path}.key"), words);
+            let message = "is missing: name a key, or use operator Exists for every key";
+            faults.add(format!("{path}.key"), message);
         }
         let lasts = toleration.toleration_seconds.is_some();
         if lasts && toleration.effect.as_deref() != Some("NoExecute") {
-            let words = "requires effect NoExecute: remove it";
-            faults.add(format!("{path}.tolerationSeconds"), words);
+            let message = "requires effect NoExecute: remove it";
+            faults.add(format!("{path}.tolerationSeconds"), message);
         }
     }
     faults.labels("spec.pods.nodeSelector", &pods.node_selector);
@@ -53,7 +53,10 @@ pub(crate) fn checked(pods: &Pods, faults: &mut Faults) -> Checked<Pods> {
 }
 
 /// Validates `spec.resources`, whose keys CRD rules cannot enumerate.
-pub(crate) fn checked_resources(resources: &Resources, faults: &mut Faults) -> Checked<Resources> {
+pub(crate) fn checked_resources(
+    resources: &Resources,
+    faults: &mut ValidationErrors,
+) -> Checked<Resources> {
     for (block, amounts) in [
         ("requests", &resources.requests),
         ("limits", &resources.limits),
@@ -116,7 +119,7 @@ pub(crate) fn pod_spec(
                 selector,
             ),
         ]),
-        affinity: Some(apart(selector)),
+        affinity: Some(preferred_anti_affinity(selector)),
         security_context: Some(PodSecurityContext {
             run_as_non_root: Some(true),
             run_as_user: user,
@@ -182,7 +185,7 @@ fn spread(
 }
 
 /// Prefers nodes without a member. Topology spread only bounds the skew, which allows two members on one of two nodes.
-fn apart(selector: &BTreeMap<String, String>) -> Affinity {
+fn preferred_anti_affinity(selector: &BTreeMap<String, String>) -> Affinity {
     let term = same_node(selector);
     Affinity {
         pod_anti_affinity: Some(PodAntiAffinity {

@@ -18,7 +18,7 @@ use super::bounds;
 use crate::Invalid;
 
 /// The cache is cleared when it reaches this size.
-const REMEMBERED: usize = 2_000;
+const MAX_CACHED_RESULTS: usize = 2_000;
 
 /// The rules of the CRD of `K`.
 pub(crate) struct Rules<K> {
@@ -27,7 +27,7 @@ pub(crate) struct Rules<K> {
     compiled: OnceLock<Compiled>,
     /// Results by name and spec. Evaluation costs as much as the rest of a reconcile, which runs every few seconds.
     /// The generation is not a usable key: an update under validation still has the old one.
-    verdicts: Mutex<BTreeMap<String, Vec<Invalid>>>,
+    cache: Mutex<BTreeMap<String, Vec<Invalid>>>,
     kind: PhantomData<fn() -> K>,
 }
 
@@ -46,43 +46,43 @@ where
         Self {
             quantities,
             compiled: OnceLock::new(),
-            verdicts: Mutex::new(BTreeMap::new()),
+            cache: Mutex::new(BTreeMap::new()),
             kind: PhantomData,
         }
     }
 
     /// The errors that an API server would return on create.
-    pub(crate) fn faults(&self, resource: &K) -> Vec<Invalid> {
+    pub(crate) fn validate(&self, resource: &K) -> Vec<Invalid> {
         let name = &resource.meta().name;
-        let judged = serde_json::to_string(&(name, resource.spec())).unwrap_or_default();
-        let lock = || self.verdicts.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(verdict) = lock().get(&judged) {
+        let cache_key = serde_json::to_string(&(name, resource.spec())).unwrap_or_default();
+        let lock = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(verdict) = lock().get(&cache_key) {
             return verdict.clone();
         }
-        let verdict = self.judge(resource);
+        let verdict = self.evaluate(resource);
         let mut verdicts = lock();
-        if verdicts.len() >= REMEMBERED {
+        if verdicts.len() >= MAX_CACHED_RESULTS {
             verdicts.clear();
         }
-        verdicts.insert(judged, verdict.clone());
+        verdicts.insert(cache_key, verdict.clone());
         verdict
     }
 
     /// The errors from transition rules on update.
-    pub(crate) fn faults_of_change(&self, old: &K, new: &K) -> Vec<Invalid> {
+    pub(crate) fn validate_update(&self, old: &K, new: &K) -> Vec<Invalid> {
         let (old, new) = (self.comparable(old), self.comparable(new));
         let broken = validate_compiled(&self.compiled().rules, &new, Some(&old));
         let broken = broken.err().into_iter().flatten();
         in_order(broken.filter(|error| error.rule.contains("oldSelf")))
     }
 
-    fn judge(&self, resource: &K) -> Vec<Invalid> {
+    fn evaluate(&self, resource: &K) -> Vec<Invalid> {
         let object = self.comparable(resource);
         let compiled = self.compiled();
         let broken = validate_compiled(&compiled.rules, &object, None);
         let mut faults = in_order(broken.err().into_iter().flatten());
         for fault in bounds::exceeded(&compiled.schema["properties"]["spec"], &object["spec"]) {
-            if !faults.iter().any(|told| told.field == fault.field) {
+            if !faults.iter().any(|existing| existing.field == fault.field) {
                 faults.push(fault);
             }
         }

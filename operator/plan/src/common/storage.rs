@@ -16,11 +16,11 @@ pub(crate) fn claim_template(
     component: &str,
     owner: &Owner,
     storage: &Checked<Storage>,
-    living: Option<&str>,
+    live_size: Option<&str>,
 ) -> PersistentVolumeClaim {
     let mut labels = owner.labels(component);
     labels.insert(OWNER_UID.into(), owner.uid().into());
-    let size = living.map_or_else(|| storage.size.clone(), |size| Quantity(size.into()));
+    let size = live_size.map_or_else(|| storage.size.clone(), |size| Quantity(size.into()));
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(volume.into()),

@@ -8,9 +8,9 @@ use super::predicates::may_bootstrap;
 use super::{Group, marks};
 use crate::planted::planted;
 use crate::pool::claims::{get, mark};
-use crate::pool::repair::{is_left_behind, restart};
-use crate::pool::rollout::take_back;
-use crate::pool::{Crew, Member, Reason, Refusing, Step, may_populate, refuse};
+use crate::pool::repair::{is_stranded, restart};
+use crate::pool::rollout::revoke_restart;
+use crate::pool::{Member, MemberSet, Reason, RefusalMessage, Step, may_create_pods, refuse};
 use crate::{Action, Refusal};
 
 impl<'a> Group<'a> {
@@ -30,22 +30,22 @@ impl<'a> Group<'a> {
             let id = id.or_else(|| member.id().map(str::to_owned));
             let founder = Founder {
                 id: id.unwrap_or_default(),
-                asked: true,
+                bootstrap_requested: true,
             };
             // Every pod has the template that was applied during bootstrap. From now on, restarts happen one at a time.
-            return founder.written(self, true).and(take_back(view));
+            return founder.to_step(self, true).and(revoke_restart(view));
         }
-        if let Err(refused) = may_populate(view, view.wanted()) {
+        if let Err(refused) = may_create_pods(view, view.wanted()) {
             return Step::attempt(Reason::FOREIGN_CLAIM, Err(refused), "", None);
         }
         let prepared = if founder.is_some() || self.is_known_to_others(None) {
             self.keep_pods(founder.as_ref())
         } else {
-            self.make_pods()
+            self.create_pods()
         };
         prepared.and_unless_busy(|| match founder {
-            Some(founder) if !planted!(BootstrapWithoutIntent) => self.found(founder),
-            founder => self.choose(founder.as_ref()),
+            Some(founder) if !planted!(BootstrapWithoutIntent) => self.bootstrap_with(founder),
+            founder => self.choose_founder(founder.as_ref()),
         })
     }
 
@@ -53,20 +53,21 @@ impl<'a> Group<'a> {
     ///
     /// Pods below the partition return at the StatefulSet's current revision, which is the first one until an update completes.
     /// That revision must work, or an eviction could bring back a broken one. Scaling to zero makes the newest revision current.
-    fn make_pods(&self) -> Step {
+    fn create_pods(&self) -> Step {
         let (view, pool) = (&self.view, self.view.pool.name.name);
         let step = Step::default().partition(pool, 0);
         if view.is_between_revisions() {
-            let words = "recreating the pods, because their revision never ran and was superseded";
+            let message =
+                "recreating the pods, because their revision never ran and was superseded";
             return step
                 .replicas(pool, 0)
-                .and(Step::waits(Reason::FORMING, words));
+                .and(Step::waits(Reason::FORMING, message));
         }
         // A revert makes the old revision the newest again; the controller leaves a pod alone that is not ready.
-        let is_outdated = |member: &Member<'_>| member.pod.is_some() && !view.is_at_update(member);
-        let words = "replacing a pod of an abandoned revision";
+        let is_outdated = |member: &Member<'_>| member.pod.is_some() && !view.is_updated(member);
+        let message = "replacing a pod of an abandoned revision";
         step.replicas(pool, view.wanted())
-            .and(self.replace_one(is_outdated, words))
+            .and(self.replace_one(is_outdated, message))
     }
 
     /// The bootstrap may have happened and the group may have grown, so no running pod is deleted.
@@ -75,37 +76,45 @@ impl<'a> Group<'a> {
         let step = if self.is_known_to_others(founder) {
             Step::default()
         } else {
-            let replicas = view.base(self.floor()).replicas.max(view.wanted());
+            let replicas = view
+                .base_stage(self.min_replicas())
+                .replicas
+                .max(view.wanted());
             Step::default().replicas(view.pool.name.name, replicas)
         };
         // With partition 0 no pod is stranded, but the StatefulSet controller may still wait for it.
-        let is_given_up = |member: &Member<'a>| {
-            is_left_behind(self, member) || (view.partition() == 0 && !view.is_at_update(member))
+        let is_superseded = |member: &Member<'a>| {
+            is_stranded(self, member) || (view.partition() == 0 && !view.is_updated(member))
         };
-        let is_startless = |member: &Member<'a>| is_given_up(member) && member.does_not_start();
-        let words = "replacing a pod that fails to start at an abandoned revision";
-        step.and(self.replace_one(is_startless, words))
+        let is_broken = |member: &Member<'a>| is_superseded(member) && member.fails_to_start();
+        let message = "replacing a pod that fails to start at an abandoned revision";
+        step.and(self.replace_one(is_broken, message))
     }
 
-    fn replace_one(&self, is_meant: impl Fn(&Member<'a>) -> bool, words: &str) -> Step {
-        let meant = self.view.members.values().find(|member| is_meant(member));
+    fn replace_one(&self, predicate: impl Fn(&Member<'a>) -> bool, message: &str) -> Step {
+        let meant = self.view.members.values().find(|member| predicate(member));
         match meant.and_then(restart) {
             None => Step::default(),
-            Some(restart) => Step::acts([restart]).and(Step::waits(Reason::FORMING, words)),
+            Some(restart) => {
+                Step::with_actions([restart]).and(Step::waits(Reason::FORMING, message))
+            }
         }
     }
 
     /// Whether a claim other than the founder's names a group. If so, the group exists and its members are unreachable.
     fn is_known_to_others(&self, founder: Option<&Founder>) -> bool {
         self.view.members.values().any(|member| {
-            marks::is_counted(member) && founder.is_none_or(|founder| !founder.marked(member))
+            marks::is_counted(member)
+                && founder.is_none_or(|founder| !founder.explains_marks(member))
         })
     }
 
     /// Records an empty member as founder in status, replacing one that never got the request. It prefers a member whose claim
     /// has the founder annotation, which must not outlive the choice, and then the lowest ordinal.
-    fn choose(&self, before: Option<&Founder>) -> Step {
-        if let Err(refused) = may_bootstrap(self, before.filter(|founder| !founder.asked)) {
+    fn choose_founder(&self, before: Option<&Founder>) -> Step {
+        if let Err(refused) =
+            may_bootstrap(self, before.filter(|founder| !founder.bootstrap_requested))
+        {
             return Step::attempt(Reason::FORMING, Err(refused), "", None);
         }
         let empty = || {
@@ -120,23 +129,23 @@ impl<'a> Group<'a> {
         };
         let founder = Founder {
             id: id.to_owned(),
-            asked: false,
+            bootstrap_requested: false,
         };
         let asks = self
             .bootstrap(member, id)
             .filter(|_| planted!(BootstrapWithoutIntent));
-        let words = format!(
+        let message = format!(
             "{} will bootstrap the group",
             self.view.pod_name(member.ordinal)
         );
         founder
-            .written(self, false)
-            .and(Step::acts(asks))
-            .and(Step::waits(Reason::FORMING, words))
+            .to_step(self, false)
+            .and(Step::with_actions(asks))
+            .and(Step::waits(Reason::FORMING, message))
     }
 
     /// Annotates the founder's claim, records the request in status, and sends it once status and claim agree.
-    fn found(&self, mut founder: Founder) -> Step {
+    fn bootstrap_with(&self, mut founder: Founder) -> Step {
         let view = &self.view;
         let in_status = self.record.is_some();
         let allowed = may_bootstrap(self, Some(&founder));
@@ -146,15 +155,21 @@ impl<'a> Group<'a> {
             .find(|member| member.id() == Some(founder.id.as_str()))
             .filter(|_| in_status)
         else {
-            if !founder.asked {
-                return self.choose(Some(&founder));
+            if !founder.bootstrap_requested {
+                return self.choose_founder(Some(&founder));
             }
-            let allowed = allowed.and_then(|()| if in_status { lost(&founder.id) } else { Ok(()) });
-            let words = "restored the bootstrap member from its claim";
-            return founder.written(self, false).and(Step::attempt(
+            let allowed = allowed.and_then(|()| {
+                if in_status {
+                    founder_lost(&founder.id)
+                } else {
+                    Ok(())
+                }
+            });
+            let message = "restored the bootstrap member from its claim";
+            return founder.to_step(self, false).and(Step::attempt(
                 Reason::FORMING,
                 allowed,
-                words,
+                message,
                 None,
             ));
         };
@@ -171,18 +186,18 @@ impl<'a> Group<'a> {
         };
         let pod = view.pod_name(member.ordinal);
         if let Some(mark) = mark(view, claim, annotations.into()) {
-            let words = format!("{pod} is chosen to bootstrap the group");
-            return Step::attempt(Reason::FORMING, allowed, words, [mark]);
+            let message = format!("{pod} is chosen to bootstrap the group");
+            return Step::attempt(Reason::FORMING, allowed, message, [mark]);
         }
-        let words = format!("{pod} bootstraps the group");
-        if founder.asked || planted!(AsksBeforeSayingSo) {
+        let message = format!("{pod} bootstraps the group");
+        if founder.bootstrap_requested || planted!(BootstrapsBeforeStatusWrite) {
             let ask = self.bootstrap(member, &founder.id);
-            return Step::attempt(Reason::FORMING, allowed, words, ask);
+            return Step::attempt(Reason::FORMING, allowed, message, ask);
         }
-        founder.asked = allowed.is_ok();
+        founder.bootstrap_requested = allowed.is_ok();
         founder
-            .written(self, false)
-            .and(Step::attempt(Reason::FORMING, allowed, words, None))
+            .to_step(self, false)
+            .and(Step::attempt(Reason::FORMING, allowed, message, None))
     }
 
     fn bootstrap(&self, member: &Member<'_>, founder: &str) -> Option<Action> {
@@ -190,7 +205,7 @@ impl<'a> Group<'a> {
             group: self.spec.number,
             incarnation: founder.to_owned(),
         });
-        self.ask(member, request)
+        self.member_request(member, request)
     }
 
     fn is_in_group(&self, member: &Member<'_>) -> bool {
@@ -199,7 +214,7 @@ impl<'a> Group<'a> {
 }
 
 /// The founder may have bootstrapped and accepted writes before its disk was lost. Only the user may discard them.
-fn lost(founder: &str) -> Result<(), Refusing> {
+fn founder_lost(founder: &str) -> Result<(), RefusalMessage> {
     refuse(
         Refusal::GroupKnown,
         format!(

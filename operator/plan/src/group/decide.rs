@@ -3,18 +3,18 @@
 use jiff::Timestamp;
 use kube::core::Resource;
 use kube::core::object::HasStatus;
-use quorate_api::Formation;
+use quorate_api::GroupBootstrap;
 
 use super::{Group, GroupSpec, RestartRules, phases};
-use crate::pool::{self, Crew, Independent, Pool, Round, Step, View};
+use crate::pool::{self, Independent, MemberSet, PhaseResult, Pool, Step, View};
 use crate::{Decision, Desired, Kind, KindStatus, Observed};
 
 /// Kind-specific hooks into the reconcile of a Raft group.
-pub(crate) struct Own<R> {
+pub(crate) struct GroupHooks<R> {
     /// Adjusts the pool, for example to keep a leaving member that still holds data.
     pub pool: fn(&R, &Pool, &View<'_>) -> Pool,
     /// Runs after the common phases, and receives their step.
-    pub then: fn(&R, &Group<'_>, &Step) -> Step,
+    pub after_phases: fn(&R, &Group<'_>, &Step) -> Step,
     /// Replaces the default, [`RestartRules::wait_for_silent_members`].
     pub restarts: Option<fn(&R, &View<'_>) -> RestartRules>,
 }
@@ -26,8 +26,8 @@ pub(crate) fn decide<K: Kind>(
     observed: &Observed,
     now: Timestamp,
     spec: Option<GroupSpec>,
-    own: Option<Own<K::Resource>>,
-    record: fn(&mut K::Status) -> &mut Option<Formation>,
+    hooks: Option<GroupHooks<K::Resource>>,
+    record: fn(&mut K::Status) -> &mut Option<GroupBootstrap>,
 ) -> Decision<K::Status> {
     let resource = &desired.resource;
     let meta = Resource::meta(resource);
@@ -41,29 +41,31 @@ pub(crate) fn decide<K: Kind>(
     let deleting = meta.deletion_timestamp.is_some();
     let needed;
     let formed = record(&mut status);
-    let (members, round): (Box<dyn Crew<'_> + '_>, Round) = match spec {
+    let (members, round): (Box<dyn MemberSet<'_> + '_>, PhaseResult) = match spec {
         None => {
             *formed = None;
             let members = Independent::new(view, None);
-            let round = pool::round(&[&members], deleting, || members.phases());
+            let round = pool::run_phases(&[&members], deleting, || members.phases());
             (Box::new(members), round)
         }
         Some(spec) => {
-            let view = match &own {
+            let view = match &hooks {
                 None => view,
-                Some(own) => {
-                    needed = (own.pool)(resource, pool, &view);
+                Some(hooks) => {
+                    needed = (hooks.pool)(resource, pool, &view);
                     View::of(&needed, &desired.env, common, observed, now)
                 }
             };
             let mut group = Group::of(view, spec, formed.clone());
-            group.restarts = match own.as_ref().and_then(|own| own.restarts) {
+            group.restarts = match hooks.as_ref().and_then(|hooks| hooks.restarts) {
                 Some(restarts) => restarts(resource, &group.view),
                 None => RestartRules::wait_for_silent_members(&group.view),
             };
-            let round = pool::round(&[&group], deleting, || {
+            let round = pool::run_phases(&[&group], deleting, || {
                 let step = phases(&group);
-                let then = own.as_ref().map(|own| (own.then)(resource, &group, &step));
+                let then = hooks
+                    .as_ref()
+                    .map(|hooks| (hooks.after_phases)(resource, &group, &step));
                 step.and(then.unwrap_or_default())
             });
             let group = group.after(&round.step);
@@ -71,9 +73,9 @@ pub(crate) fn decide<K: Kind>(
             (Box::new(group), round)
         }
     };
-    let crews: &[&dyn Crew<'_>] = &[&*members];
-    K::report(resource, &[&members.view().census], &mut status);
+    let member_sets: &[&dyn MemberSet<'_>] = &[&*members];
+    K::report_status(resource, &[&members.view().observed_members], &mut status);
     let common = KindStatus::common(&mut status);
-    let news = pool::tell(crews, &round.step, meta.generation, common);
-    pool::conclude(crews, round, status, news)
+    let degraded_event = pool::update_status(member_sets, &round.step, meta.generation, common);
+    pool::conclude(member_sets, round, status, degraded_event)
 }

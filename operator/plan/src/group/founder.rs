@@ -1,6 +1,6 @@
 //! The founder: the member that bootstraps the group, as recorded in status and on its claim.
 
-use quorate_api::Formation;
+use quorate_api::GroupBootstrap;
 
 use super::{Group, marks};
 use crate::pool::claims::get;
@@ -11,7 +11,7 @@ pub(super) struct Founder {
     /// Its identity.
     pub id: String,
     /// The request may have been sent, so no other member may be bootstrapped.
-    pub asked: bool,
+    pub bootstrap_requested: bool,
 }
 
 impl Founder {
@@ -20,26 +20,29 @@ impl Founder {
         match &group.record {
             Some(record) => Some(Founder {
                 id: record.incarnation.clone(),
-                asked: record.asked,
+                bootstrap_requested: record.asked,
             }),
-            None => marked_founder(group).map(|id| Founder { id, asked: true }),
+            None => marked_founder(group).map(|id| Founder {
+                id,
+                bootstrap_requested: true,
+            }),
         }
     }
 
     /// Whether a claim's annotations come from choosing this founder, or an earlier one that never got the request, and not
     /// from a bootstrapped group.
-    pub fn marked(&self, member: &Member<'_>) -> bool {
+    pub fn explains_marks(&self, member: &Member<'_>) -> bool {
         let chosen = get(member, marks::FOUNDER).is_some();
-        marks::incarnation(member) == Some(self.id.as_str()) || chosen && !self.asked
+        marks::incarnation(member) == Some(self.id.as_str()) || chosen && !self.bootstrap_requested
     }
 
     /// The step that writes it to status.
-    pub fn written(&self, group: &Group<'_>, formed: bool) -> Step {
+    pub fn to_step(&self, group: &Group<'_>, formed: bool) -> Step {
         Step {
-            group: Some(Formation {
+            group: Some(GroupBootstrap {
                 id: i64::try_from(group.spec.number).unwrap_or(i64::MAX),
                 incarnation: self.id.clone(),
-                asked: self.asked,
+                asked: self.bootstrap_requested,
                 formed,
             }),
             ..Step::default()

@@ -1,6 +1,6 @@
 //! Adds members one at a time, lowest ordinal first: an empty member becomes a learner, and a caught-up learner a voter.
 
-use quorate_wire::{AddLearner, ChangeMember, GroupRequest, MemberState, Part};
+use quorate_wire::{AddLearner, ChangeMember, GroupRequest, MemberState, Suffrage};
 
 use super::Group;
 use super::predicates::{may_change, may_promote};
@@ -9,13 +9,13 @@ use crate::pool::{Reason, Step};
 impl Group<'_> {
     /// Adds or promotes the next member.
     pub fn join(&self) -> Step {
-        let Some(lead) = &self.lead else {
+        let Some(lead) = &self.leader_view else {
             return Step::default();
         };
         let view = &self.view;
         let learner = self
             .configured()
-            .find(|(_, member)| member.part == Part::Learner);
+            .find(|(_, member)| member.suffrage == Suffrage::Learner);
         if let Some((ordinal, learner)) = learner {
             // Scale-in removes a learner beyond the desired size.
             if ordinal >= self.voters() {
@@ -30,9 +30,9 @@ impl Group<'_> {
             };
             let allowed = may_promote(self, &view.member(ordinal), &learner.id);
             let pod = view.pod_name(ordinal);
-            let words = format!("promoting {pod} to voter, because it has caught up");
-            let ask = self.ask_leader(lead, request);
-            let step = Step::attempt(Reason::JOINING, allowed, words, ask);
+            let message = format!("promoting {pod} to voter, because it has caught up");
+            let ask = self.leader_request(lead, request);
+            let step = Step::attempt(Reason::JOINING, allowed, message, ask);
             // An unreachable learner may need the upgrade that would otherwise wait for it.
             return match view.member(ordinal).status {
                 Some(_) => step,
@@ -45,7 +45,7 @@ impl Group<'_> {
             .map(|(_, member)| member)
             .find(|member| {
                 let unknown = member.id().is_some_and(|id| self.part(id).is_none());
-                member.state() == Some(MemberState::Empty) && unknown && !self.is_spent(member)
+                member.state() == Some(MemberState::Empty) && unknown && !self.is_retired(member)
             });
         let Some((member, id)) = empty.and_then(|member| Some((member, member.id()?))) else {
             return Step::default();
@@ -57,13 +57,13 @@ impl Group<'_> {
             name: pod.clone(),
             address: view.pool.peer_address(view.env, &pod).unwrap_or_default(),
         });
-        let words = format!("adding the empty member {pod} as a learner");
+        let message = format!("adding the empty member {pod} as a learner");
         let allowed = may_change(self).map(drop);
         Step::attempt(
             Reason::JOINING,
             allowed,
-            words,
-            self.ask_leader(lead, request),
+            message,
+            self.leader_request(lead, request),
         )
     }
 }

@@ -19,7 +19,7 @@ pub const REMOVED: &str = "quorate.dev/removed";
 pub const LEFT: &str = "quorate.dev/left";
 
 /// Annotation of a claim: the identity whose damaged data the member was asked to quarantine.
-pub const SET_ASIDE: &str = "quorate.dev/set-aside";
+pub const QUARANTINED: &str = "quorate.dev/set-aside";
 
 /// The identity that the group knew on this claim.
 pub(super) fn incarnation<'a>(member: &Member<'a>) -> Option<&'a str> {

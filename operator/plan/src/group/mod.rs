@@ -1,29 +1,29 @@
 //! Manages the Raft group of a pool, in which all members or the first few vote.
 
-mod alarms;
+mod alerts;
 mod bootstrap;
-mod crew;
 mod dashboard;
 mod decide;
+mod feature_level;
 mod founder;
 mod join;
-mod lead;
-mod level;
+mod leader;
 mod marking;
 mod marks;
+mod member_set;
 mod phases;
 mod predicates;
 mod repair;
 mod restarts;
 mod scale;
-mod told;
+mod status;
 mod view;
 
-pub(crate) use alarms::{alarms, disk_fills, no_leader};
+pub(crate) use alerts::{alerts, disk_fills, no_leader};
 pub(crate) use dashboard::{metadata_quorum, raft_panels};
-pub(crate) use decide::{Own, decide};
-pub use lead::Lead;
-pub use marks::{FOUNDER, GROUP_MARK, INCARNATION, LEFT, REMOVED, SET_ASIDE};
+pub(crate) use decide::{GroupHooks, decide};
+pub use leader::LeaderView;
+pub use marks::{FOUNDER, GROUP_MARK, INCARNATION, LEFT, QUARANTINED, REMOVED};
 pub(crate) use phases::phases;
 pub(crate) use restarts::RestartRules;
 pub use view::{Group, GroupSpec, Voters, role};

@@ -2,24 +2,25 @@
 
 use super::Group;
 use crate::pool::{
-    Crew, Step, before_all, before_scaling, before_upgrades, claims, pace, rollout, volumes,
+    MemberSet, Step, advance_canary, before_all, before_scaling, before_upgrades, claims, rollout,
+    volumes,
 };
 
 /// Bootstrap once, then repair, join, upgrade and scale. Volume expansion runs alongside all phases after the bootstrap.
 pub(crate) fn phases(group: &Group<'_>) -> Step {
-    let crews: &[&dyn Crew<'_>] = &[group];
+    let crews: &[&dyn MemberSet<'_>] = &[group];
     group.form().and_unless_busy(|| {
         let progress = Step::first_busy(&[
             &|_| group.mark(),
             &|_| before_all(crews, group.repair()),
             &|_| before_upgrades(crews, group.join()),
             &|_| before_upgrades(crews, group.scale_before_upgrading()),
-            &|_| group.raise(),
-            &|_| before_scaling(crews, pace(crews)),
+            &|_| group.raise_feature_level(),
+            &|_| before_scaling(crews, advance_canary(crews)),
             &|_| before_scaling(crews, rollout::roll(group)),
             &|_| group.scale(),
             &|_| claims::release(group),
-            &|before| volumes::renew(group, before),
+            &|before| volumes::recreate_set(group, before),
         ]);
         progress.and(volumes::grow(group.view()))
     })

@@ -3,21 +3,24 @@
 use quorate_wire::MemberState;
 
 use super::founder::Founder;
-use super::{Group, Lead, marks};
+use super::{Group, LeaderView, marks};
 use crate::Refusal;
 use crate::planted::planted;
 use crate::pool::claims::get;
-use crate::pool::{Member, Refusing, refuse};
+use crate::pool::{Member, RefusalMessage, refuse};
 
 /// Checks that every future voter is empty and that no claim names a group, except that of the chosen `founder`.
-pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Result<(), Refusing> {
+pub(super) fn may_bootstrap(
+    group: &Group<'_>,
+    founder: Option<&Founder>,
+) -> Result<(), RefusalMessage> {
     if planted!(BootstrapIgnoresClaims) {
         return Ok(());
     }
     let view = &group.view;
     for member in view.members.values() {
         let marked = get(member, marks::GROUP_MARK).is_some();
-        if marked && founder.is_none_or(|founder| !founder.marked(member)) {
+        if marked && founder.is_none_or(|founder| !founder.explains_marks(member)) {
             let pod = view.pod_name(member.ordinal);
             return refuse(
                 Refusal::GroupKnown,
@@ -36,7 +39,7 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
                 );
             }
             None => {
-                let why = member.silence.unwrap_or("it has no pod");
+                let why = member.status_error.unwrap_or("it has no pod");
                 return refuse(
                     Refusal::MemberSilent,
                     format!("cannot tell what is on the disk of {pod}: {why}"),
@@ -48,8 +51,10 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
 }
 
 /// Checks that the group has a leader and no membership change in progress.
-pub(super) fn may_change<'g, 'a>(group: &'g Group<'a>) -> Result<&'g Lead<'a>, Refusing> {
-    let Some(lead) = &group.lead else {
+pub(super) fn may_change<'g, 'a>(
+    group: &'g Group<'a>,
+) -> Result<&'g LeaderView<'a>, RefusalMessage> {
+    let Some(lead) = &group.leader_view else {
         return refuse(
             Refusal::NoLeader,
             "the group has no leader with a quorum, so nothing is changed",
@@ -70,7 +75,7 @@ pub(super) fn may_promote(
     group: &Group<'_>,
     member: &Member<'_>,
     id: &str,
-) -> Result<(), Refusing> {
+) -> Result<(), RefusalMessage> {
     let lead = may_change(group)?;
     if planted!(PromotesWithoutCatchingUp) {
         return Ok(());
@@ -78,7 +83,7 @@ pub(super) fn may_promote(
     let pod = group.view.pod_name(member.ordinal);
     if member.id() != Some(id)
         || member.state() != Some(MemberState::Running)
-        || !lead.holds_caught_up(id)
+        || !lead.is_caught_up(id)
     {
         return refuse(
             Refusal::LearnerBehind,
@@ -90,7 +95,7 @@ pub(super) fn may_promote(
             Refusal::QuorumAtRisk,
             format!(
                 "with {pod} as a voter, the healthy voters would not be a quorum; {}",
-                lead.lacking(&pod)
+                lead.quorum_shortfall(&pod)
             ),
         );
     }
@@ -98,7 +103,7 @@ pub(super) fn may_promote(
 }
 
 /// An identity may be removed: it does not lead, and the healthy voters are a quorum without it.
-pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), Refusing> {
+pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), RefusalMessage> {
     let lead = may_change(group)?;
     if lead.id == id {
         return refuse(
@@ -111,7 +116,7 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
             Refusal::QuorumAtRisk,
             format!(
                 "without {pod} the healthy voters would not be a quorum; {}",
-                lead.lacking(pod)
+                lead.quorum_shortfall(pod)
             ),
         );
     }
@@ -120,8 +125,8 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
 
 /// Checks that the others are a quorum without this voter, and that it does not lead. A sole voter may always restart,
 /// and the caller reports the outage.
-pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
-    if group.lead.is_none() && is_alone(group, member) {
+pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), RefusalMessage> {
+    if group.leader_view.is_none() && is_alone(group, member) {
         return Ok(());
     }
     let lead = may_change(group)?;
@@ -137,7 +142,7 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
             Refusal::QuorumAtRisk,
             format!(
                 "without {pod} the healthy, caught-up voters would not be a quorum; {}",
-                lead.lacking(&pod)
+                lead.quorum_shortfall(&pod)
             ),
         );
     }
@@ -151,7 +156,7 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
 }
 
 /// Checks that a member's damaged data may be deleted or quarantined: the others are a healthy quorum without it.
-pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
+pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), RefusalMessage> {
     if planted!(WipesWithoutQuorum) {
         return Ok(());
     }
@@ -161,26 +166,29 @@ pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Ref
         return Ok(());
     };
     if !lead.has_quorum_without(Some(&voter.id)) {
-        let words = format!(
+        let message = format!(
             "{pod} is damaged, but its disk is kept, because the others are not a healthy quorum; {}",
-            lead.lacking(&pod)
+            lead.quorum_shortfall(&pod)
         );
-        return refuse(Refusal::QuorumAtRisk, words);
+        return refuse(Refusal::QuorumAtRisk, message);
     }
     Ok(())
 }
 
 /// Checks that a member's whole disk may be replaced, including data outside the Raft log.
-pub(super) fn may_replace_disk(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
+pub(super) fn may_replace_disk(
+    group: &Group<'_>,
+    member: &Member<'_>,
+) -> Result<(), RefusalMessage> {
     may_wipe(group, member)?;
-    let Some(beside) = group.spec.beside else {
+    let Some(beside) = group.spec.other_data else {
         return Ok(());
     };
     let pod = group.view.pod_name(member.ordinal);
-    let words = format!(
+    let message = format!(
         "the disk of {pod} is unusable for the group, but holds {beside}: delete its claim and its pod if other members have copies"
     );
-    refuse(Refusal::QuorumAtRisk, words)
+    refuse(Refusal::QuorumAtRisk, message)
 }
 
 /// Whether the claims show this as the group's only member. No other can lead then, and only a restart helps.

@@ -41,8 +41,8 @@ mod tests {
 
     use super::*;
     use crate::commit_log::CommitLogs;
-    use crate::testing::sound_member;
-    use crate::{Answer, Desired, Env, Observed};
+    use crate::testing::healthy_member;
+    use crate::{Desired, Env, Observed, StatusResponse};
 
     /// The blocked brokers of five, while broker 1 does not answer and has this readiness.
     fn blocked(readiness: &str) -> Vec<i32> {
@@ -70,7 +70,7 @@ mod tests {
             let status = MemberStatus {
                 name: name.clone(),
                 cluster: "uid".into(),
-                ..sound_member()
+                ..healthy_member()
             };
             let (ready, status) = match ordinal {
                 1 => (readiness, Err("timeout".into())),
@@ -85,7 +85,7 @@ mod tests {
                 .insert(name.clone(), serde_json::from_value(pod).unwrap());
             observed.members.insert(
                 name.clone(),
-                Answer {
+                StatusResponse {
                     pod_uid: name,
                     at: now,
                     status,

@@ -1,20 +1,22 @@
 //! Scaling by single membership changes. A new pod joins as a learner and is promoted. A leaving member is removed from the
 //! group before its pod is deleted.
 
-use quorate_wire::Part;
+use quorate_wire::Suffrage;
 
 use super::Group;
 use super::predicates::{may_change, may_remove};
 use crate::Refusal;
 use crate::planted::planted;
-use crate::pool::{Crew, Loss, Reason, Step, is_idle, may_populate, spares_clients};
+use crate::pool::{
+    Disruption, MemberSet, Reason, Step, error_budget_allows, is_idle, may_create_pods,
+};
 
 impl Group<'_> {
     /// Scales first if there are two voters, because neither could restart without losing the quorum.
     pub fn scale_before_upgrading(&self) -> Step {
-        let lead = self.lead.as_ref();
+        let lead = self.leader_view.as_ref();
         let cannot_spare = lead.is_some_and(|lead| lead.voters().count() == 2);
-        if cannot_spare && !self.view.publishes {
+        if cannot_spare && !self.view.has_new_template {
             self.scale()
         } else {
             Step::default()
@@ -23,29 +25,29 @@ impl Group<'_> {
 
     /// The next step towards the wanted number.
     pub fn scale(&self) -> Step {
-        let Some(lead) = &self.lead else {
+        let Some(lead) = &self.leader_view else {
             return Step::default();
         };
         let (view, pool) = (&self.view, self.view.pool.name.name);
-        let (members, voters, wanted) = (self.floor(), self.voters(), view.wanted());
+        let (members, voters, wanted) = (self.min_replicas(), self.voters(), view.wanted());
         if members > voters {
             // Remove learners first: they block joins, and the last voter may have no successor for leadership.
-            let learners = self
-                .configured()
-                .filter(|(ordinal, member)| *ordinal >= voters && member.part == Part::Learner);
+            let learners = self.configured().filter(|(ordinal, member)| {
+                *ordinal >= voters && member.suffrage == Suffrage::Learner
+            });
             let learner = learners.map(|(ordinal, _)| ordinal).max();
             return self.scale_in(learner.unwrap_or(members - 1));
         }
         let replicas = view.replicas().unwrap_or(wanted);
         if replicas > wanted {
-            return self.let_go(replicas);
+            return self.remove_extra_pods(replicas);
         }
         let all_vote = lead.voters().count() == usize::try_from(replicas.min(voters)).unwrap_or(0);
         if replicas < wanted && all_vote {
-            let allowed = may_change(self).and_then(|_| may_populate(view, replicas + 1));
+            let allowed = may_change(self).and_then(|_| may_create_pods(view, replicas + 1));
             let is_allowed = allowed.is_ok();
-            let words = format!("creating {}", view.pod_name(replicas));
-            let step = Step::attempt(Reason::SCALING, allowed, words, None);
+            let message = format!("creating {}", view.pod_name(replicas));
+            let step = Step::attempt(Reason::SCALING, allowed, message, None);
             return match is_allowed {
                 false => step,
                 // During an upgrade, start at the stable revision. The new one may fail to start.
@@ -62,10 +64,12 @@ impl Group<'_> {
     }
 
     /// Removes pods that are certainly outside the configuration and hold no other data.
-    fn let_go(&self, replicas: i32) -> Step {
+    fn remove_extra_pods(&self, replicas: i32) -> Step {
         let (view, pool, wanted) = (&self.view, self.view.pool.name.name, self.view.wanted());
         let mut beyond = (wanted..replicas).map(|ordinal| view.member(ordinal));
-        if let Some(refused) = beyond.find_map(|member| self.may_lose(&member, Loss::Leave).err()) {
+        if let Some(refused) =
+            beyond.find_map(|member| self.may_disrupt(&member, Disruption::Leave).err())
+        {
             return Step::attempt(Reason::SCALING, Err(refused), "", None);
         }
         // Once the pod is gone, only its claim's annotations show that the member has left.
@@ -75,7 +79,7 @@ impl Group<'_> {
                 "waiting to observe the claims' annotations",
             );
         }
-        let partition = view.base(self.floor()).partition.min(wanted);
+        let partition = view.base_stage(self.min_replicas()).partition.min(wanted);
         Step::waits(Reason::SCALING, format!("scaling in to {wanted} pods"))
             .replicas(pool, wanted)
             .partition(pool, partition)
@@ -87,7 +91,7 @@ impl Group<'_> {
             let pool = self.view.pool.name.name;
             return Step::waits(Reason::SCALING, "removing its pod").replicas(pool, ordinal);
         }
-        let Some(lead) = &self.lead else {
+        let Some(lead) = &self.leader_view else {
             return Step::default();
         };
         let Some((_, last)) = self
@@ -98,20 +102,19 @@ impl Group<'_> {
         };
         let pod = self.view.pod_name(ordinal);
         // A learner never served, so its restart blockers do not matter.
-        let own = match last.part {
-            Part::Learner => Ok(()),
-            _ => {
-                is_idle(self, &self.view.member(ordinal)).and_then(|()| spares_clients(&self.view))
-            }
+        let own = match last.suffrage {
+            Suffrage::Learner => Ok(()),
+            _ => is_idle(self, &self.view.member(ordinal))
+                .and_then(|()| error_budget_allows(&self.view)),
         };
         let allowed = own.and_then(|()| may_remove(self, &pod, &last.id));
         if let Err(refused @ (Refusal::LeaderInPlace, _)) = &allowed
-            && let Some(step) = self.hand_over(ordinal, Reason::SCALING, refused)
+            && let Some(step) = self.transfer_leadership(ordinal, Reason::SCALING, refused)
         {
             return step;
         }
-        let acts = self.remove(lead, ordinal, &last.id);
-        let words = format!("removing {pod} from the group");
-        Step::attempt(Reason::SCALING, allowed, words, acts)
+        let actions = self.remove(lead, ordinal, &last.id);
+        let message = format!("removing {pod} from the group");
+        Step::attempt(Reason::SCALING, allowed, message, actions)
     }
 }

@@ -1,11 +1,11 @@
 //! The specified and the observed state of a Raft group.
 
-use quorate_wire::{ConfiguredMember, GroupRequest, MemberState, Part};
+use quorate_wire::{ConfiguredMember, GroupRequest, MemberState, Suffrage};
 
-use super::lead::Lead;
+use super::leader::LeaderView;
 use super::restarts::RestartRules;
 use crate::Action;
-use crate::pool::{Member, Reason, Refusing, Step, View};
+use crate::pool::{Member, Reason, RefusalMessage, Step, View};
 
 /// Which members of a pool vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,9 +24,9 @@ pub struct GroupSpec {
     /// Who votes.
     pub voters: Voters,
     /// The end of a sentence that tells the user how to read data from a member without a leader.
-    pub salvage: &'static str,
+    pub salvage_hint: &'static str,
     /// Other data on the members' disks, which may be the only copy. If set, only the user replaces a disk.
-    pub beside: Option<&'static str>,
+    pub other_data: Option<&'static str>,
 }
 
 /// A group and the pool whose members form it, as they were observed.
@@ -34,16 +34,20 @@ pub struct Group<'a> {
     pub(super) view: View<'a>,
     pub(super) spec: GroupSpec,
     /// The bootstrap state from status.
-    pub(super) record: Option<quorate_api::Formation>,
+    pub(super) record: Option<quorate_api::GroupBootstrap>,
     /// Confirmed by a quorum of its own configuration, which rules out a deposed leader.
-    pub(super) lead: Option<Lead<'a>>,
+    pub(super) leader_view: Option<LeaderView<'a>>,
     pub(super) restarts: RestartRules,
 }
 
 impl<'a> Group<'a> {
     /// `record` is what the status says of the group.
-    pub fn of(view: View<'a>, spec: GroupSpec, record: Option<quorate_api::Formation>) -> Self {
-        let mut lead = Lead::of(&view.census, spec.number);
+    pub fn of(
+        view: View<'a>,
+        spec: GroupSpec,
+        record: Option<quorate_api::GroupBootstrap>,
+    ) -> Self {
+        let mut lead = LeaderView::of(&view.observed_members, spec.number);
         if let Some(lead) = &mut lead {
             // The StatefulSet controller may restart outdated pods at or above the partition at any time.
             let granted = view.members.range(view.partition()..);
@@ -51,13 +55,13 @@ impl<'a> Group<'a> {
                 .map(|(_, member)| member)
                 .filter(|member| member.pod.is_some())
                 .filter(|member| member.revision() != view.update_revision());
-            lead.going = outdated.filter_map(Member::id).collect();
+            lead.restarting = outdated.filter_map(Member::id).collect();
         }
         Group {
             view,
             spec,
             record,
-            lead,
+            leader_view: lead,
             restarts: RestartRules::default(),
         }
     }
@@ -70,13 +74,13 @@ impl<'a> Group<'a> {
     }
 
     /// The bootstrap state to write to status.
-    pub fn record(&self) -> Option<&quorate_api::Formation> {
+    pub fn record(&self) -> Option<&quorate_api::GroupBootstrap> {
         self.record.as_ref()
     }
 
     /// The confirmed leader.
-    pub fn lead(&self) -> Option<&Lead<'a>> {
-        self.lead.as_ref()
+    pub fn leader_view(&self) -> Option<&LeaderView<'a>> {
+        self.leader_view.as_ref()
     }
 
     pub(super) fn is_formed(&self) -> bool {
@@ -93,7 +97,7 @@ impl<'a> Group<'a> {
 
     /// Everyone in the configuration, with the ordinal in the name.
     pub(super) fn configured(&self) -> impl Iterator<Item = (i32, &'a ConfiguredMember)> {
-        let configuration = self.lead.as_ref().map(|lead| lead.configuration);
+        let configuration = self.leader_view.as_ref().map(|lead| lead.configuration);
         configuration
             .into_iter()
             .flat_map(|configuration| &configuration.members)
@@ -101,23 +105,23 @@ impl<'a> Group<'a> {
     }
 
     /// The role of an identity in the configuration.
-    pub(super) fn part(&self, id: &str) -> Option<Part> {
+    pub(super) fn part(&self, id: &str) -> Option<Suffrage> {
         self.configured()
             .find(|(_, member)| member.id == id)
-            .map(|(_, member)| member.part)
+            .map(|(_, member)| member.suffrage)
     }
 
     /// A learner added by an external change: its name or address is not of this pool, or its pod is gone for good.
     /// Unless it is removed, the operator would wait for it forever.
-    pub(super) fn stranger(&self) -> Option<&'a ConfiguredMember> {
+    pub(super) fn unknown_learner(&self) -> Option<&'a ConfiguredMember> {
         let mut members = self
-            .lead
+            .leader_view
             .iter()
             .flat_map(|lead| &lead.configuration.members);
-        members.find(|member| member.part == Part::Learner && self.is_strange(member))
+        members.find(|member| member.suffrage == Suffrage::Learner && self.is_unknown(member))
     }
 
-    pub(super) fn is_strange(&self, learner: &ConfiguredMember) -> bool {
+    pub(super) fn is_unknown(&self, learner: &ConfiguredMember) -> bool {
         let view = &self.view;
         let Some(ordinal) = view.ordinal(&learner.name) else {
             return true;
@@ -130,47 +134,55 @@ impl<'a> Group<'a> {
     }
 
     /// The healthy voter with the lowest ordinal, other than this one.
-    pub(super) fn successor(&self, lead: &Lead<'a>, ordinal: i32) -> Option<&'a str> {
+    pub(super) fn successor(&self, lead: &LeaderView<'a>, ordinal: i32) -> Option<&'a str> {
         let others = self.configured().filter(|(other, _)| *other != ordinal);
-        let healthy = others.filter(|(_, member)| lead.counts(&member.id));
+        let healthy = others.filter(|(_, member)| lead.is_available(&member.id));
         healthy
             .min_by_key(|(other, _)| *other)
             .map(|(_, member)| member.id.as_str())
     }
 
-    pub(super) fn ask_leader(&self, lead: &Lead<'_>, request: GroupRequest) -> Option<Action> {
-        self.ask(&self.view.member(lead.ordinal), request)
+    pub(super) fn leader_request(
+        &self,
+        lead: &LeaderView<'_>,
+        request: GroupRequest,
+    ) -> Option<Action> {
+        self.member_request(&self.view.member(lead.ordinal), request)
     }
 
-    pub(super) fn ask(&self, member: &Member<'_>, request: GroupRequest) -> Option<Action> {
+    pub(super) fn member_request(
+        &self,
+        member: &Member<'_>,
+        request: GroupRequest,
+    ) -> Option<Action> {
         let pod = self.view.pod_name(member.ordinal);
-        Action::ask(&pod, member, request.into())
+        Action::admin_request(&pod, member, request.into())
     }
 
     /// Transfers leadership to the healthy voter with the lowest ordinal.
-    pub(super) fn hand_over(
+    pub(super) fn transfer_leadership(
         &self,
         ordinal: i32,
         reason: Reason,
-        refused: &Refusing,
+        refused: &RefusalMessage,
     ) -> Option<Step> {
-        let lead = self.lead.as_ref()?;
+        let lead = self.leader_view.as_ref()?;
         let to = self.successor(lead, ordinal).map(str::to_owned);
         if to.is_none() && reason == Reason::UPGRADING {
             // A restart waits for a healthy successor. Only a permanent removal lets the leader choose any.
             return None;
         }
         let request = GroupRequest::TransferLeader(quorate_wire::TransferLeader { to });
-        let words = format!(
+        let message = format!(
             "transferring leadership away from {}",
             self.view.pod_name(ordinal)
         );
-        let ask = self.ask_leader(lead, request);
-        Some(Step::refused(refused.clone()).and(Step::attempt(reason, Ok(()), words, ask)))
+        let ask = self.leader_request(lead, request);
+        Some(Step::refused(refused.clone()).and(Step::attempt(reason, Ok(()), message, ask)))
     }
 
     pub(super) fn is_healthy_voter(&self, id: &str) -> bool {
-        let lead = self.lead.as_ref();
+        let lead = self.leader_view.as_ref();
         lead.is_some_and(|lead| lead.healthy.contains(id))
     }
 

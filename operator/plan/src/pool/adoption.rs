@@ -5,8 +5,8 @@
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
-use super::census::Member;
 use super::claims::mark;
+use super::observed_members::Member;
 use super::step::{Reason, Step};
 use super::view::View;
 use crate::GROUP_MARK;
@@ -45,19 +45,21 @@ pub(super) fn adopt(view: &View<'_>) -> Option<Step> {
 /// The ordinary scale-in removes the extra members afterwards.
 pub(super) fn start(view: &View<'_>) -> Option<Step> {
     view.pool.owner.adopted_cluster_id()?;
-    let has_been_ready = view.old.is_some_and(|old| old.stable.is_some());
+    let has_been_ready = view.old_status.is_some_and(|old| old.stable.is_some());
     let is_unstarted = view.replicas().map_or(!has_been_ready, |pods| pods == 0);
     let last = view
         .members
         .values()
         .rfind(|member| member.claim.is_some())?;
-    let replicas = (last.ordinal + 1).max(view.wanted()).min(view.room());
+    let replicas = (last.ordinal + 1)
+        .max(view.wanted())
+        .min(view.max_replicas());
     if !is_unstarted || view.pods() > 0 || replicas == 0 {
         return None;
     }
     // A StatefulSet created before the adoption has a revision with the wrong cluster ID. Without pods, the new revision
     // becomes the current one and no rollout follows.
-    let is_outdated = view.publishes || view.is_between_revisions();
+    let is_outdated = view.has_new_template || view.is_between_revisions();
     let (pool, message) = (view.pool.name.name, "starting pods on the adopted claims");
     let step = Step::waits(Reason::ADOPTING, message).partition(pool, 0);
     Some(step.replicas(pool, if is_outdated { 0 } else { replicas }))
@@ -89,13 +91,13 @@ fn adoptable_cluster<'a>(view: &View<'a>) -> Result<&'a str, String> {
         true => cluster_of(view, first).ok_or("the claims name no earlier owner")?,
         false => view.pool.owner.cluster_id(),
     };
-    let holds_it = |member: &&Member<'a>| {
+    let holds_cluster = |member: &&Member<'a>| {
         let claim = member
             .foreign_claim
             .filter(|claim| is_retained(view, claim));
         claim.is_some_and(|claim| cluster_of(view, claim) == Some(cluster_id))
     };
-    let mut members = view.members.values().filter(holds_it).peekable();
+    let mut members = view.members.values().filter(holds_cluster).peekable();
     if members.peek().is_none() {
         return Err(format!(
             "this resource already has data of another cluster in {own}. Delete the resource and those claims, then create \

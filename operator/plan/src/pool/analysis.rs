@@ -4,40 +4,40 @@ use std::time::Duration;
 
 use quorate_api::{Counted, Progress};
 
-use super::census::Member;
-use super::course::Course;
-use super::crew::Crew;
+use super::member_set::MemberSet;
+use super::observed_members::Member;
+use super::rollout_plan::RolloutPlan;
 use super::view::View;
 use crate::AnalysisRun;
 use crate::planted::planted;
 use crate::slo::{Count, Objective, Series};
 
 /// With fewer requests, an analysis is inconclusive.
-pub(super) const LEAST_ANSWERED: u64 = 200;
+pub(super) const MIN_REQUESTS: u64 = 200;
 
 /// A canary that uses more of its memory limit is about to be OOM-killed, and fails the analysis.
-const MOST_OF_MEMORY: u128 = 90;
+const MAX_MEMORY_PERCENT: u128 = 90;
 
 /// The result of an analysis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The canaries meet the objectives.
-    Keeps,
+    Passed,
     /// They miss an objective, with the reason.
-    Breaks(String),
+    Failed(String),
     /// The data does not decide, with the reason.
-    Unclear(String),
+    Inconclusive(String),
 }
 
 /// The time window of an analysis.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
+pub(super) struct AnalysisWindow {
     /// The configured length.
-    pub wanted: Duration,
+    pub duration: Duration,
     /// The window has ended.
     pub is_over: bool,
     /// The window and its grace period have ended.
-    pub is_late: bool,
+    pub is_overdue: bool,
 }
 
 /// An analysis provider.
@@ -46,56 +46,56 @@ pub(super) trait Analysis {
     fn begin(&self, turn: Progress) -> Option<Progress>;
 
     /// Whether this provider started the recorded analysis.
-    fn has_begun(&self, noted: &Progress) -> bool;
+    fn has_begun(&self, recorded: &Progress) -> bool;
 
     /// The AnalysisRun to create, if one is needed and missing.
-    fn needs(&self, noted: &Progress, span: Span) -> Option<AnalysisRun>;
+    fn run_to_create(&self, recorded: &Progress, window: AnalysisWindow) -> Option<AnalysisRun>;
 
     /// The verdict, or `None` while it is open. A clear failure is reported before the window ends.
-    fn judge(&self, noted: &Progress, span: Span) -> Option<Verdict>;
+    fn verdict(&self, recorded: &Progress, window: AnalysisWindow) -> Option<Verdict>;
 
     /// The provider's name for messages, unless it is the default.
-    fn judge_is(&self, noted: &Progress) -> Option<String>;
+    fn provider_name(&self, recorded: &Progress) -> Option<String>;
 }
 
 /// Analysis from the members' own counters. Canaries are compared with the objectives and with the stable members.
-pub(super) struct Counters<'p, 'a> {
-    pub crews: &'p [&'p dyn Crew<'a>],
-    pub course: &'p Course,
+pub(super) struct CounterAnalysis<'p, 'a> {
+    pub member_sets: &'p [&'p dyn MemberSet<'a>],
+    pub plan: &'p RolloutPlan,
     /// A canary leads, so every response depends on it. All members are evaluated, and there is no control group.
-    pub is_led_by_new: bool,
+    pub is_led_by_canary: bool,
     /// Argo Rollouts is installed, but has no Prometheus to query.
-    pub in_place_of_argo: bool,
+    pub is_argo_fallback: bool,
 }
 
 /// The counts of one objective, for canary and stable members.
 #[derive(Clone, Copy, Debug, Default)]
-struct Sides {
-    new: Count,
-    others: Count,
+struct Comparison {
+    canary: Count,
+    stable: Count,
 }
 
-impl Counters<'_, '_> {
+impl CounterAnalysis<'_, '_> {
     /// For each scraped member: its pod name, whether it is a canary, and its counts per objective.
-    fn shown(&self) -> Vec<(String, bool, Vec<Count>)> {
-        let members = self.crews.iter().flat_map(|crew| {
-            let view = crew.view();
+    fn member_counts(&self) -> Vec<(String, bool, Vec<Count>)> {
+        let members = self.member_sets.iter().flat_map(|member_set| {
+            let view = member_set.view();
             let there = view.members.values().filter(|member| member.pod.is_some());
             there.filter_map(move |member| {
                 let pod = view.pod_name(member.ordinal);
-                let shown = view.shown.get(&pod)?;
-                let objectives = self.course.objectives.iter();
+                let shown = view.metrics.get(&pod)?;
+                let objectives = self.plan.objectives.iter();
                 let counts = objectives.map(|objective| objective.count(shown));
-                let is_new = view.is_at_update(member) != planted!(JudgesTheOthers);
+                let is_new = view.is_updated(member) != planted!(AnalysesStableMembers);
                 Some((pod, is_new, counts.collect()))
             })
         });
         members.collect()
     }
 
-    fn sides(&self, since: &[Counted]) -> Vec<Sides> {
-        let mut sides = vec![Sides::default(); self.course.objectives.len()];
-        for (pod, is_new, counts) in self.shown() {
+    fn compare_since(&self, since: &[Counted]) -> Vec<Comparison> {
+        let mut sides = vec![Comparison::default(); self.plan.objectives.len()];
+        for (pod, is_new, counts) in self.member_counts() {
             // A member that appeared later has no baseline.
             let Some(before) = since.iter().find(|counted| counted.member == pod) else {
                 continue;
@@ -107,9 +107,9 @@ impl Counters<'_, '_> {
             for ((side, count), before) in sides.iter_mut().zip(counts).zip(before) {
                 let count = count.since(before);
                 if is_new {
-                    side.new = side.new.and(count);
+                    side.canary = side.canary.and(count);
                 } else {
-                    side.others = side.others.and(count);
+                    side.stable = side.stable.and(count);
                 }
             }
         }
@@ -117,55 +117,60 @@ impl Counters<'_, '_> {
     }
 
     /// Describes the first canary that uses too much memory, and whether a stable member does too.
-    pub fn hunger(&self) -> Option<(String, bool)> {
-        let hungry = self.crews.iter().flat_map(|crew| {
-            let view = crew.view();
+    pub fn memory_pressure(&self) -> Option<(String, bool)> {
+        let hungry = self.member_sets.iter().flat_map(|member_set| {
+            let view = member_set.view();
             let members = view.members.values();
-            members
-                .filter_map(move |member| Some((view.is_at_update(member), hungry(view, member)?)))
+            members.filter_map(move |member| {
+                Some((view.is_updated(member), excessive_memory(view, member)?))
+            })
         });
         let (new, others): (Vec<_>, Vec<_>) = hungry.partition(|(is_new, _)| *is_new);
-        let (_, words) = new.into_iter().next()?;
-        Some((words, !others.is_empty()))
+        let (_, message) = new.into_iter().next()?;
+        Some((message, !others.is_empty()))
     }
 
     /// Describes how the canaries miss an objective, and whether the stable members miss it at least half as often.
-    fn fault(&self, objective: &Objective, sides: Sides) -> Option<(String, bool)> {
-        let (new, others) = match self.is_led_by_new {
-            true => (sides.new.and(sides.others), Count::default()),
-            false => (sides.new, sides.others),
+    fn violation(&self, objective: &Objective, sides: Comparison) -> Option<(String, bool)> {
+        let (new, others) = match self.is_led_by_canary {
+            true => (sides.canary.and(sides.stable), Count::default()),
+            false => (sides.canary, sides.stable),
         };
-        let slo = self.crews.first().map(|crew| &crew.view().pool.slo);
-        let least = slo.map_or(0, |slo| slo.min_failures.unsigned_abs());
+        let slo = self
+            .member_sets
+            .first()
+            .map(|member_set| &member_set.view().pool.slo);
+        let min_failures = slo.map_or(0, |slo| slo.min_failures.unsigned_abs());
         let share = |count: Count, of: u64| u128::from(count.missed) * u128::from(of);
-        let is_missed = new.missed >= least.max(1)
-            && share(new, 100_000) > u128::from(new.requests) * u128::from(objective.may_fail);
+        let is_missed = new.missed >= min_failures.max(1)
+            && share(new, 100_000)
+                > u128::from(new.requests) * u128::from(objective.allowed_failures);
         if !is_missed {
             return None;
         }
         let as_bad =
             others.requests > 0 && 2 * share(others, new.requests) >= share(new, others.requests);
-        let whose = if self.is_led_by_new {
+        let whose = if self.is_led_by_canary {
             "while a member with the new revision leads".to_owned()
         } else {
             let Count { requests, missed } = others;
             format!("on the new revision, and {missed} of {requests} on the stable one")
         };
-        let words = format!(
+        let message = format!(
             "{}: {} of {} {whose}",
             objective.fault, new.missed, new.requests
         );
-        Some((words, as_bad))
+        Some((message, as_bad))
     }
 }
 
-impl Analysis for Counters<'_, '_> {
+impl Analysis for CounterAnalysis<'_, '_> {
     fn begin(&self, turn: Progress) -> Option<Progress> {
-        let shown = self.shown();
-        let mut new = self.crews.iter().flat_map(|crew| {
-            let view = crew.view();
+        let shown = self.member_counts();
+        let mut new = self.member_sets.iter().flat_map(|member_set| {
+            let view = member_set.view();
             let members = view.members.values();
-            let new = members.filter(move |member| view.is_at_update(member));
+            let new = members.filter(move |member| view.is_updated(member));
             new.map(move |member| view.pod_name(member.ordinal))
         });
         if !new.all(|pod| shown.iter().any(|(other, ..)| *other == pod)) {
@@ -186,56 +191,57 @@ impl Analysis for Counters<'_, '_> {
         })
     }
 
-    fn has_begun(&self, noted: &Progress) -> bool {
-        !noted.counted.is_empty()
+    fn has_begun(&self, recorded: &Progress) -> bool {
+        !recorded.counted.is_empty()
     }
 
-    fn needs(&self, _: &Progress, _: Span) -> Option<AnalysisRun> {
+    fn run_to_create(&self, _: &Progress, _: AnalysisWindow) -> Option<AnalysisRun> {
         None
     }
 
-    fn judge_is(&self, _: &Progress) -> Option<String> {
-        let words = "the operator itself: it has no Prometheus that AnalysisRuns can query without credentials";
-        self.in_place_of_argo.then(|| words.to_owned())
+    fn provider_name(&self, _: &Progress) -> Option<String> {
+        let message = "the operator itself: it has no Prometheus that AnalysisRuns can query without credentials";
+        self.is_argo_fallback.then(|| message.to_owned())
     }
 
-    fn judge(&self, noted: &Progress, span: Span) -> Option<Verdict> {
-        let hunger = self.hunger();
-        if let Some((words, false)) = hunger {
+    fn verdict(&self, recorded: &Progress, window: AnalysisWindow) -> Option<Verdict> {
+        let hunger = self.memory_pressure();
+        if let Some((message, false)) = hunger {
             // This fails the canary even without traffic.
-            return Some(Verdict::Breaks(words));
+            return Some(Verdict::Failed(message));
         }
-        let sides = self.sides(&noted.counted);
-        let objectives = || self.course.objectives.iter().zip(&sides);
+        let sides = self.compare_since(&recorded.counted);
+        let objectives = || self.plan.objectives.iter().zip(&sides);
         // Each class has two objectives. Only one of them covers all its requests.
-        let all = objectives().filter(|(objective, _)| objective.is_of_all());
-        let answered: u64 = all.map(|(_, sides)| sides.new.requests).sum();
-        if answered < LEAST_ANSWERED {
-            let words = format!(
-                "the new revision served only {answered} requests, and fewer than {LEAST_ANSWERED} are inconclusive"
+        let all = objectives().filter(|(objective, _)| objective.covers_all_requests());
+        let answered: u64 = all.map(|(_, sides)| sides.canary.requests).sum();
+        if answered < MIN_REQUESTS {
+            let message = format!(
+                "the new revision served only {answered} requests, and fewer than {MIN_REQUESTS} are inconclusive"
             );
-            return span.is_over.then_some(Verdict::Unclear(words));
+            return window.is_over.then_some(Verdict::Inconclusive(message));
         }
-        let faults = objectives().filter_map(|(objective, sides)| self.fault(objective, *sides));
+        let faults =
+            objectives().filter_map(|(objective, sides)| self.violation(objective, *sides));
         let faults = faults.chain(hunger);
         let (as_bad, own): (Vec<_>, Vec<_>) = faults.partition(|(_, as_bad)| *as_bad);
-        if let Some((words, _)) = own.into_iter().next() {
-            return Some(Verdict::Breaks(words));
+        if let Some((message, _)) = own.into_iter().next() {
+            return Some(Verdict::Failed(message));
         }
-        span.is_over.then(|| match as_bad.into_iter().next() {
-            Some((words, _)) => {
-                Verdict::Unclear(format!("{words}: the new revision may not be the cause"))
+        window.is_over.then(|| match as_bad.into_iter().next() {
+            Some((message, _)) => {
+                Verdict::Inconclusive(format!("{message}: the new revision may not be the cause"))
             }
-            None => Verdict::Keeps,
+            None => Verdict::Passed,
         })
     }
 }
 
 /// Describes a member's memory use if it exceeds [`MAX_MEMORY_PERCENT`] of its limit.
-fn hungry(view: &View<'_>, member: &Member<'_>) -> Option<String> {
+fn excessive_memory(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let (limit, pod) = (member.memory_limit()?, view.pod_name(member.ordinal));
-    let taken = Series::of("process_resident_memory_bytes").sum(view.shown.get(&pod)?);
-    let is_too_much = u128::from(taken) * 100 > limit * MOST_OF_MEMORY;
+    let taken = Series::of("process_resident_memory_bytes").sum(view.metrics.get(&pod)?);
+    let is_too_much = u128::from(taken) * 100 > limit * MAX_MEMORY_PERCENT;
     is_too_much.then(|| {
         let (taken, limit) = (taken >> 20, limit >> 20);
         format!("{pod} uses {taken} MiB of memory, and would be OOM-killed at {limit} MiB")

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use quorate_api::RetentionPolicy;
 
-use super::census::Member;
-use super::crew::Crew;
+use super::member_set::MemberSet;
+use super::observed_members::Member;
 use super::step::{Reason, Step};
 use super::view::View;
 use crate::Action;
@@ -53,7 +53,7 @@ pub fn mark(
 }
 
 /// Records an identity in an annotation of a member's claim, unless it is there already.
-pub fn note(view: &View<'_>, member: &Member<'_>, key: &str, id: &str) -> Option<Action> {
+pub fn annotate(view: &View<'_>, member: &Member<'_>, key: &str, id: &str) -> Option<Action> {
     let annotations = [(key.to_owned(), id.to_owned())].into();
     mark(view, member.claim?, annotations)
 }
@@ -65,20 +65,20 @@ pub fn update<'a>(
 ) -> Step {
     let claimed = view.members.values();
     let claimed = claimed.filter_map(|member| Some((member, member.claim?)));
-    Step::acts(claimed.filter_map(|(member, claim)| mark(view, claim, marks(member))))
+    Step::with_actions(claimed.filter_map(|(member, claim)| mark(view, claim, marks(member))))
 }
 
 /// Deletes the claims of scaled-in members if the retention policy says so, once neither the group nor the StatefulSet
 /// includes the ordinal.
-pub fn release(crew: &dyn Crew<'_>) -> Step {
-    let view = crew.view();
+pub fn release(member_set: &dyn MemberSet<'_>) -> Step {
+    let view = member_set.view();
     let storage = view.pool.storage.as_ref();
     let deletes = storage.is_some_and(|s| s.retention.when_scaled == RetentionPolicy::Delete);
-    let floor = crew.floor();
+    let floor = member_set.min_replicas();
     let settled = view
         .replicas()
-        .filter(|replicas| *replicas == view.base(floor).replicas);
-    let Some(replicas) = settled.filter(|_| deletes && crew.outage().is_none()) else {
+        .filter(|replicas| *replicas == view.base_stage(floor).replicas);
+    let Some(replicas) = settled.filter(|_| deletes && member_set.outage().is_none()) else {
         return Step::default();
     };
     let gone = view.members.range(replicas.max(floor)..);
@@ -87,14 +87,14 @@ pub fn release(crew: &dyn Crew<'_>) -> Step {
         if claim.metadata.deletion_timestamp.is_some() {
             return None;
         }
-        let act = Action::DeleteClaim {
+        let action = Action::DeleteClaim {
             name: claim.metadata.name.clone()?,
             uid: claim.metadata.uid.clone()?,
         };
         let pod = view.pod_name(*ordinal);
-        let words =
+        let message =
             format!("{pod} was scaled in: its volume is deleted, as spec.storage.retention says");
-        Some(Step::acts([act]).and(Step::told(Reason::SCALING, words)))
+        Some(Step::with_actions([action]).and(Step::event(Reason::SCALING, message)))
     });
     released.fold(Step::default(), Step::and)
 }

@@ -3,30 +3,32 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::crew::Crew;
-use super::gate::Round;
-use super::step::Change;
+use super::gate::PhaseResult;
+use super::member_set::MemberSet;
+use super::step::SetChange;
 use crate::{Decision, PoolStage, Stage};
 
 /// The requeue delay while a change is in progress.
-const SOON: Duration = Duration::from_millis(500);
+const BUSY_REQUEUE_DELAY: Duration = Duration::from_millis(500);
 
 /// The requeue delay when idle. Members must be polled, because no watch reports a lost disk or a new leader.
-const LATER: Duration = Duration::from_secs(5);
+const IDLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
 /// Builds the decision. `degraded_event` is emitted after the phases' events.
 pub(crate) fn conclude<S>(
-    crews: &[&dyn Crew<'_>],
-    round: Round,
+    member_sets: &[&dyn MemberSet<'_>],
+    round: PhaseResult,
     status: S,
-    news: Option<crate::Event>,
+    degraded_event: Option<crate::Event>,
 ) -> Decision<S> {
-    let Round { step, applies } = round;
-    let serves = crews.iter().all(|crew| crew.outage().is_none());
+    let PhaseResult { step, applies } = round;
+    let serves = member_sets
+        .iter()
+        .all(|member_set| member_set.outage().is_none());
     let idle = step.busy.is_none() && step.actions.is_empty() && serves;
-    let stage = applies.then(|| stage(crews, &step.sets));
+    let stage = applies.then(|| stage(member_sets, &step.sets));
     let mut events = step.events;
-    events.extend(news);
+    events.extend(degraded_event);
     Decision {
         stage,
         actions: step.actions,
@@ -34,15 +36,19 @@ pub(crate) fn conclude<S>(
         refusals: step.refusals,
         events,
         status,
-        requeue_after: if idle { LATER } else { SOON },
+        requeue_after: if idle {
+            IDLE_REQUEUE_DELAY
+        } else {
+            BUSY_REQUEUE_DELAY
+        },
     }
 }
 
-fn stage(crews: &[&dyn Crew<'_>], changes: &BTreeMap<&'static str, Change>) -> Stage {
-    let pools = crews.iter().map(|crew| {
-        let view = crew.view();
+fn stage(member_sets: &[&dyn MemberSet<'_>], changes: &BTreeMap<&'static str, SetChange>) -> Stage {
+    let pools = member_sets.iter().map(|member_set| {
+        let view = member_set.view();
         let name = view.pool.name.name;
-        let base = view.base(crew.floor());
+        let base = view.base_stage(member_set.min_replicas());
         let change = changes.get(name).copied().unwrap_or_default();
         let stage = PoolStage {
             replicas: change.replicas.unwrap_or(base.replicas),

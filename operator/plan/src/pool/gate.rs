@@ -1,9 +1,9 @@
 //! Gates: the checks that run before all phases, and the priorities between repair, upgrade and scaling.
 
 use super::adoption;
-use super::crew::Crew;
-use super::pace;
-use super::predicates::may_work;
+use super::canary;
+use super::member_set::MemberSet;
+use super::predicates::may_reconcile;
 use super::rollout;
 use super::step::{Reason, Step};
 use super::volumes;
@@ -12,7 +12,7 @@ use crate::planted::planted;
 
 /// The result of all phases in one reconcile.
 #[derive(Clone, Debug)]
-pub struct Round {
+pub struct PhaseResult {
     /// The combined step.
     pub step: Step,
     /// Whether to apply the stage. Otherwise all objects stay unchanged.
@@ -20,19 +20,23 @@ pub struct Round {
 }
 
 /// Runs the phases, unless deletion, a pause, a stale observation, adoption or a missing StatefulSet comes first.
-pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> Step) -> Round {
-    let views = || crews.iter().map(|crew| crew.view());
-    let only = |step, applies| Round { step, applies };
+pub fn run_phases(
+    member_sets: &[&dyn MemberSet<'_>],
+    deleting: bool,
+    phases: impl FnOnce() -> Step,
+) -> PhaseResult {
+    let views = || member_sets.iter().map(|member_set| member_set.view());
+    let only = |step, applies| PhaseResult { step, applies };
     if deleting {
         // The garbage collector deletes the owned objects. No quorum needs protecting.
         let step = Step::waits(Reason::DELETING, "the resource is being deleted");
         return only(step, false);
     }
-    if views().any(volumes::set_is_going) {
+    if views().any(volumes::set_is_terminating) {
         let step = Step::waits(Reason::WAITING, "its StatefulSet is being deleted");
         return only(step, false);
     }
-    if views().any(volumes::is_without_set) {
+    if views().any(volumes::has_orphaned_pods) {
         // This applies even if the resource was paused meanwhile.
         let step = Step::waits(
             Reason::GROWING,
@@ -40,7 +44,7 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
         );
         return only(step, true);
     }
-    if let Some(refused) = views().find_map(|view| may_work(view).err()) {
+    if let Some(refused) = views().find_map(|view| may_reconcile(view).err()) {
         let reason = match refused.0 {
             Refusal::Paused => Reason::PAUSED,
             _ => Reason::WAITING,
@@ -64,32 +68,36 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
 }
 
 /// Gives a repair or a join priority over upgrades: while it is busy, unused restart permissions are revoked.
-pub fn before_upgrades(crews: &[&dyn Crew<'_>], step: Step) -> Step {
+pub fn before_upgrades(member_sets: &[&dyn MemberSet<'_>], step: Step) -> Step {
     if planted!(RollsBeforeRepair) {
         return step.yielding();
     }
     step.and_while_busy(|| {
-        let taken_back = crews.iter().map(|crew| rollout::take_back(crew.view()));
-        taken_back.fold(pace::give_up_ailing(crews), Step::and)
+        let fences = member_sets
+            .iter()
+            .map(|member_set| rollout::revoke_restart(member_set.view()));
+        fences.fold(canary::roll_back_unhealthy(member_sets), Step::and)
     })
 }
 
 /// Gives a repair priority over upgrades and scaling, and reports that they wait.
-pub fn before_all(crews: &[&dyn Crew<'_>], repair: Step) -> Step {
-    let others_wait = crews
+pub fn before_all(member_sets: &[&dyn MemberSet<'_>], repair: Step) -> Step {
+    let others_wait = member_sets
         .iter()
-        .any(|crew| rollout::is_needed(crew.view()) || crew.is_to_scale());
-    let words = "upgrading and scaling wait for the repair".to_owned();
-    let waits = Step::refused((Refusal::RepairFirst, words));
+        .any(|member_set| rollout::is_needed(member_set.view()) || member_set.needs_scaling());
+    let message = "upgrading and scaling wait for the repair".to_owned();
+    let waits = Step::refused((Refusal::RepairFirst, message));
     let repair = repair.and_while_busy(|| if others_wait { waits } else { Step::default() });
-    before_upgrades(crews, repair)
+    before_upgrades(member_sets, repair)
 }
 
 /// Gives an upgrade priority over scaling, and reports that scaling waits.
-pub fn before_scaling(crews: &[&dyn Crew<'_>], upgrade: Step) -> Step {
-    let scaling_waits = crews.iter().any(|crew| crew.is_to_scale());
-    let words = "scaling waits for the upgrade".to_owned();
-    let waits = Step::refused((Refusal::UpgradeFirst, words));
+pub fn before_scaling(member_sets: &[&dyn MemberSet<'_>], upgrade: Step) -> Step {
+    let scaling_waits = member_sets
+        .iter()
+        .any(|member_set| member_set.needs_scaling());
+    let message = "scaling waits for the upgrade".to_owned();
+    let waits = Step::refused((Refusal::UpgradeFirst, message));
     upgrade.and_while_busy(|| {
         if scaling_waits {
             waits

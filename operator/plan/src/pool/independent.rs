@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use quorate_wire::{MemberRequest, MemberState};
 
-use super::census::{Census, Member};
+use super::canary::advance_canary;
 use super::claims;
-use super::crew::{Crew, Loss, Outage};
 use super::gate::{before_all, before_scaling};
-use super::pace::pace;
-use super::predicates::{is_idle, may_populate, spares_clients};
-use super::repair::{left_behind, one_by_one, restart, wipe};
+use super::member_set::{Disruption, MemberSet, Outage};
+use super::observed_members::{Member, ObservedMembers};
+use super::predicates::{error_budget_allows, is_idle, may_create_pods};
+use super::repair::{one_by_one, replace_stranded, restart, wipe};
 use super::rollout;
-use super::step::{Reason, Refusing, Step, Told, refuse};
+use super::step::{Reason, ReasonMessage, RefusalMessage, Step, refuse};
 use super::view::View;
 use super::volumes;
 use crate::planted::planted;
@@ -22,7 +22,7 @@ use crate::{Action, Refusal};
 pub struct Independent<'a> {
     view: View<'a>,
     drain: Option<MemberRequest>,
-    provided: Result<(), Refusing>,
+    precondition: Result<(), RefusalMessage>,
 }
 
 impl<'a> Independent<'a> {
@@ -32,19 +32,22 @@ impl<'a> Independent<'a> {
         Self {
             view,
             drain,
-            provided: Ok(()),
+            precondition: Ok(()),
         }
     }
 
     /// Sets a precondition, from outside this pool, for disrupting a serving member.
     #[must_use]
-    pub fn provided(self, provided: Result<(), Refusing>) -> Self {
-        Self { provided, ..self }
+    pub fn with_precondition(self, precondition: Result<(), RefusalMessage>) -> Self {
+        Self {
+            precondition,
+            ..self
+        }
     }
 
     /// The observed members.
-    pub fn census(&self) -> &Census<'a> {
-        &self.view.census
+    pub fn observed_members(&self) -> &ObservedMembers<'a> {
+        &self.view.observed_members
     }
 
     /// Sets the claims' owner references by the retention policy.
@@ -57,28 +60,28 @@ impl<'a> Independent<'a> {
     /// waits for members that are only starting or briefly down.
     pub fn form(&self) -> Step {
         let view = &self.view;
-        let served = view.old.is_some_and(|old| old.stable.is_some());
+        let served = view.old_status.is_some_and(|old| old.stable.is_some());
         let mut members = view.members.values();
-        let given_up = view.is_between_revisions() && !view.publishes;
+        let is_superseded = view.is_between_revisions() && !view.has_new_template;
         let ran = |member: &Member<'_>| {
-            self.is_up(member) || member.has_served() && !planted!(GivesUpWhoIsDown)
+            self.is_up(member) || member.has_served() && !planted!(RecreatesPodsThatServed)
         };
-        if served || !given_up || members.any(ran) {
+        if served || !is_superseded || members.any(ran) {
             return Step::default();
         }
         let mut pods = view.members.values().filter(|member| member.pod.is_some());
         let is_late = |member: &Member<'_>| {
             let age = member.age(view.now);
-            member.does_not_start()
-                || age.is_some_and(|age| age > rollout::PATIENCE)
-                || planted!(GivesUpWhoIsDown)
+            member.fails_to_start()
+                || age.is_some_and(|age| age > rollout::START_TIMEOUT)
+                || planted!(RecreatesPodsThatServed)
         };
         if view.lacks_pods() || !pods.all(is_late) {
-            let words = "waiting to see whether the first revision runs";
-            return Step::waits(Reason::FORMING, words);
+            let message = "waiting to see whether the first revision runs";
+            return Step::waits(Reason::FORMING, message);
         }
-        let words = "recreating the pods, because their revision never ran and was superseded";
-        Step::waits(Reason::FORMING, words)
+        let message = "recreating the pods, because their revision never ran and was superseded";
+        Step::waits(Reason::FORMING, message)
             .replicas(view.pool.name.name, 0)
             .partition(view.pool.name.name, 0)
     }
@@ -88,19 +91,19 @@ impl<'a> Independent<'a> {
     pub fn repair(&self) -> Step {
         one_by_one(self.view.members.values(), |member| {
             let pod = self.view.pod_name(member.ordinal);
-            let allowed = || self.may_lose(member, Loss::Wipe);
+            let allowed = || self.may_disrupt(member, Disruption::Wipe);
             match member.state() {
                 Some(MemberState::Damaged) if self.view.pool.storage.is_none() => {
-                    let words =
+                    let message =
                         format!("{pod} is damaged: replacing its disk and deleting its data");
-                    Step::attempt(Reason::REPAIRING, allowed(), words, wipe(member))
+                    Step::attempt(Reason::REPAIRING, allowed(), message, wipe(member))
                 }
                 Some(MemberState::Removed) => {
-                    let words =
+                    let message =
                         format!("restarting {pod} as an empty member; its old data is quarantined");
-                    Step::attempt(Reason::REPAIRING, Ok(()), words, restart(member))
+                    Step::attempt(Reason::REPAIRING, Ok(()), message, restart(member))
                 }
-                _ => left_behind(self, member),
+                _ => replace_stranded(self, member),
             }
         })
     }
@@ -111,7 +114,7 @@ impl<'a> Independent<'a> {
         let (wanted, pool) = (view.wanted(), view.pool.name.name);
         let replicas = view.replicas().unwrap_or(wanted);
         if replicas < wanted {
-            let allowed = may_populate(view, wanted);
+            let allowed = may_create_pods(view, wanted);
             let step = Step::attempt(
                 Reason::SCALING,
                 allowed.clone(),
@@ -128,20 +131,21 @@ impl<'a> Independent<'a> {
             .range(replicas..)
             .find(|(_, m)| m.pod.is_some());
         if let Some((ordinal, _)) = leaving {
-            let words = format!("waiting for {} to terminate", view.pod_name(*ordinal));
-            return Step::waits(Reason::SCALING, words);
+            let message = format!("waiting for {} to terminate", view.pod_name(*ordinal));
+            return Step::waits(Reason::SCALING, message);
         }
         if replicas == wanted {
             return Step::default();
         }
         let last = view.member(replicas - 1);
         let pod = view.pod_name(last.ordinal);
-        let allowed = spares_clients(view).and_then(|()| self.may_lose(&last, Loss::Leave));
+        let allowed =
+            error_budget_allows(view).and_then(|()| self.may_disrupt(&last, Disruption::Leave));
         match allowed {
             Ok(()) => Step::attempt(Reason::SCALING, Ok(()), format!("removing {pod}"), None)
                 .replicas(pool, replicas - 1),
             Err(refused) => self
-                .prepare(&last, Loss::Leave, &refused)
+                .prepare(&last, Disruption::Leave, &refused)
                 .unwrap_or_else(|| Step::attempt(Reason::SCALING, Err(refused), "", None)),
         }
     }
@@ -152,11 +156,11 @@ impl<'a> Independent<'a> {
             &|_| self.mark(),
             &|_| self.form(),
             &|_| before_all(&[self], self.repair()),
-            &|_| before_scaling(&[self], pace(&[self])),
+            &|_| before_scaling(&[self], advance_canary(&[self])),
             &|_| before_scaling(&[self], rollout::roll(self)),
             &|_| self.scale(),
             &|_| claims::release(self),
-            &|before| volumes::renew(self, before),
+            &|before| volumes::recreate_set(self, before),
         ]);
         progress.and(volumes::grow(&self.view))
     }
@@ -173,16 +177,16 @@ impl<'a> Independent<'a> {
 
     /// Whether the member has no work that its removal would interrupt. With a drain, an unreachable member counts as busy,
     /// unless its process cannot run.
-    fn has_nothing_left(&self, member: &Member<'a>) -> Result<(), Refusing> {
+    fn is_drained(&self, member: &Member<'a>) -> Result<(), RefusalMessage> {
         let view = &self.view;
-        let needs_no_answer = self.drain.is_none() || view.pool.heedless;
+        let needs_no_answer = self.drain.is_none() || view.pool.ignores_blockers;
         if needs_no_answer || member.status.is_some() || member.cannot_run() {
             return is_idle(self, member);
         }
         let pod = view.pod_name(member.ordinal);
-        let why = member.silence.unwrap_or("it has no pod");
-        let words = format!("cannot tell whether {pod} has work in progress: {why}");
-        refuse(Refusal::MemberSilent, words)
+        let why = member.status_error.unwrap_or("it has no pod");
+        let message = format!("cannot tell whether {pod} has work in progress: {why}");
+        refuse(Refusal::MemberSilent, message)
     }
 
     /// The desired ordinals that exist and do not serve. Scale-out waits for an upgrade, so an upgrade must not wait for it.
@@ -195,16 +199,16 @@ impl<'a> Independent<'a> {
     }
 }
 
-impl<'a> Crew<'a> for Independent<'a> {
+impl<'a> MemberSet<'a> for Independent<'a> {
     fn view(&self) -> &View<'a> {
         &self.view
     }
 
-    fn floor(&self) -> i32 {
+    fn min_replicas(&self) -> i32 {
         0
     }
 
-    fn stays(&self, _: i32) -> bool {
+    fn is_configured(&self, _: i32) -> bool {
         false
     }
 
@@ -216,100 +220,109 @@ impl<'a> Crew<'a> for Independent<'a> {
         false
     }
 
-    fn counts(&self, member: &Member<'a>) -> bool {
+    fn is_active(&self, member: &Member<'a>) -> bool {
         self.serves(member)
     }
 
     /// A member that is down may always restart, or two of them would wait for each other forever. Its data is still protected.
-    fn may_lose(&self, member: &Member<'a>, loss: Loss) -> Result<(), Refusing> {
+    fn may_disrupt(
+        &self,
+        member: &Member<'a>,
+        disruption: Disruption,
+    ) -> Result<(), RefusalMessage> {
         let is_up = self.is_up(member);
-        if is_up || matches!(loss, Loss::Wipe | Loss::Leave) {
-            self.provided.clone()?;
+        if is_up || matches!(disruption, Disruption::Wipe | Disruption::Leave) {
+            self.precondition.clone()?;
         }
-        if !is_up && loss != Loss::Leave {
+        if !is_up && disruption != Disruption::Leave {
             return Ok(());
         }
         let missing = self.missing();
         if let Some(other) = missing.iter().find(|other| **other != member.ordinal) {
-            let words = format!(
+            let message = format!(
                 "{} is not serving, so no other member may be disrupted",
                 self.view.pod_name(*other)
             );
-            return refuse(Refusal::MembersMissing, words);
+            return refuse(Refusal::MembersMissing, message);
         }
-        match loss {
-            Loss::Leave => self.has_nothing_left(member),
-            Loss::Restart | Loss::Wipe => Ok(()),
+        match disruption {
+            Disruption::Leave => self.is_drained(member),
+            Disruption::Restart | Disruption::Wipe => Ok(()),
         }
     }
 
-    fn prepare(&self, member: &Member<'a>, loss: Loss, refused: &Refusing) -> Option<Step> {
+    fn prepare(
+        &self,
+        member: &Member<'a>,
+        disruption: Disruption,
+        refused: &RefusalMessage,
+    ) -> Option<Step> {
         let request = self.drain.clone()?;
-        if loss != Loss::Leave || refused.0 != Refusal::RestartBlocked {
+        if disruption != Disruption::Leave || refused.0 != Refusal::RestartBlocked {
             return None;
         }
         let pod = self.view.pod_name(member.ordinal);
-        let ask = Action::ask(&pod, member, request)?;
-        let words = format!("draining {pod} before its removal");
-        let step = Step::attempt(Reason::SCALING, Ok(()), words, [ask]);
+        let ask = Action::admin_request(&pod, member, request)?;
+        let message = format!("draining {pod} before its removal");
+        let step = Step::attempt(Reason::SCALING, Ok(()), message, [ask]);
         Some(Step::refused(refused.clone()).and(step))
     }
 
-    fn price(&self, _: &Member<'a>) -> Option<String> {
+    fn restart_impact(&self, _: &Member<'a>) -> Option<String> {
         None
     }
 
-    fn may_be_without_set(&self) -> Result<(), Refusing> {
+    fn may_orphan_pods(&self) -> Result<(), RefusalMessage> {
         match self.missing().first() {
             None => Ok(()),
             Some(missing) => {
                 let pod = self.view.pod_name(*missing);
-                let words = format!(
+                let message = format!(
                     "recreating the StatefulSet needs all members serving, and {pod} is not"
                 );
-                refuse(Refusal::MembersMissing, words)
+                refuse(Refusal::MembersMissing, message)
             }
         }
     }
 
-    fn judges_itself(&self, _: &str) -> bool {
+    fn overrides_blocker(&self, _: &str) -> bool {
         false
     }
 
-    fn vouches_for(&self, _: &Member<'a>) -> bool {
+    fn can_assess_unreachable(&self, _: &Member<'a>) -> bool {
         self.drain.is_none()
     }
 
     fn outage(&self) -> Option<Outage> {
         let mut members = self.view.members.values();
-        let nobody = !members.any(|member| self.serves(member));
-        nobody.then(|| Outage {
+        let none_serves = !members.any(|member| self.serves(member));
+        none_serves.then(|| Outage {
             reason: Reason::FORMING,
-            brief: "no member is serving yet".to_owned(),
-            trouble: None,
+            summary: "no member is serving yet".to_owned(),
+            degraded_message: None,
         })
     }
 
-    fn weakness(&self) -> Option<String> {
+    fn unhealthy_members(&self) -> Option<String> {
         let missing = self.missing().into_iter();
         let names: Vec<_> = missing.map(|ordinal| self.view.pod_name(ordinal)).collect();
         (!names.is_empty()).then(|| format!("not serving: {}", names.join(", ")))
     }
 
-    fn incomplete(&self) -> Option<Told> {
-        let words = self.weakness()?;
-        Some((Reason::MEMBER_UNAVAILABLE, words))
+    fn incomplete(&self) -> Option<ReasonMessage> {
+        let message = self.unhealthy_members()?;
+        Some((Reason::MEMBER_UNAVAILABLE, message))
     }
 
-    fn lacks(&self, _: &Member<'a>) -> &'static str {
+    fn unhealthy_reason(&self, _: &Member<'a>) -> &'static str {
         "it does not become ready"
     }
 
-    fn whole(&self) -> String {
+    fn ready_message(&self) -> String {
         format!("{} members are serving", self.view.wanted())
     }
 
-    fn is_to_scale(&self) -> bool {
+    fn needs_scaling(&self) -> bool {
         self.view.replicas() != Some(self.view.wanted())
     }
 }

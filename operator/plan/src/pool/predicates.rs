@@ -5,31 +5,31 @@ use std::time::Duration;
 use quorate_wire::RestartBlocker;
 
 use super::adoption;
-use super::census::Member;
-use super::crew::{Crew, Loss};
+use super::member_set::{Disruption, MemberSet};
+use super::observed_members::Member;
 use super::spec::IGNORE_BLOCKERS;
-use super::step::{Refusing, refuse};
+use super::step::{RefusalMessage, refuse};
 use super::view::View;
 use crate::Refusal;
 use crate::planted::planted;
 
 /// How long a serving pod of an abandoned revision may finish its work.
-const REVERT_PATIENCE: Duration = Duration::from_secs(60);
+const REVERT_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// Refuses every change while the resource is paused or the observation is stale.
-pub fn may_work(view: &View<'_>) -> Result<(), Refusing> {
+pub fn may_reconcile(view: &View<'_>) -> Result<(), RefusalMessage> {
     if view.pool.paused {
         return refuse(
             Refusal::Paused,
             "spec.paused is true: nothing is changed until it is false",
         );
     }
-    if !view.behind.is_empty() {
+    if !view.unobserved_writes.is_empty() {
         return refuse(
             Refusal::CachesBehind,
             format!(
                 "the observation does not show {} yet",
-                view.behind.join(", ")
+                view.unobserved_writes.join(", ")
             ),
         );
     }
@@ -43,7 +43,7 @@ pub fn may_work(view: &View<'_>) -> Result<(), Refusing> {
 }
 
 /// Checks that no pod below `replicas` would mount the claim of an earlier resource.
-pub fn may_populate(view: &View<'_>, replicas: i32) -> Result<(), Refusing> {
+pub fn may_create_pods(view: &View<'_>, replicas: i32) -> Result<(), RefusalMessage> {
     let foreign = |below: i32| {
         let below = view.members.range(..below);
         below.filter_map(|(_, member)| member.foreign_claim?.metadata.name.as_deref())
@@ -60,128 +60,142 @@ pub fn may_populate(view: &View<'_>, replicas: i32) -> Result<(), Refusing> {
 }
 
 /// Checks that a member can start again, reports no restart blocker, and is not needed by the others.
-pub fn may_restart<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
-    comes_back(crew.view(), member)?;
-    let view = crew.view();
+pub fn may_restart<'a>(
+    member_set: &dyn MemberSet<'a>,
+    member: &Member<'a>,
+) -> Result<(), RefusalMessage> {
+    has_usable_certificates(member_set.view(), member)?;
+    let view = member_set.view();
     let is_rolled_back =
-        !view.is_between_revisions() || view.is_taken_back() && !planted!(BudgetBlocksTheWayBack);
+        !view.is_between_revisions() || view.is_rolled_back() && !planted!(BudgetBlocksRollback);
     if is_rolled_back {
-        had_its_time(crew, member)?;
+        is_unblocked_for_revert(member_set, member)?;
     } else {
-        is_idle(crew, member)?;
+        is_idle(member_set, member)?;
         // This member's revision may be what burns the budget. Blocking the restart would keep it running.
-        let may_cure = view.is_overtaken(member) || view.returns();
-        if !may_cure || planted!(BudgetBlocksTheWayBack) {
-            spares_clients(view)?;
+        let may_fix_burn = view.is_superseded(member) || view.is_reverting();
+        if !may_fix_burn || planted!(BudgetBlocksRollback) {
+            error_budget_allows(view)?;
         }
     }
-    crew.may_lose(member, Loss::Restart)
+    member_set.may_disrupt(member, Disruption::Restart)
 }
 
 /// A running process keeps its loaded certificates. After a restart it needs those in the Secret.
-fn comes_back(view: &View<'_>, member: &Member<'_>) -> Result<(), Refusing> {
-    let useless = view.secret.filter(|fault| fault.useless);
-    match useless.filter(|_| member.status.is_some() && !view.pool.heedless) {
+fn has_usable_certificates(view: &View<'_>, member: &Member<'_>) -> Result<(), RefusalMessage> {
+    let useless = view.certificate_fault.filter(|fault| fault.is_fatal);
+    match useless.filter(|_| member.status.is_some() && !view.pool.ignores_blockers) {
         None => Ok(()),
         Some(fault) => {
             let pod = view.pod_name(member.ordinal);
-            let words = format!("{pod} could not start after a restart: {}", fault.message);
-            refuse(Refusal::BadCertificates, words)
+            let message = format!("{pod} could not start after a restart: {}", fault.message);
+            refuse(Refusal::BadCertificates, message)
         }
     }
 }
 
 /// Checks that an unhealthy pod of an abandoned revision may be replaced. One that fails to start always may.
-pub fn may_replace<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
-    if member.does_not_start() {
+pub fn may_replace<'a>(
+    member_set: &dyn MemberSet<'a>,
+    member: &Member<'a>,
+) -> Result<(), RefusalMessage> {
+    if member.fails_to_start() {
         return Ok(());
     }
-    had_its_time(crew, member)?;
-    crew.may_lose(member, Loss::Restart)
+    is_unblocked_for_revert(member_set, member)?;
+    member_set.may_disrupt(member, Disruption::Restart)
 }
 
 /// Checks the blockers of a member on an abandoned revision. A serving one gets [`REVERT_GRACE_PERIOD`] to finish its work,
 /// and stays while it is needed. One that does not serve might never finish, so it is not waited for.
-fn had_its_time<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
+fn is_unblocked_for_revert<'a>(
+    member_set: &dyn MemberSet<'a>,
+    member: &Member<'a>,
+) -> Result<(), RefusalMessage> {
     if !member.is_ready() {
         return Ok(());
     }
-    let view = crew.view();
-    let time = view.taken_back_for().or_else(|| member.age(view.now));
+    let view = member_set.view();
+    let time = view.time_since_rollback().or_else(|| member.age(view.now));
     is_unblocked(
-        crew,
+        member_set,
         member,
-        time.is_none_or(|time| time <= REVERT_PATIENCE),
+        time.is_none_or(|time| time <= REVERT_GRACE_PERIOD),
     )
 }
 
 /// Checks that the member reports no restart blocker, except those that the member set overrides.
-pub fn is_idle<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
-    is_unblocked(crew, member, true)
+pub fn is_idle<'a>(
+    member_set: &dyn MemberSet<'a>,
+    member: &Member<'a>,
+) -> Result<(), RefusalMessage> {
+    is_unblocked(member_set, member, true)
 }
 
 /// Without `honours_soft_blockers`, only blockers with `is_needed` and sole copies count.
 fn is_unblocked<'a>(
-    crew: &dyn Crew<'a>,
+    member_set: &dyn MemberSet<'a>,
     member: &Member<'a>,
-    is_spared: bool,
-) -> Result<(), Refusing> {
-    if crew.view().pool.heedless {
+    honours_soft_blockers: bool,
+) -> Result<(), RefusalMessage> {
+    if member_set.view().pool.ignores_blockers {
         return Ok(());
     }
     let counts = |blocker: &&RestartBlocker| match blocker.is_needed {
-        true => !planted!(RestartsTheNeeded),
-        false => is_spared && !crew.judges_itself(&blocker.code),
+        true => !planted!(RestartsSoleCopy),
+        false => honours_soft_blockers && !member_set.overrides_blocker(&blocker.code),
     };
     // A terminating member is expected not to respond.
     let is_silent = member.status.is_none() && member.is_ready() && !member.is_terminating();
-    if is_spared && is_silent && !crew.vouches_for(member) {
-        let pod = crew.view().pod_name(member.ordinal);
-        let why = member.silence.unwrap_or("its status was not queried yet");
-        let words = format!("{pod} is Ready, but its restart blockers are unknown: {why}");
-        return refuse(Refusal::MemberSilent, words);
+    if honours_soft_blockers && is_silent && !member_set.can_assess_unreachable(member) {
+        let pod = member_set.view().pod_name(member.ordinal);
+        let why = member
+            .status_error
+            .unwrap_or("its status was not queried yet");
+        let message = format!("{pod} is Ready, but its restart blockers are unknown: {why}");
+        return refuse(Refusal::MemberSilent, message);
     }
-    if let Some(reason) = crew.sole_copy(member) {
-        let pod = crew.view().pod_name(member.ordinal);
+    if let Some(reason) = member_set.sole_copy(member) {
+        let pod = member_set.view().pod_name(member.ordinal);
         return refuse(Refusal::RestartBlocked, format!("{pod}: {reason}"));
     }
     let blockers = member.status.map(|status| &status.restart_blockers);
     match blockers.into_iter().flatten().find(counts) {
         None => Ok(()),
         Some(blocker) => {
-            let pod = crew.view().pod_name(member.ordinal);
-            let words = format!("{pod}: {}", blocker.message);
-            refuse(Refusal::RestartBlocked, words)
+            let pod = member_set.view().pod_name(member.ordinal);
+            let message = format!("{pod}: {}", blocker.message);
+            refuse(Refusal::RestartBlocked, message)
         }
     }
 }
 
 /// Refuses user-requested disruptions and scheduled chaos experiments while the error budget burns or is unknown.
 /// Repairs and rollbacks skip this check, because they may be the fix.
-pub fn spares_clients(view: &View<'_>) -> Result<(), Refusing> {
-    let burns = view.budget.map_or(Some(false), |budget| budget.burns);
-    if view.pool.heedless || burns == Some(false) {
+pub fn error_budget_allows(view: &View<'_>) -> Result<(), RefusalMessage> {
+    let burns = view.budget.map_or(Some(false), |budget| budget.is_burning);
+    if view.pool.ignores_blockers || burns == Some(false) {
         return Ok(());
     }
     if burns.is_none() {
-        let words = format!(
+        let message = format!(
             "the error budget is unknown, because Prometheus gave no complete answer; the operator's log has the cause. \
              Restore Prometheus, or continue without it by setting the annotation {IGNORE_BLOCKERS}: \"true\""
         );
-        return refuse(Refusal::BudgetUnknown, words);
+        return refuse(Refusal::BudgetUnknown, message);
     }
-    let words = format!(
+    let message = format!(
         "the error budget is burning fast enough to page, so no member is restarted or removed. To override, set the annotation \
          {IGNORE_BLOCKERS}: \"true\""
     );
-    refuse(Refusal::BudgetBurns, words)
+    refuse(Refusal::BudgetBurns, message)
 }
 
 /// Checks that the StatefulSet may be recreated. All members must be healthy and updated, because the new StatefulSet
 /// knows no other revision.
-pub fn may_renew(crew: &dyn Crew<'_>) -> Result<(), Refusing> {
-    crew.may_be_without_set()?;
-    let view = crew.view();
+pub fn may_recreate_set(member_set: &dyn MemberSet<'_>) -> Result<(), RefusalMessage> {
+    member_set.may_orphan_pods()?;
+    let view = member_set.view();
     let mut pods = view.members.values().filter(|member| member.pod.is_some());
     let settled = !view.is_between_revisions()
         && pods.all(|member| member.revision() == view.update_revision());

@@ -1,36 +1,36 @@
 //! Repair actions, and replacement of pods that the StatefulSet controller does not replace.
 
-use super::census::Member;
-use super::crew::Crew;
+use super::member_set::MemberSet;
+use super::observed_members::Member;
 use super::predicates::may_replace;
 use super::step::{Reason, Step};
 use crate::Action;
 
 /// Replaces the pod if it [`is_stranded`].
-pub fn left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Step {
-    if !is_left_behind(crew, member) {
+pub fn replace_stranded<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> Step {
+    if !is_stranded(member_set, member) {
         return Step::default();
     }
-    let pod = crew.view().pod_name(member.ordinal);
-    let words = format!("replacing {pod}, which is unhealthy at an abandoned revision");
+    let pod = member_set.view().pod_name(member.ordinal);
+    let message = format!("replacing {pod}, which is unhealthy at an abandoned revision");
     Step::attempt(
         Reason::REPAIRING,
-        may_replace(crew, member),
-        words,
+        may_replace(member_set, member),
+        message,
         restart(member),
     )
 }
 
 /// Whether a pod is unhealthy at an abandoned revision, after a broken upgrade was reverted or superseded. The StatefulSet
 /// controller ignores it below the partition. Above the partition, the rollout reaches it.
-pub fn is_left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> bool {
-    let view = crew.view();
+pub fn is_stranded<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> bool {
+    let view = member_set.view();
     let known = member.revision().is_some() && view.current_revision().is_some();
     known
         && member.ordinal < view.partition()
         && member.revision() != view.current_revision()
         && !member.is_terminating()
-        && !crew.is_healthy(member)
+        && !member_set.is_healthy(member)
 }
 
 /// Runs one repair at a time. A refused repair does not block the others, because it may be waiting for one of them.

@@ -3,12 +3,12 @@
 use k8s_openapi::api::core::v1::Pod;
 use quorate_api::{Endpoints, Status};
 
-use super::census::{Census, is_ready};
+use super::observed_members::{ObservedMembers, is_ready};
 use crate::pod::named_port;
 
 /// Writes endpoints, replica counts and version. The first pool is the one that scales. `scheme` is the clients' URL scheme.
-pub fn report(pools: &[&Census<'_>], scheme: &str, status: &mut Status) {
-    let documents = || pools.iter().flat_map(|pool| pool.documents());
+pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut Status) {
+    let statuses = || pools.iter().flat_map(|pool| pool.statuses());
     let members = pools.iter().flat_map(|pool| pool.members.values());
     let pods = members.filter_map(|member| member.pod);
     status.endpoints = Endpoints {
@@ -19,10 +19,10 @@ pub fn report(pools: &[&Census<'_>], scheme: &str, status: &mut Status) {
         status.replicas = first.count_pods(|_| true);
         status.ready_replicas = first.count_pods(is_ready);
     }
-    status.current_version = documents()
+    status.current_version = statuses()
         .map(|document| document.version.clone())
-        .min_by_key(|version| numbers(version));
-    status.insecure = documents().any(|document| document.insecure);
+        .min_by_key(|version| version_numbers(version));
+    status.insecure = statuses().any(|document| document.insecure);
 }
 
 /// The URL of the client listener at the pod's IP address.
@@ -43,7 +43,7 @@ fn client_url(pod: &Pod, scheme: &str) -> Option<String> {
 }
 
 /// The numbers in a version, to compare by.
-fn numbers(version: &str) -> Vec<u64> {
+fn version_numbers(version: &str) -> Vec<u64> {
     version
         .split(|c: char| !c.is_ascii_digit())
         .filter_map(|digits| digits.parse().ok())

@@ -17,12 +17,12 @@ pub(crate) fn template(pools: &[Pool], env: &Env) -> String {
 
 /// The pools after a rollback: everything that affects the pod template comes from the stable spec. `read` builds pools
 /// from a spec. If the stable spec is unusable, only its image is restored.
-pub(crate) fn back(
+pub(crate) fn rolled_back_pools(
     pools: Vec<Pool>,
     stable: &Status,
     read: impl FnOnce(&str) -> Option<Vec<Pool>>,
 ) -> Vec<Pool> {
-    if planted!(RaisesThePartitionAlone) {
+    if planted!(RollbackKeepsTemplate) {
         return pools;
     }
     let before = stable.stable_spec.as_deref().and_then(read);
@@ -32,7 +32,7 @@ pub(crate) fn back(
     let back = pairs.map(|(pool, before)| {
         let release = stable.stable.clone();
         let release = release.unwrap_or_else(|| before.release.clone());
-        pool.running(before, release)
+        pool.with_revision_of(before, release)
     });
     back.collect()
 }

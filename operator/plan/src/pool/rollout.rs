@@ -3,72 +3,72 @@
 
 use std::time::Duration;
 
-use super::census::Member;
-use super::crew::{Crew, Loss};
+use super::member_set::{Disruption, MemberSet};
+use super::observed_members::Member;
 use super::predicates::may_restart;
 use super::repair::restart;
-use super::step::{Reason, Refusing, Step};
+use super::step::{Reason, RefusalMessage, Step};
 use super::stuck;
 use super::view::View;
 use crate::Refusal;
 use crate::planted::planted;
 
 /// How long a new pod may take before the operator says that it does not start.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Restarts after which a canary counts as unhealthy. A node failure causes only one.
-const MOST_RESTARTS: i32 = 3;
+const MAX_RESTARTS: i32 = 3;
 
 /// Whether any pod is not at the newest revision, or another template is about to be published.
 pub fn is_needed(view: &View<'_>) -> bool {
-    highest_outdated(view).is_some() || view.publishes
+    highest_outdated(view).is_some() || view.has_new_template
 }
 
 /// Raises the partition to revoke an unused restart permission, so that no member restarts while another phase is busy.
-pub fn take_back(view: &View<'_>) -> Step {
+pub fn revoke_restart(view: &View<'_>) -> Step {
     let granted = highest_outdated(view).filter(|ordinal| *ordinal >= view.partition());
-    match granted.filter(|_| !view.publishes) {
+    match granted.filter(|_| !view.has_new_template) {
         Some(ordinal) => Step::default().partition(view.pool.name.name, ordinal + 1),
         None => Step::default(),
     }
 }
 
 /// The next member gets the new revision, when the last one is back.
-pub fn roll(crew: &dyn Crew<'_>) -> Step {
-    let view = crew.view();
-    if view.publishes {
+pub fn roll(member_set: &dyn MemberSet<'_>) -> Step {
+    let view = member_set.view();
+    if view.has_new_template {
         return Step::waits(
             Reason::UPGRADING,
             "applying the new revision without restarting pods yet",
         );
     }
     if view.replicas().is_none() {
-        let has_run = view.lacks_set() || view.old.is_some_and(|old| old.stable.is_some());
+        let has_run = view.lacks_set() || view.old_status.is_some_and(|old| old.stable.is_some());
         return match has_run {
             true => Step::waits(Reason::REPAIRING, "recreating the missing StatefulSet"),
             false => Step::waits(Reason::FORMING, "creating the StatefulSet"),
         };
     }
-    if view.replicas() != Some(view.base(crew.floor()).replicas) {
+    if view.replicas() != Some(view.base_stage(member_set.min_replicas()).replicas) {
         return Step::waits(
             Reason::REPAIRING,
             "restoring the StatefulSet's replica count, which was changed outside the operator",
         );
     }
     match highest_outdated(view) {
-        Some(ordinal) if updated(view, ordinal) >= share(view) => hold(crew, ordinal),
-        Some(ordinal) => upgrade(crew, ordinal),
-        None => settle(crew),
+        Some(ordinal) if updated(view, ordinal) >= max_updated(view) => hold(member_set, ordinal),
+        Some(ordinal) => upgrade(member_set, ordinal),
+        None => settle(member_set),
     }
 }
 
 /// How many members may run the new revision now. Zero until the rollout is recorded in status.
-fn share(view: &View<'_>) -> i32 {
-    let Some(course) = view.course().filter(|_| view.is_between_revisions()) else {
+fn max_updated(view: &View<'_>) -> i32 {
+    let Some(plan) = view.rollout_plan().filter(|_| view.is_between_revisions()) else {
         return i32::MAX;
     };
-    match course.progress(view.old) {
-        Some(progress) => course.step(progress).map_or(i32::MAX, |step| step.members),
+    match plan.progress(view.old_status) {
+        Some(progress) => plan.step(progress).map_or(i32::MAX, |step| step.members),
         None => 0,
     }
 }
@@ -79,23 +79,23 @@ fn updated(view: &View<'_>, outdated: i32) -> i32 {
 }
 
 /// Whether so many members run the newest revision, or all, and are back.
-pub fn has_reached(crew: &dyn Crew<'_>, members: i32) -> bool {
-    let view = crew.view();
+pub fn has_reached(member_set: &dyn MemberSet<'_>, members: i32) -> bool {
+    let view = member_set.view();
     match highest_outdated(view) {
         Some(ordinal) => {
-            updated(view, ordinal) >= members && previous_is_back(crew, ordinal).is_ok()
+            updated(view, ordinal) >= members && previous_is_back(member_set, ordinal).is_ok()
         }
-        None => previous_is_back(crew, -1).is_ok(),
+        None => previous_is_back(member_set, -1).is_ok(),
     }
 }
 
 /// Holds the partition, and waits for the updated members.
-fn hold(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
-    let fence = Step::default().partition(crew.view().pool.name.name, ordinal + 1);
-    match previous_is_back(crew, ordinal) {
+fn hold(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
+    let fence = Step::default().partition(member_set.view().pool.name.name, ordinal + 1);
+    match previous_is_back(member_set, ordinal) {
         Ok(()) => fence,
         Err(refused) => {
-            let stopped = stop(crew, &refused);
+            let stopped = mark_stalled(member_set, &refused);
             let waits = Step::attempt(Reason::UPGRADING, Err(refused), "", None);
             waits.and(stopped).and(fence)
         }
@@ -103,12 +103,12 @@ fn hold(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
 }
 
 /// Describes the first updated member that did not become healthy in time, or restarts repeatedly.
-pub fn ailing(crew: &dyn Crew<'_>) -> Option<String> {
-    let view = crew.view();
+pub fn unhealthy_canary(member_set: &dyn MemberSet<'_>) -> Option<String> {
+    let view = member_set.view();
     view.members.values().rev().find_map(|member| {
         let why = match member.restarts() {
-            _ if is_late(crew, member) => lack(crew, member),
-            restarts if restarts >= MOST_RESTARTS && view.is_at_update(member) => {
+            _ if is_late(member_set, member) => failure_reason(member_set, member),
+            restarts if restarts >= MAX_RESTARTS && view.is_updated(member) => {
                 format!("it restarted {restarts} times")
             }
             _ => return None,
@@ -118,39 +118,44 @@ pub fn ailing(crew: &dyn Crew<'_>) -> Option<String> {
 }
 
 /// Why a member did not become healthy.
-pub fn lack<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> String {
-    let view = crew.view();
-    let wrong = other_version(view, member).map(|why| format!("it {why}"));
+pub fn failure_reason<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> String {
+    let view = member_set.view();
+    let wrong = version_mismatch(view, member).map(|why| format!("it {why}"));
     let wrong = wrong.or_else(|| stuck::not_starting(view, member));
-    let lacks = || member.silence.unwrap_or_else(|| crew.lacks(member));
+    let lacks = || {
+        member
+            .status_error
+            .unwrap_or_else(|| member_set.unhealthy_reason(member))
+    };
     wrong.unwrap_or_else(|| lacks().to_owned())
 }
 
-fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
-    let view = crew.view();
+fn upgrade(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
+    let view = member_set.view();
     let (member, pool) = (view.member(ordinal), view.pool.name.name);
     let granted = ordinal >= view.partition();
-    let allowed = previous_is_back(crew, ordinal).and_then(|()| may_restart(crew, &member));
+    let allowed =
+        previous_is_back(member_set, ordinal).and_then(|()| may_restart(member_set, &member));
     // Revokes the restart permission while the member cannot be spared.
     let fence = || Step::default().partition(pool, ordinal + 1);
     match allowed {
         Ok(()) => {
             let pod = view.pod_name(ordinal);
-            let price = crew.price(&member);
+            let price = member_set.restart_impact(&member);
             // The progress message is what `quorate plan` prints.
             let impact = price.as_ref().map(|price| format!("; {price}"));
             let impact = impact.unwrap_or_default();
             let price = price.map(|price| {
-                let words = format!("{pod} restarts: {price}");
-                Step::told(Reason::UPGRADING, words)
+                let message = format!("{pod} restarts: {price}");
+                Step::event(Reason::UPGRADING, message)
             });
             // The controller does this too, but not while some other pod is not ready.
             let deletion = restart(&member).filter(|_| granted);
-            Step::acts(deletion)
+            Step::with_actions(deletion)
                 .and(price.unwrap_or_default())
                 .and(Step::waits(
                     Reason::UPGRADING,
-                    match view.is_taken_back() {
+                    match view.is_rolled_back() {
                         true => format!("rolling {pod} back to the stable revision{impact}"),
                         false => format!("updating {pod} to the new revision{impact}"),
                     },
@@ -158,10 +163,10 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
                 .partition(pool, ordinal)
         }
         Err(refused) => {
-            if let Some(prepared) = crew.prepare(&member, Loss::Restart, &refused) {
+            if let Some(prepared) = member_set.prepare(&member, Disruption::Restart, &refused) {
                 return prepared.and(fence());
             }
-            let stopped = stop(crew, &refused);
+            let stopped = mark_stalled(member_set, &refused);
             let waits = Step::attempt(Reason::UPGRADING, Err(refused), "", None).and(stopped);
             if granted { waits.and(fence()) } else { waits }
         }
@@ -169,10 +174,10 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
 }
 
 /// Lowers the partition to 0 once every pod is updated, and waits for the last restarted member.
-fn settle(crew: &dyn Crew<'_>) -> Step {
-    let view = crew.view();
+fn settle(member_set: &dyn MemberSet<'_>) -> Step {
+    let view = member_set.view();
     let mut all = 0..view.replicas().unwrap_or(0);
-    let step = if all.all(|ordinal| view.is_at_update(&view.member(ordinal))) {
+    let step = if all.all(|ordinal| view.is_updated(&view.member(ordinal))) {
         Step::default().partition(view.pool.name.name, 0)
     } else {
         Step::default()
@@ -180,10 +185,10 @@ fn settle(crew: &dyn Crew<'_>) -> Step {
     if !view.is_between_revisions() {
         return step;
     }
-    match previous_is_back(crew, -1) {
+    match previous_is_back(member_set, -1) {
         Ok(()) => step,
         Err(refused) => {
-            let stopped = stop(crew, &refused);
+            let stopped = mark_stalled(member_set, &refused);
             step.and(Step::attempt(Reason::UPGRADING, Err(refused), "", None))
                 .and(stopped)
         }
@@ -191,28 +196,28 @@ fn settle(crew: &dyn Crew<'_>) -> Step {
 }
 
 /// Checks that the members above this ordinal are updated and healthy.
-fn previous_is_back(crew: &dyn Crew<'_>, ordinal: i32) -> Result<(), Refusing> {
+fn previous_is_back(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Result<(), RefusalMessage> {
     if planted!(UpgradesTwoAtOnce) {
         return Ok(());
     }
-    let view = crew.view();
+    let view = member_set.view();
     let above = ordinal + 1..view.replicas().unwrap_or(0);
-    let stays = |ordinal: &i32| *ordinal < view.wanted() || crew.stays(*ordinal);
+    let stays = |ordinal: &i32| *ordinal < view.wanted() || member_set.is_configured(*ordinal);
     for member in above.filter(stays).map(|above| view.member(above)) {
         let pod = view.pod_name(member.ordinal);
-        let wait = |words: String| Err((Refusal::PreviousNotReady, words));
-        if member.status.is_none() || !view.is_at_update(&member) {
+        let wait = |message: String| Err((Refusal::PreviousNotReady, message));
+        if member.status.is_none() || !view.is_updated(&member) {
             return wait(format!(
                 "{pod} is not back: {}",
                 member
-                    .silence
+                    .status_error
                     .unwrap_or("it has no pod at the new revision")
             ));
         }
-        if let Some(why) = other_version(view, &member) {
+        if let Some(why) = version_mismatch(view, &member) {
             return wait(format!("{pod} {why}"));
         }
-        if !crew.is_healthy(&member) && !crew.waits_to_join(&member) {
+        if !member_set.is_healthy(&member) && !member_set.waits_to_join(&member) {
             return wait(format!("{pod} is back, but not caught up"));
         }
     }
@@ -220,9 +225,9 @@ fn previous_is_back(crew: &dyn Crew<'_>, ordinal: i32) -> Result<(), Refusing> {
 }
 
 /// Marks the rollout as stalled once a member has exceeded [`START_TIMEOUT`].
-fn stop<'a>(crew: &dyn Crew<'a>, refused: &Refusing) -> Step {
-    let view = crew.view();
-    let late = |member: &&Member<'a>| is_late(crew, member);
+fn mark_stalled<'a>(member_set: &dyn MemberSet<'a>, refused: &RefusalMessage) -> Step {
+    let view = member_set.view();
+    let late = |member: &&Member<'a>| is_late(member_set, member);
     let stopped = view.members.values().rev().find(late);
     Step {
         stopped: stopped
@@ -233,15 +238,15 @@ fn stop<'a>(crew: &dyn Crew<'a>, refused: &Refusing) -> Step {
 }
 
 /// Whether an updated member is still unhealthy after [`START_TIMEOUT`].
-fn is_late<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> bool {
-    let view = crew.view();
-    let old_enough = member.age(view.now).is_some_and(|age| age > PATIENCE);
-    let arrived = crew.is_healthy(member) && other_version(view, member).is_none();
-    old_enough && view.is_at_update(member) && !arrived
+fn is_late<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> bool {
+    let view = member_set.view();
+    let old_enough = member.age(view.now).is_some_and(|age| age > START_TIMEOUT);
+    let arrived = member_set.is_healthy(member) && version_mismatch(view, member).is_none();
+    old_enough && view.is_updated(member) && !arrived
 }
 
 /// A binary of another version than the one specified.
-pub fn other_version(view: &View<'_>, member: &Member<'_>) -> Option<String> {
+pub fn version_mismatch(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let wanted = view.pool.release.version.as_ref()?;
     let version = &member.status?.version;
     (version != wanted).then(|| {
@@ -250,7 +255,7 @@ pub fn other_version(view: &View<'_>, member: &Member<'_>) -> Option<String> {
 }
 
 fn highest_outdated(view: &View<'_>) -> Option<i32> {
-    if planted!(KeepsTheRejected) && view.is_taken_back() {
+    if planted!(RollbackKeepsPods) && view.is_rolled_back() {
         return None;
     }
     let replicas = view.replicas()?;
@@ -258,7 +263,7 @@ fn highest_outdated(view: &View<'_>) -> Option<i32> {
         let member = view.member(*ordinal);
         // One that is gone comes back at the newest revision above the partition.
         match member.pod {
-            Some(_) => !view.is_at_update(&member),
+            Some(_) => !view.is_updated(&member),
             None => *ordinal < view.partition() && view.is_between_revisions(),
         }
     };

@@ -7,8 +7,8 @@ use kube::core::Resource;
 use quorate_api as api;
 use quorate_api::{Release, Resources, Storage, quantity};
 
-use super::course::Course;
-use crate::common::check::{Checked, Faults};
+use super::rollout_plan::RolloutPlan;
+use crate::common::check::{Checked, ValidationErrors};
 use crate::common::claim_owner::ADOPT_CLAIMS;
 use crate::common::hosts::pod_host;
 use crate::common::names::{KindNames, PoolName, Port};
@@ -19,7 +19,7 @@ use crate::{Env, PoolStage, Template};
 
 /// The validated spec fields common to all kinds.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Basics {
+pub struct CommonSpec {
     /// The resource that owns the objects.
     pub owner: Owner,
     /// The image and version to run.
@@ -39,7 +39,7 @@ pub struct Basics {
     pub(crate) pods: Checked<api::Pods>,
     pub(crate) overrides: Overrides,
     /// Whether [`IGNORE_BLOCKERS`] is set.
-    pub heedless: bool,
+    pub ignores_blockers: bool,
     /// Whether the resource may adopt the claims of an earlier one.
     pub(crate) adopts_claims: bool,
 }
@@ -48,7 +48,7 @@ pub struct Basics {
 pub const IGNORE_BLOCKERS: &str = "quorate.dev/ignore-restart-blockers";
 
 /// The common spec fields before validation.
-pub(crate) struct Given<'s> {
+pub(crate) struct RawCommonSpec<'s> {
     pub image: Option<&'s str>,
     pub version: Option<&'s str>,
     pub storage: Option<&'s Storage>,
@@ -64,47 +64,48 @@ pub(crate) struct Given<'s> {
     pub pod_overrides: Option<&'s api::PodOverrides>,
 }
 
-impl Basics {
+impl CommonSpec {
     /// Validates what CRD rules cannot check.
     pub(crate) fn checked<K: Resource<DynamicType = ()>>(
         names: KindNames,
         meta: &ObjectMeta,
-        given: &Given<'_>,
+        raw: &RawCommonSpec<'_>,
         env: &Env,
-        faults: &mut Faults,
+        faults: &mut ValidationErrors,
     ) -> Self {
         let annotations = meta.annotations.as_ref();
-        let heedless = annotations.and_then(|annotations| annotations.get(IGNORE_BLOCKERS));
+        let ignores_blockers = annotations.and_then(|annotations| annotations.get(IGNORE_BLOCKERS));
         let adopt = annotations.and_then(|annotations| annotations.get(ADOPT_CLAIMS));
         let adopts_claims = adopt.map_or(Ok(false), |value| value.parse::<bool>());
         if adopts_claims.is_err() {
             let field = format!("metadata.annotations.{ADOPT_CLAIMS}");
             faults.add(field, "must be \"true\" or \"false\"");
         }
-        faults.annotations("spec.service.annotations", &given.service.annotations);
-        Basics {
+        faults.annotations("spec.service.annotations", &raw.service.annotations);
+        CommonSpec {
             owner: Owner::checked::<K>(names, meta, faults),
             release: Release {
-                image: given.image.unwrap_or(&env.default_image).to_owned(),
-                version: given.version.map(str::to_owned),
+                image: raw.image.unwrap_or(&env.default_image).to_owned(),
+                version: raw.version.map(str::to_owned),
             },
-            storage: given.storage.map(|storage| {
+            storage: raw.storage.map(|storage| {
                 Checked::new(Storage {
                     size: quantity::canonical(&storage.size),
                     ..storage.clone()
                 })
             }),
-            resources: pods::checked_resources(given.resources, faults),
-            tls: given.tls.cloned(),
-            service: given.service.clone(),
-            monitoring: given.monitoring.clone(),
-            slo: given.slo.clone(),
-            logging: given.logging.clone(),
-            rollout: given.rollout.cloned(),
-            paused: given.paused,
-            pods: pods::checked(given.pods, faults),
-            overrides: Overrides::checked(given.pod_overrides, given.tls.is_some(), names, faults),
-            heedless: heedless.is_some_and(|heedless| heedless == "true"),
+            resources: pods::checked_resources(raw.resources, faults),
+            tls: raw.tls.cloned(),
+            service: raw.service.clone(),
+            monitoring: raw.monitoring.clone(),
+            slo: raw.slo.clone(),
+            logging: raw.logging.clone(),
+            rollout: raw.rollout.cloned(),
+            paused: raw.paused,
+            pods: pods::checked(raw.pods, faults),
+            overrides: Overrides::checked(raw.pod_overrides, raw.tls.is_some(), names, faults),
+            ignores_blockers: ignores_blockers
+                .is_some_and(|ignores_blockers| ignores_blockers == "true"),
             adopts_claims: adopts_claims.unwrap_or(false),
         }
     }
@@ -118,7 +119,7 @@ pub struct Program {
     /// Its ports. The operator itself uses `peer`, `admin` and `health`.
     pub ports: Vec<Port>,
     /// Whether it receives its node's zone, to spread replicas across zones.
-    pub heeds_zones: bool,
+    pub is_zone_aware: bool,
     /// Kind-specific environment variables, in addition to the common ones.
     pub environment: Vec<(&'static str, String)>,
     /// Kind-specific Secrets.
@@ -126,9 +127,9 @@ pub struct Program {
     /// Kind-specific lines of the configuration file.
     pub config: String,
     /// A file that it reloads on change.
-    pub live: Option<LiveFile>,
+    pub live_file: Option<LiveFile>,
     /// How long a start may take, in seconds.
-    pub starts_within: i32,
+    pub startup_timeout_seconds: i32,
     /// Kind-specific problems that members may report.
     pub problems: &'static [Problem],
 }
@@ -139,7 +140,7 @@ pub struct Problem {
     /// The code in the member's status.
     pub code: &'static str,
     /// Whether it makes the resource not Ready. False for problems that clients cause.
-    pub is_grave: bool,
+    pub affects_readiness: bool,
 }
 
 /// A file that a program reloads at run time. Changing it restarts no pod.
@@ -168,7 +169,7 @@ pub struct Secret {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pool {
     /// The spec fields shared by all pools.
-    pub basics: Basics,
+    pub common: CommonSpec,
     /// The pool's name.
     pub name: PoolName,
     /// Its StatefulSet's name, at most 48 characters: 52 leave room for the label that names a revision.
@@ -178,27 +179,27 @@ pub struct Pool {
     /// What they run.
     pub program: Program,
     /// The rollout plan, if spec or status has one.
-    pub(crate) course: Option<Course>,
+    pub(crate) rollout_plan: Option<RolloutPlan>,
 }
 
 impl Deref for Pool {
-    type Target = Basics;
+    type Target = CommonSpec;
 
-    fn deref(&self) -> &Basics {
-        &self.basics
+    fn deref(&self) -> &CommonSpec {
+        &self.common
     }
 }
 
 impl Pool {
     /// A pool of a resource.
-    pub fn new(basics: &Basics, name: PoolName, members: i32, program: Program) -> Self {
+    pub fn new(common: &CommonSpec, name: PoolName, members: i32, program: Program) -> Self {
         Pool {
-            basics: basics.clone(),
+            common: common.clone(),
             name,
-            set: basics.owner.set(name),
+            set: common.owner.set(name),
             members,
             program,
-            course: None,
+            rollout_plan: None,
         }
     }
 
@@ -214,10 +215,10 @@ impl Pool {
     }
 
     /// Takes the pod template from `before`. Size, storage, Service, policies and the live file stay as specified.
-    pub(super) fn running(self, before: Pool, release: Release) -> Self {
-        let own = self.basics;
+    pub(super) fn with_revision_of(self, before: Pool, release: Release) -> Self {
+        let own = self.common;
         Pool {
-            basics: Basics {
+            common: CommonSpec {
                 owner: own.owner,
                 release,
                 storage: own.storage,
@@ -225,12 +226,12 @@ impl Pool {
                 slo: own.slo,
                 rollout: own.rollout,
                 paused: own.paused,
-                heedless: own.heedless,
+                ignores_blockers: own.ignores_blockers,
                 adopts_claims: own.adopts_claims,
-                ..before.basics
+                ..before.common
             },
             program: Program {
-                live: self.program.live,
+                live_file: self.program.live_file,
                 ..before.program
             },
             ..self

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_api::Spread;
 
-use super::step::{Reason, Told};
+use super::step::{Reason, ReasonMessage};
 use super::view::View;
 use crate::Platform;
 use crate::common::pods::has_anti_affinity;
@@ -36,7 +36,7 @@ pub(super) fn defers_anti_affinity(view: &View<'_>) -> bool {
 }
 
 /// Reports the first node that runs several members.
-pub(super) fn violation(view: &View<'_>) -> Option<Told> {
+pub(super) fn violation(view: &View<'_>) -> Option<ReasonMessage> {
     if !is_required(view) {
         return None;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_api::{Formation, Progress};
+use quorate_api::{GroupBootstrap, Progress};
 
 use crate::{Action, AnalysisRun, Event, Refusal, Refused};
 
@@ -54,18 +54,18 @@ reasons! {
 }
 
 /// A reason with its message.
-pub type Told = (Reason, String);
+pub type ReasonMessage = (Reason, String);
 
 /// A refusal with a message that says what it waits for.
-pub type Refusing = (Refusal, String);
+pub type RefusalMessage = (Refusal, String);
 
-pub(crate) fn refuse<T>(refusal: Refusal, words: impl Into<String>) -> Result<T, Refusing> {
-    Err((refusal, words.into()))
+pub(crate) fn refuse<T>(refusal: Refusal, text: impl Into<String>) -> Result<T, RefusalMessage> {
+    Err((refusal, text.into()))
 }
 
 /// A phase's change to a StatefulSet. Unset fields stay unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Change {
+pub struct SetChange {
     /// The replica count.
     pub replicas: Option<i32>,
     /// The rolling update partition.
@@ -76,11 +76,11 @@ pub struct Change {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Step {
     /// What is being done, or waited for: the phases that follow wait too.
-    pub busy: Option<Told>,
+    pub busy: Option<ReasonMessage>,
     /// Whether later phases run although this one is busy.
     pub yields: bool,
     /// By the pool's name.
-    pub sets: BTreeMap<&'static str, Change>,
+    pub sets: BTreeMap<&'static str, SetChange>,
     /// Actions, in execution order.
     pub actions: Vec<Action>,
     /// What was not done and why.
@@ -90,7 +90,7 @@ pub struct Step {
     /// The pool and the ordinal at which the revision that is being rolled out stopped.
     pub stopped: Option<(&'static str, i32)>,
     /// The group's bootstrap state, to write to status.
-    pub group: Option<Formation>,
+    pub group: Option<GroupBootstrap>,
     /// The rollout progress, to write to status.
     pub progress: Option<Progress>,
     /// The AnalysisRun to create.
@@ -116,15 +116,15 @@ impl Step {
     }
 
     /// A busy step with this reason and message.
-    pub fn waits(reason: Reason, words: impl Into<String>) -> Self {
+    pub fn waits(reason: Reason, text: impl Into<String>) -> Self {
         Step {
-            busy: Some((reason, words.into())),
+            busy: Some((reason, text.into())),
             ..Step::default()
         }
     }
 
     /// Actions that do not block later phases.
-    pub fn acts(actions: impl IntoIterator<Item = Action>) -> Self {
+    pub fn with_actions(actions: impl IntoIterator<Item = Action>) -> Self {
         Step {
             actions: actions.into_iter().collect(),
             ..Step::default()
@@ -132,7 +132,7 @@ impl Step {
     }
 
     /// A refusal that does not block later phases.
-    pub fn refused((refusal, message): Refusing) -> Self {
+    pub fn refused((refusal, message): RefusalMessage) -> Self {
         Step {
             refusals: vec![Refused { refusal, message }],
             ..Step::default()
@@ -140,7 +140,7 @@ impl Step {
     }
 
     /// A normal event.
-    pub fn told(reason: Reason, message: impl Into<String>) -> Self {
+    pub fn event(reason: Reason, message: impl Into<String>) -> Self {
         Step {
             events: vec![Event {
                 warning: false,
@@ -154,26 +154,26 @@ impl Step {
     /// The actions and an event if `allowed`, else the refusal. Busy in both cases.
     pub fn attempt(
         reason: Reason,
-        allowed: Result<(), Refusing>,
-        words: impl Into<String>,
+        allowed: Result<(), RefusalMessage>,
+        text: impl Into<String>,
         acts: impl IntoIterator<Item = Action>,
     ) -> Self {
         match allowed {
             Ok(()) => {
-                let words = words.into();
-                Step::acts(acts)
-                    .and(Step::told(reason, words.clone()))
-                    .and(Step::waits(reason, words))
+                let text = text.into();
+                Step::with_actions(acts)
+                    .and(Step::event(reason, text.clone()))
+                    .and(Step::waits(reason, text))
             }
             Err(refused) => {
-                let words = refused.1.clone();
-                Step::refused(refused).and(Step::waits(reason, words))
+                let text = refused.1.clone();
+                Step::refused(refused).and(Step::waits(reason, text))
             }
         }
     }
 
     /// Records rollout progress. It takes effect only once it is observed in status.
-    pub fn notes(progress: Progress) -> Self {
+    pub fn with_progress(progress: Progress) -> Self {
         Step {
             progress: Some(progress),
             ..Step::default()
@@ -258,9 +258,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_busy_phase_ends_the_list_and_says_what_it_is_about() {
+    fn the_first_busy_phase_stops_the_list_and_sets_the_reason() {
         let wanted = Step::first_busy(&[
-            &|_| Step::told(Reason::SCALING, "a").partition("p", 3),
+            &|_| Step::event(Reason::SCALING, "a").partition("p", 3),
             &|before| {
                 assert_eq!(before.events.len(), 1);
                 Step::waits(Reason::JOINING, "b")

@@ -5,8 +5,8 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::census::Member;
-use super::step::{Reason, Told};
+use super::observed_members::Member;
+use super::step::{Reason, ReasonMessage};
 use super::view::View;
 use crate::common::claim_owner::annotation;
 
@@ -26,13 +26,13 @@ const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const WAITS_FOR_VOLUME: &str = "unbound immediate PersistentVolumeClaims";
 
 /// The longest container log line that a message quotes.
-const LONGEST: usize = 500;
+const MAX_LOG_LINE_CHARS: usize = 500;
 
 /// The waiting reason of a container that crashes repeatedly.
 const CRASHED: &str = "CrashLoopBackOff";
 
 /// Waiting reasons that are not failures.
-const ON_ITS_WAY: [&str; 4] = [
+const TRANSIENT_REASONS: [&str; 4] = [
     "ContainerCreating",
     "PodInitializing",
     "Restarting",
@@ -40,7 +40,7 @@ const ON_ITS_WAY: [&str; 4] = [
 ];
 
 /// The first cause that keeps a pod from running: container, claim, scheduling, or denied pod creation.
-pub fn reason(view: &View<'_>) -> Option<Told> {
+pub fn reason(view: &View<'_>) -> Option<ReasonMessage> {
     let mut members = view.members.values();
     let found = members.find_map(|member| {
         let pod = view.pod_name(member.ordinal);
@@ -60,8 +60,8 @@ pub fn reason(view: &View<'_>) -> Option<Told> {
     });
     found.or_else(|| {
         let denial = view.denial?;
-        let words = format!("a pod cannot be created: {denial}");
-        Some((Reason::POD_DENIED, words))
+        let text = format!("a pod cannot be created: {denial}");
+        Some((Reason::POD_DENIED, text))
     })
 }
 
@@ -69,8 +69,8 @@ pub fn reason(view: &View<'_>) -> Option<Told> {
 /// runs between crashes.
 pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let status = member.pod?.status.as_ref()?;
-    let comes_and_goes = member.status.is_none()
-        && view.was_told(&[Reason::POD_NOT_STARTING, Reason::UPGRADE_STOPPED]);
+    let is_flapping = member.status.is_none()
+        && view.was_degraded_by(&[Reason::POD_NOT_STARTING, Reason::UPGRADE_STOPPED]);
     let mut containers = status.container_statuses.iter().flatten();
     containers.find_map(|container| {
         let state = container.state.as_ref()?;
@@ -79,9 +79,9 @@ pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
         let ended = state.terminated.as_ref().or(last);
         let waiting = state.waiting.as_ref();
         let reason = waiting.and_then(|waiting| waiting.reason.as_deref());
-        let reason = match reason.filter(|reason| !ON_ITS_WAY.contains(reason)) {
+        let reason = match reason.filter(|reason| !TRANSIENT_REASONS.contains(reason)) {
             Some(reason) => reason,
-            None if comes_and_goes && ended.is_some() => CRASHED,
+            None if is_flapping && ended.is_some() => CRASHED,
             None => return None,
         };
         let ended = ended.filter(|_| reason == CRASHED);
@@ -93,7 +93,7 @@ pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
             // The last log line is unrelated to an OOM kill.
             Some("OOMKilled") => Some("raise its memory limit"),
             _ => ended
-                .and_then(last_words)
+                .and_then(last_log_line)
                 .or(waiting.and_then(|waiting| waiting.message.as_deref())),
         };
         let message = message.unwrap_or("see its log");
@@ -102,12 +102,12 @@ pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
 }
 
 /// The last line of a container's termination message, which usually gives the cause.
-fn last_words(ended: &ContainerStateTerminated) -> Option<&str> {
+fn last_log_line(ended: &ContainerStateTerminated) -> Option<&str> {
     let mut lines = ended.message.as_deref()?.lines().map(str::trim);
     let last = lines.rfind(|line| !line.is_empty())?;
     let end = last
         .char_indices()
-        .nth(LONGEST)
+        .nth(MAX_LOG_LINE_CHARS)
         .map_or(last.len(), |(at, _)| at);
     last.get(..end)
 }
@@ -134,11 +134,11 @@ fn unschedulable<'a>(view: &View<'_>, member: &Member<'a>) -> Option<&'a str> {
         true => PROVISIONING_TIMEOUT,
         false => SCHEDULING_TIMEOUT,
     };
-    lasts(view, failure.last_transition_time.as_ref(), timeout)
+    has_elapsed(view, failure.last_transition_time.as_ref(), timeout)
         .then(|| failure.message.as_deref().unwrap_or("see its events"))
 }
 
-fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<Told> {
+fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<ReasonMessage> {
     let (claim, pod) = member.claim.zip(member.pod)?;
     let timeout = match (annotation(claim, PROVISIONER), scheduling_failure(member)) {
         (None, Some(failure)) if waits_for_volume(failure) => PROVISIONER_TIMEOUT,
@@ -157,20 +157,20 @@ fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<Told> {
     let since = scheduled.chain(created).flatten().max();
     let is_pending = claim.status.as_ref()?.phase.as_deref() == Some("Pending");
     let name = claim.metadata.name.as_deref();
-    let name = name.filter(|_| is_pending && lasts(view, since, timeout))?;
+    let name = name.filter(|_| is_pending && has_elapsed(view, since, timeout))?;
     let spec = claim.spec.as_ref();
     let class = spec.and_then(|spec| spec.storage_class_name.as_deref());
     let class = class.map_or("no storage class".to_owned(), |class| {
         format!("the storage class {class}")
     });
-    let words = format!(
+    let text = format!(
         "the claim {name} ({class}) is not bound yet. Check its events, and that the class and its provisioner exist"
     );
-    Some((Reason::CLAIM_UNBOUND, words))
+    Some((Reason::CLAIM_UNBOUND, text))
 }
 
 /// Whether `timeout` has passed since a time. An unknown time counts as long ago.
-pub(super) fn lasts(view: &View<'_>, since: Option<&Time>, timeout: Duration) -> bool {
+pub(super) fn has_elapsed(view: &View<'_>, since: Option<&Time>, timeout: Duration) -> bool {
     since.is_none_or(|since| {
         let lasted = view.now.duration_since(since.0);
         !lasted.is_negative() && lasted.unsigned_abs() >= timeout

@@ -11,13 +11,15 @@ use quorate_api::{ConditionType, Status, condition};
 use quorate_wire::CertificateFault;
 
 use super::build;
-use super::census::{Census, Member, is_ready, requested};
-use super::course::Course;
+use super::observed_members::{Member, ObservedMembers, is_ready, requested};
+use super::rollout_plan::RolloutPlan;
 use super::spec::Pool;
 use super::spread;
 use super::step::Reason;
 use crate::planted::planted;
-use crate::{Argo, Budget, Env, Observed, PoolStage, TEMPLATE_DIGEST, Template, template_digest};
+use crate::{
+    Argo, Env, ErrorBudget, Observed, PoolStage, TEMPLATE_DIGEST, Template, template_digest,
+};
 
 /// The desired and the observed state of one pool.
 pub struct View<'a> {
@@ -28,25 +30,25 @@ pub struct View<'a> {
     /// When it was observed.
     pub now: Timestamp,
     /// The resource's stored status.
-    pub old: Option<&'a Status>,
+    pub old_status: Option<&'a Status>,
     /// The operator's writes that the observation does not reflect yet.
-    pub behind: &'a [String],
+    pub unobserved_writes: &'a [String],
     /// Why a missing pod could not be created.
     pub denial: Option<&'a str>,
     /// What is wrong with the Secret that holds the certificates.
-    pub secret: Option<&'a CertificateFault>,
+    pub certificate_fault: Option<&'a CertificateFault>,
     /// The error budget.
-    pub budget: Option<Budget>,
+    pub budget: Option<ErrorBudget>,
     /// Each member's Prometheus metrics text, by pod name.
-    pub shown: &'a BTreeMap<String, String>,
+    pub metrics: &'a BTreeMap<String, String>,
     /// Whether Argo Rollouts is available.
     pub argo: &'a Argo,
     /// The live StatefulSet.
     pub set: Option<&'a StatefulSet>,
     /// The observed members.
-    pub census: Census<'a>,
+    pub observed_members: ObservedMembers<'a>,
     /// The live StatefulSet's template differs from the desired one, which this reconcile applies.
-    pub publishes: bool,
+    pub has_new_template: bool,
 }
 
 /// Whether the StatefulSet controller has observed the latest generation. Until then its status is stale.
@@ -56,10 +58,10 @@ pub(crate) fn is_synced(set: &StatefulSet) -> bool {
 }
 
 impl<'a> Deref for View<'a> {
-    type Target = Census<'a>;
+    type Target = ObservedMembers<'a>;
 
-    fn deref(&self) -> &Census<'a> {
-        &self.census
+    fn deref(&self) -> &ObservedMembers<'a> {
+        &self.observed_members
     }
 }
 
@@ -73,29 +75,29 @@ impl<'a> View<'a> {
         now: Timestamp,
     ) -> Self {
         let set = observed.stateful_sets.get(&pool.set);
-        let uid = pool.basics.owner.uid();
+        let uid = pool.common.owner.uid();
         let mut view = View {
             pool,
             env,
             now,
-            old,
-            behind: &observed.behind,
+            old_status: old,
+            unobserved_writes: &observed.unobserved_writes,
             denial: observed.denials.get(&pool.set).map(String::as_str),
-            secret: observed.secret.as_ref(),
+            certificate_fault: observed.certificate_fault.as_ref(),
             budget: observed.budget,
-            shown: &observed.shown,
+            metrics: &observed.metrics,
             argo: &observed.argo,
             set,
-            census: Census::of(
+            observed_members: ObservedMembers::of(
                 pool.set.clone(),
                 uid,
                 pool.owner.cluster_id(),
                 observed,
                 now,
             ),
-            publishes: false,
+            has_new_template: false,
         };
-        view.publishes = set.is_some_and(|set| !carries(set, &view));
+        view.has_new_template = set.is_some_and(|set| !has_desired_template(set, &view));
         view
     }
 
@@ -105,24 +107,24 @@ impl<'a> View<'a> {
     }
 
     /// The active rollout plan. `None` if no member has ever served: there are no clients to protect and no rollback target.
-    pub(super) fn course(&self) -> Option<&'a Course> {
-        let course = self.pool.course.as_ref();
-        let course = course.filter(|course| course.spec.is_some() && !course.is_rejected)?;
-        let ran = self.old.is_some_and(|old| old.stable.is_some());
-        (ran || self.members.values().any(Member::is_ready)).then_some(course)
+    pub(super) fn rollout_plan(&self) -> Option<&'a RolloutPlan> {
+        let plan = self.pool.rollout_plan.as_ref();
+        let plan = plan.filter(|plan| plan.spec.is_some() && !plan.is_rolled_back)?;
+        let ran = self.old_status.is_some_and(|old| old.stable.is_some());
+        (ran || self.members.values().any(Member::is_ready)).then_some(plan)
     }
 
     /// Whether the specified revision was rolled back.
-    pub fn is_taken_back(&self) -> bool {
-        let course = self.pool.course.as_ref();
-        course.is_some_and(|course| course.is_rejected)
+    pub fn is_rolled_back(&self) -> bool {
+        let plan = self.pool.rollout_plan.as_ref();
+        plan.is_some_and(|plan| plan.is_rolled_back)
     }
 
     /// The time since the rollback.
-    pub fn taken_back_for(&self) -> Option<Duration> {
-        let rollout = self.old.and_then(|old| old.rollout.as_ref());
+    pub fn time_since_rollback(&self) -> Option<Duration> {
+        let rollout = self.old_status.and_then(|old| old.rollout.as_ref());
         let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
-        let since = &progress.filter(|_| self.is_taken_back())?.since;
+        let since = &progress.filter(|_| self.is_rolled_back())?.since;
         Duration::try_from(self.now.duration_since(since.0)).ok()
     }
 
@@ -132,8 +134,11 @@ impl<'a> View<'a> {
     }
 
     /// Whether the template reverts to the revision before the stable one.
-    pub(super) fn returns(&self) -> bool {
-        let mut earlier = self.old.into_iter().flat_map(|old| &old.earlier_templates);
+    pub(super) fn is_reverting(&self) -> bool {
+        let mut earlier = self
+            .old_status
+            .into_iter()
+            .flat_map(|old| &old.earlier_templates);
         earlier.any(|earlier| Some(earlier.as_str()) == self.template())
     }
 
@@ -197,11 +202,11 @@ impl<'a> View<'a> {
 
     /// Whether its controller has seen the latest spec.
     pub fn set_is_synced(&self) -> bool {
-        planted!(TrustsUnseenSpec) || self.set.is_none_or(is_synced)
+        planted!(IgnoresObservedGeneration) || self.set.is_none_or(is_synced)
     }
 
     /// The highest replica count at which no pod mounts the claim of an earlier resource.
-    pub fn room(&self) -> i32 {
+    pub fn max_replicas(&self) -> i32 {
         let mut taken = self.members.values();
         taken
             .find(|member| member.foreign_claim.is_some())
@@ -209,18 +214,18 @@ impl<'a> View<'a> {
     }
 
     /// Whether a member's pod is of the newest revision.
-    pub fn is_at_update(&self, member: &Member<'_>) -> bool {
+    pub fn is_updated(&self, member: &Member<'_>) -> bool {
         member.revision().is_some() && member.revision() == self.update_revision()
     }
 
     /// Whether a member runs a revision that was superseded before it became stable.
-    pub fn is_overtaken(&self, member: &Member<'_>) -> bool {
+    pub fn is_superseded(&self, member: &Member<'_>) -> bool {
         let revision = member.revision();
-        let stable = self.old.and_then(|old| old.stable.as_ref());
+        let stable = self.old_status.and_then(|old| old.stable.as_ref());
         let both = member.image().zip(stable);
         let is_known = revision == self.current_revision()
             && both.is_none_or(|(image, stable)| image == stable.image);
-        revision.is_some() && !is_known && !self.is_at_update(member)
+        revision.is_some() && !is_known && !self.is_updated(member)
     }
 
     /// Whether the current and the update revision differ.
@@ -230,17 +235,17 @@ impl<'a> View<'a> {
 
     /// Whether the members run the stable revision and no rollout is pending.
     pub fn is_settled(&self) -> bool {
-        let stays = self.old.is_some_and(|old| {
-            let is_over = old.rollout.is_none() || self.is_taken_back();
+        let stays = self.old_status.is_some_and(|old| {
+            let is_over = old.rollout.is_none() || self.is_rolled_back();
             is_over && old.stable.as_ref() == Some(&self.pool.release)
         });
-        stays && !self.publishes && !self.is_between_revisions()
+        stays && !self.has_new_template && !self.is_between_revisions()
     }
 
     /// Whether the stored status is `Degraded` for one of these reasons.
-    pub fn was_told(&self, reasons: &[Reason]) -> bool {
+    pub fn was_degraded_by(&self, reasons: &[Reason]) -> bool {
         let degraded = self
-            .old
+            .old_status
             .and_then(|old| condition(&old.conditions, ConditionType::Degraded));
         degraded.is_some_and(|told| {
             told.status == "True" && reasons.iter().any(|reason| told.reason == reason.0)
@@ -249,20 +254,20 @@ impl<'a> View<'a> {
 
     /// The stage that only corrects drift. It keeps at least `min_replicas` pods and applies the desired template. A new template
     /// raises the partition in the same write, because pods could roll between two writes.
-    pub fn base(&self, floor: i32) -> PoolStage {
+    pub fn base_stage(&self, min_replicas: i32) -> PoolStage {
         let replicas = self
             .replicas()
             .unwrap_or_else(|| self.wanted())
-            .min(self.room())
-            .max(floor);
+            .min(self.max_replicas())
+            .max(min_replicas);
         let partition = match self.set {
             // Existing pods may be at any revision, so fence them as for a new template.
-            None if (self.lacks_set() || floor > 0) && !planted!(NoFence) => replicas,
+            None if (self.lacks_set() || min_replicas > 0) && !planted!(NoFence) => replicas,
             None => 0,
-            Some(_) if !self.publishes || planted!(NoFence) => self.partition(),
+            Some(_) if !self.has_new_template || planted!(NoFence) => self.partition(),
             Some(_) => replicas,
         };
-        let stable = self.old.and_then(|old| old.stable.clone());
+        let stable = self.old_status.and_then(|old| old.stable.clone());
         PoolStage {
             replicas,
             partition,
@@ -277,7 +282,7 @@ impl<'a> View<'a> {
 }
 
 /// Whether the live StatefulSet was applied with the desired template.
-fn carries(set: &StatefulSet, view: &View<'_>) -> bool {
+fn has_desired_template(set: &StatefulSet, view: &View<'_>) -> bool {
     let stage = PoolStage {
         defers_anti_affinity: spread::defers_anti_affinity(view),
         ..view.pool.specified()

@@ -8,11 +8,11 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::{ConditionType, condition, quantity};
 
-use super::census::{Member, requested};
-use super::crew::Crew;
-use super::predicates::may_renew;
-use super::step::{Reason, Step, Told};
-use super::stuck::lasts;
+use super::member_set::MemberSet;
+use super::observed_members::{Member, requested};
+use super::predicates::may_recreate_set;
+use super::step::{Reason, ReasonMessage, Step};
+use super::stuck::has_elapsed;
 use super::view::View;
 use crate::Action;
 use crate::planted::planted;
@@ -21,13 +21,13 @@ use crate::planted::planted;
 const EXPANSION_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Whether an operator orphaned the pods and has not recreated the StatefulSet yet. Until it does, no dead pod is replaced.
-pub fn is_without_set(view: &View<'_>) -> bool {
+pub fn has_orphaned_pods(view: &View<'_>) -> bool {
     let mut members = view.members.values();
     view.set.is_none() && members.any(|member| is_owned(view, member))
 }
 
 /// Whether the StatefulSet is terminating. Nothing can be applied to it.
-pub fn set_is_going(view: &View<'_>) -> bool {
+pub fn set_is_terminating(view: &View<'_>) -> bool {
     view.set
         .is_some_and(|set| set.metadata.deletion_timestamp.is_some())
 }
@@ -50,15 +50,22 @@ pub fn grow(view: &View<'_>) -> Step {
             size: wanted.0.clone(),
         };
         let grows = is_bound && is_less(requested(claim), wanted);
-        grows.then(|| Step::attempt(Reason::GROWING, Ok(()), growing(&pod, wanted), [act]))
+        grows.then(|| {
+            Step::attempt(
+                Reason::GROWING,
+                Ok(()),
+                expansion_message(&pod, wanted),
+                [act],
+            )
+        })
     });
     smaller.fold(Step::default(), Step::and)
 }
 
 /// Recreates the StatefulSet with the new size once all volumes have it and nothing else is in progress. The actions in
 /// `before` must be executed and observed first.
-pub fn renew(crew: &dyn Crew<'_>, before: &Step) -> Step {
-    let view = crew.view();
+pub fn recreate_set(member_set: &dyn MemberSet<'_>, before: &Step) -> Step {
+    let view = member_set.view();
     let Some(wanted) = wanted(view) else {
         return Step::default();
     };
@@ -66,35 +73,35 @@ pub fn renew(crew: &dyn Crew<'_>, before: &Step) -> Step {
         is_less(requested(claim), wanted) || is_less(capacity(claim), wanted)
     };
     if let Some((pod, _)) = claims(view).find(is_smaller) {
-        return Step::waits(Reason::GROWING, growing(&pod, wanted));
+        return Step::waits(Reason::GROWING, expansion_message(&pod, wanted));
     }
     let is_outgrown = is_less(view.template_size(), wanted);
     let Some(set) = view.set.filter(|_| is_outgrown) else {
-        return give_back(view);
+        return release_adopted_pods(view);
     };
-    let allowed = may_renew(crew);
+    let allowed = may_recreate_set(member_set);
     if allowed.is_ok() && !before.actions.is_empty() {
         return Step::default();
     }
     let members = view.members.values();
     let unowned = members.filter(|member| !is_owned(view, member));
-    let own = unowned.filter_map(|member| own(member, true));
-    let mut acts: Vec<_> = own.filter(|_| !planted!(OrphansUnowned)).collect();
-    let mut words =
+    let own = unowned.filter_map(|member| set_pod_owner(member, true));
+    let mut actions: Vec<_> = own.filter(|_| !planted!(OrphansUnowned)).collect();
+    let mut text =
         "adding an owner reference to the pods before recreating their StatefulSet".to_owned();
-    if acts.is_empty() {
+    if actions.is_empty() {
         let act = set.metadata.name.clone().zip(set.metadata.uid.clone());
-        acts.extend(act.map(|(name, uid)| Action::OrphanSet { name, uid }));
-        words = format!(
+        actions.extend(act.map(|(name, uid)| Action::OrphanSet { name, uid }));
+        text = format!(
             "recreating the StatefulSet, so that new members get volumes of {}",
             wanted.0
         );
     }
-    Step::attempt(Reason::GROWING, allowed, words, acts)
+    Step::attempt(Reason::GROWING, allowed, text, actions)
 }
 
 /// The first volume whose expansion failed or timed out. Kubernetes keeps retrying, so the failure may clear by itself.
-pub fn expansion_failure(view: &View<'_>) -> Option<Told> {
+pub fn expansion_failure(view: &View<'_>) -> Option<ReasonMessage> {
     let wanted = wanted(view)?;
     claims(view).find_map(|(pod, claim)| {
         let is_expanding = !is_less(requested(claim), wanted) && is_less(capacity(claim), wanted);
@@ -125,7 +132,7 @@ fn expansion_error(view: &View<'_>, pod: &str, claim: &PersistentVolumeClaim) ->
     }
     let minutes = EXPANSION_TIMEOUT.as_secs() / 60;
     if let Some(pending) = find(&["FileSystemResizePending"]) {
-        let is_late = lasts(
+        let is_late = has_elapsed(
             view,
             pending.last_transition_time.as_ref(),
             EXPANSION_TIMEOUT,
@@ -138,12 +145,12 @@ fn expansion_error(view: &View<'_>, pod: &str, claim: &PersistentVolumeClaim) ->
         Some(resizing) => resizing.last_transition_time.as_ref(),
         // No resizer has picked the claim up, so only our own status knows when the wait began.
         None => {
-            let progressing = condition(&view.old?.conditions, ConditionType::Progressing);
+            let progressing = condition(&view.old_status?.conditions, ConditionType::Progressing);
             let growing = progressing.filter(|it| it.reason == Reason::GROWING.0)?;
             Some(&growing.last_transition_time)
         }
     };
-    lasts(view, since, EXPANSION_TIMEOUT).then(|| {
+    has_elapsed(view, since, EXPANSION_TIMEOUT).then(|| {
         format!(
             "no result after {minutes} minutes. Check the claim's events, and that the driver's resizer runs"
         )
@@ -151,31 +158,33 @@ fn expansion_error(view: &View<'_>, pod: &str, claim: &PersistentVolumeClaim) ->
 }
 
 /// Removes the resource's owner reference from pods that the recreated StatefulSet has adopted.
-fn give_back(view: &View<'_>) -> Step {
+fn release_adopted_pods(view: &View<'_>) -> Step {
     let uid = view.set.and_then(|set| set.metadata.uid.as_deref());
     let adopted = view
         .members
         .values()
         .filter(|member| is_owned(view, member) && uid.is_some_and(|uid| is_owned_by(member, uid)));
-    let acts: Vec<_> = adopted.filter_map(|member| own(member, false)).collect();
-    if acts.is_empty() {
+    let actions: Vec<_> = adopted
+        .filter_map(|member| set_pod_owner(member, false))
+        .collect();
+    if actions.is_empty() {
         return Step::default();
     }
-    let words = "removing the temporary owner reference from the pods";
-    Step::attempt(Reason::GROWING, Ok(()), words, acts)
+    let text = "removing the temporary owner reference from the pods";
+    Step::attempt(Reason::GROWING, Ok(()), text, actions)
 }
 
 fn wanted<'a>(view: &View<'a>) -> Option<&'a Quantity> {
     view.pool.storage.as_ref().map(|storage| &storage.size)
 }
 
-fn own(member: &Member<'_>, owned: bool) -> Option<Action> {
+fn set_pod_owner(member: &Member<'_>, owned: bool) -> Option<Action> {
     let metadata = &member.pod?.metadata;
     let (name, uid) = metadata.name.clone().zip(metadata.uid.clone())?;
     Some(Action::OwnPod { name, uid, owned })
 }
 
-fn growing(pod: &str, size: &Quantity) -> String {
+fn expansion_message(pod: &str, size: &Quantity) -> String {
     format!("expanding the volume of {pod} to {}", size.0)
 }
 

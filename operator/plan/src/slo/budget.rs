@@ -2,7 +2,7 @@
 
 use super::objective::{BUDGETS_BURNING, BUDGETS_LEFT};
 use super::rules::Labels;
-use crate::Budget;
+use crate::ErrorBudget;
 
 /// The queries, each for all resources at once.
 pub const BUDGETS: [&str; 2] = [BUDGETS_LEFT, BUDGETS_BURNING];
@@ -15,7 +15,7 @@ pub fn budget(
     name: &str,
     results: &[Vec<(Labels, f64)>],
     is_complete: bool,
-) -> Option<Budget> {
+) -> Option<ErrorBudget> {
     // The name first: it is the most selective label.
     let wanted = [("name", name), ("namespace", namespace), ("kind", kind)];
     let value = |query: usize| {
@@ -27,7 +27,10 @@ pub fn budget(
     };
     let (left, is_firing) = (value(0), value(1).is_some());
     let burns = (is_firing || is_complete).then_some(is_firing);
-    (left.is_some() || burns != Some(false)).then_some(Budget { left, burns })
+    (left.is_some() || burns != Some(false)).then_some(ErrorBudget {
+        remaining: left,
+        is_burning: burns,
+    })
 }
 
 #[cfg(test)]
@@ -45,7 +48,7 @@ mod tests {
             vec![series("burning", 1.0), series("only-paging", 1.0)],
         ];
         let budget = budget(kind, "a", name, &results, is_complete)?;
-        Some((budget.left, budget.burns))
+        Some((budget.remaining, budget.is_burning))
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::series::Series;
 
 /// A class of requests, as members count them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Class {
+pub struct RequestClass {
     /// Its key in `spec.slo.classes`.
     pub name: &'static str,
     /// The counter of all requests.
@@ -21,10 +21,10 @@ pub struct Histogram {
     /// Its series, without `_bucket` and `_count`.
     pub series: Series,
     /// The first bucket's upper bound, in nanoseconds.
-    pub first: u64,
+    pub first_bucket: u64,
 }
 
-impl Class {
+impl RequestClass {
     /// Requests to the clients' HTTP listener.
     pub fn http(name: &'static str, methods: &[&str]) -> Self {
         let of_clients = |metric| {
@@ -37,7 +37,7 @@ impl Class {
             failed: of_clients("quorate_http_requests_total").with("status", &["5xx"]),
             seconds: Histogram {
                 series: of_clients("quorate_http_request_seconds"),
-                first: 250_000,
+                first_bucket: 250_000,
             },
         }
     }
@@ -45,9 +45,9 @@ impl Class {
 
 impl Histogram {
     /// The smallest bucket bound at or above `milliseconds`, in nanoseconds.
-    pub(super) fn step(&self, milliseconds: i64) -> u64 {
+    pub(super) fn bucket_for(&self, milliseconds: i64) -> u64 {
         let wanted = milliseconds.unsigned_abs().saturating_mul(1_000_000);
-        let mut step = self.first.max(1);
+        let mut step = self.first_bucket.max(1);
         while step < wanted {
             step = step.saturating_mul(2);
         }
@@ -60,10 +60,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_step_above_is_meant() {
-        let seconds = Class::http("read", &["GET"]).seconds;
+    fn a_threshold_rounds_up_to_the_next_bucket() {
+        let seconds = RequestClass::http("read", &["GET"]).seconds;
         for (milliseconds, step) in [(1, 1), (100, 128), (128, 128), (129, 256), (1000, 1024)] {
-            assert_eq!(seconds.step(milliseconds), step * 1_000_000);
+            assert_eq!(seconds.bucket_for(milliseconds), step * 1_000_000);
         }
     }
 }

@@ -33,11 +33,11 @@ impl Count {
 
 impl Objective {
     /// This objective's counts in a member's `/metrics` text.
-    pub(crate) fn count(&self, shown: &str) -> Count {
-        let requests = self.requests.sum(shown);
+    pub(crate) fn count(&self, metrics: &str) -> Count {
+        let requests = self.requests.sum(metrics);
         let missed = match &self.failures {
-            Failures::These(failed) => failed.sum(shown),
-            Failures::AllBut(others) => requests.saturating_sub(others.sum(shown)),
+            Failures::Counted(failed) => failed.sum(metrics),
+            Failures::AllBut(others) => requests.saturating_sub(others.sum(metrics)),
         };
         Count { requests, missed }
     }
@@ -45,17 +45,17 @@ impl Objective {
 
 impl super::Slo {
     /// Fake `/metrics` text with `requests` per class, of which `missed` miss every objective.
-    pub fn shown(&self, requests: u64, missed: u64) -> String {
+    pub fn fake_metrics(&self, requests: u64, missed: u64) -> String {
         let lines = self.objectives.iter().flat_map(|objective| {
             let line = |series: &Series, count: u64| {
-                format!("{} {count}\n", series.example(&self.whose, &[]).0)
+                format!("{} {count}\n", series.example(&self.target, &[]).0)
             };
             let all = &objective.requests;
             match &objective.failures {
-                Failures::These(failed) if failed.is_part_of(all) => {
+                Failures::Counted(failed) if failed.is_part_of(all) => {
                     [line(all, requests - missed), line(failed, missed)]
                 }
-                Failures::These(failed) => [line(all, requests), line(failed, missed)],
+                Failures::Counted(failed) => [line(all, requests), line(failed, missed)],
                 Failures::AllBut(others) => [line(all, requests), line(others, requests - missed)],
             }
         });
@@ -65,8 +65,8 @@ impl super::Slo {
 
 impl Series {
     /// The sum of these series in a text of Prometheus' format.
-    pub(crate) fn sum(&self, shown: &str) -> u64 {
-        let mine = shown.lines().filter_map(|line| {
+    pub(crate) fn sum(&self, metrics: &str) -> u64 {
+        let mine = metrics.lines().filter_map(|line| {
             let rest = line.strip_prefix(self.metric())?;
             let (labels, value) = match rest.strip_prefix('{') {
                 Some(rest) => rest.rsplit_once('}')?,
@@ -95,9 +95,9 @@ impl Series {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::slo::Class;
+    use crate::slo::RequestClass;
 
-    const SHOWN: &str = r#"# HELP quorate_http_requests_total Requests.
+    const METRICS: &str = r#"# HELP quorate_http_requests_total Requests.
 # TYPE quorate_http_requests_total counter
 quorate_http_requests_total{listener="client",method="GET",route="/kv/{key}",status="2xx"} 90
 quorate_http_requests_total{listener="client",method="GET",route="/kv/{key}",status="5xx"} 7
@@ -111,18 +111,18 @@ plain 4
 "#;
 
     #[test]
-    fn a_member_shows_what_objectives_are_made_of() {
-        let class = Class::http("read", &["GET", "HEAD"]);
-        assert_eq!(class.all.sum(SHOWN), 97);
-        assert_eq!(class.failed.sum(SHOWN), 7);
+    fn sums_matching_series_in_metrics_text() {
+        let class = RequestClass::http("read", &["GET", "HEAD"]);
+        assert_eq!(class.all.sum(METRICS), 97);
+        assert_eq!(class.failed.sum(METRICS), 7);
         let buckets = class.seconds.series.part("bucket");
-        assert_eq!(buckets.with("le", &["0.128"]).sum(SHOWN), 80);
-        assert_eq!(Series::of("plain").sum(SHOWN), 4);
-        assert_eq!(Series::of("absent").sum(SHOWN), 0);
+        assert_eq!(buckets.with("le", &["0.128"]).sum(METRICS), 80);
+        assert_eq!(Series::of("plain").sum(METRICS), 4);
+        assert_eq!(Series::of("absent").sum(METRICS), 0);
     }
 
     #[test]
-    fn a_process_that_began_anew_counts_from_nothing() {
+    fn handles_a_counter_reset() {
         let count = |requests, missed| Count { requests, missed };
         assert_eq!(count(100, 3).since(count(90, 3)), count(10, 0));
         assert_eq!(count(20, 1).since(count(90, 3)), count(20, 1));

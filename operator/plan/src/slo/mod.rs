@@ -1,54 +1,54 @@
 //! SLOs and monitoring. Recording rules, alerts and their tests are generated from one definition, so they cannot disagree.
 //! A kind supplies its request classes and its own threshold alerts.
 
-mod alarm;
+mod alert_spec;
+mod analysis_query;
 mod budget;
-mod burn;
+mod burn_rate;
 mod class;
 mod counts;
 mod dashboard;
-mod look;
+mod kind_dashboard;
 mod object;
 mod objective;
 mod overview;
-mod plots;
+mod rule_test;
 mod rules;
 mod series;
-mod trial;
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api as api;
 
-pub use alarm::{Alarm, When};
+pub use alert_spec::{AlertSpec, When};
 pub use budget::{BUDGETS, budget};
-pub use class::{Class, Histogram};
+pub use class::{Histogram, RequestClass};
 pub use dashboard::{Dashboard, Panel, Section};
-pub use object::{RuleOptions, RulesAs};
+pub use kind_dashboard::KindPanels;
+pub use object::{RuleOptions, RulesFormat};
 pub use objective::{BUDGETS_BURNING, BUDGETS_LEFT};
 pub use overview::overviews;
-pub use plots::KindPanels;
+pub use rule_test::RuleTestFile;
 pub use rules::{Alert, Labels, RUNBOOKS, Record, Rule, RuleGroup, Rules, Severity};
 pub use series::{REVISION, Series};
-pub use trial::Trials;
 
 use crate::Object;
 use crate::pool::Pool;
-use burn::BURNS;
+pub(crate) use analysis_query::{AnalysisQuery, Bounds};
+use burn_rate::BURN_RATES;
 pub(crate) use counts::Count;
-pub(crate) use look::{Bounds, Look};
 pub(crate) use objective::Objective;
-use series::Whose;
+use series::MetricTarget;
 
 /// A resource's SLOs, alerts and dashboard.
 #[derive(Clone, Debug)]
 pub struct Slo {
-    whose: Whose,
+    target: MetricTarget,
     spec: api::Slo,
-    classes: Vec<Class>,
+    classes: Vec<RequestClass>,
     objectives: Vec<Objective>,
-    alarms: Vec<Alarm>,
+    alert_specs: Vec<AlertSpec>,
     /// Builds the kind's own dashboard panels. A reconcile does not need them.
     panels: fn() -> KindPanels,
     /// The metadata of the object that holds the rules.
@@ -60,37 +60,42 @@ impl Slo {
     /// For a resource with these pools, request classes and kind-specific alerts.
     pub(crate) fn of(
         pools: &[Pool],
-        classes: Vec<Class>,
-        own: Vec<Alarm>,
+        classes: Vec<RequestClass>,
+        own: Vec<AlertSpec>,
         panels: fn() -> KindPanels,
     ) -> Self {
         let [first, ..] = pools else {
             unreachable!("a kind has a pool");
         };
-        let whose = whose(first, pools);
+        let target = target_of(first, pools);
         let members = pools.iter().map(|pool| pool.members).sum();
-        let mut alarms = Alarm::of_all(members, first.tls.is_some());
-        alarms.extend(own);
+        let mut alert_specs = AlertSpec::common(members, first.tls.is_some());
+        alert_specs.extend(own);
         Self {
             objectives: objectives(pools, &classes),
             classes,
             spec: first.slo.clone(),
             metadata: first.meta("-rules"),
             options: RuleOptions::default(),
-            whose,
-            alarms,
+            target,
+            alert_specs,
             panels,
         }
     }
 
     /// For a Deployment that serves no clients, and so has only threshold alerts.
-    pub fn of_deployment(kind: &str, namespace: &str, name: &str, alarms: Vec<Alarm>) -> Self {
+    pub fn of_deployment(
+        kind: &str,
+        namespace: &str,
+        name: &str,
+        alert_specs: Vec<AlertSpec>,
+    ) -> Self {
         Self {
-            whose: Whose::of_deployment(kind, namespace, name),
+            target: MetricTarget::of_deployment(kind, namespace, name),
             spec: api::Slo::default(),
             classes: Vec::new(),
             objectives: Vec::new(),
-            alarms,
+            alert_specs,
             panels: KindPanels::default,
             metadata: ObjectMeta::default(),
             options: RuleOptions::default(),
@@ -105,20 +110,20 @@ impl Slo {
 
     /// The recording and alerting rules.
     pub fn rules(&self) -> Rules {
-        let (soon, late) = (times(Severity::Page), times(Severity::Ticket));
+        let (soon, late) = (windows(Severity::Page), windows(Severity::Ticket));
         let rates = self.objectives.iter();
-        let rates = rates.flat_map(|objective| objective.rates(&self.whose));
+        let rates = rates.flat_map(|objective| objective.rates(&self.target));
         let targets = self.objectives.iter().map(Objective::target);
         let budgets = self.objectives.iter();
         let budgets = budgets.map(|objective| objective.budget(self.spec.window_days));
-        let alarms = self.alarms.iter();
-        let alarms = alarms.map(|alarm| Rule::Alert(alarm.alert(&self.whose)));
+        let alert_specs = self.alert_specs.iter();
+        let alert_specs = alert_specs.map(|alarm| Rule::Alert(alarm.alert(&self.target)));
         let hours = [
             rates.map(Rule::Record).collect(),
             targets.map(Rule::Record).collect(),
             self.ratios(&soon),
             self.alerts(Severity::Page),
-            alarms.collect(),
+            alert_specs.collect(),
         ];
         let days = [
             self.ratios(&(&late - &soon)),
@@ -141,7 +146,7 @@ impl Slo {
     }
 
     /// The rules as a Kubernetes object that the resource owns.
-    pub fn object(&self, form: RulesAs) -> Object {
+    pub fn object(&self, form: RulesFormat) -> Object {
         let mut metadata = self.metadata.clone();
         let labels = metadata.labels.get_or_insert_default();
         labels.extend(self.options.labels.clone());
@@ -149,24 +154,24 @@ impl Slo {
     }
 
     /// promtool tests for the rule file `rules`: each alert fires, stays silent just below its threshold, and resolves.
-    pub fn trials(&self, rules: &str) -> Trials {
-        trial::trials(
+    pub fn rule_tests(&self, rules: &str) -> RuleTestFile {
+        rule_test::rule_tests(
             rules,
-            &self.whose,
+            &self.target,
             &self.spec,
             &self.objectives,
-            &self.alarms,
+            &self.alert_specs,
         )
     }
 
     /// The dashboard of all resources of the kind, with a description of it.
     pub fn dashboard(&self, description: &str) -> Dashboard {
-        plots::dashboard(description, &self.whose, &self.classes, (self.panels)())
+        kind_dashboard::dashboard(description, &self.target, &self.classes, (self.panels)())
     }
 
     fn group(&self, name: &str, interval: &str, rules: Vec<Rule>) -> RuleGroup {
         RuleGroup {
-            name: format!("{}, {name}", self.whose.words()),
+            name: format!("{}, {name}", self.target.display_name()),
             interval: interval.into(),
             rules,
         }
@@ -182,30 +187,30 @@ impl Slo {
 
     fn alerts(&self, severity: Severity) -> Vec<Rule> {
         let alerts = self.objectives.iter();
-        let alerts = alerts.flat_map(|objective| objective.alerts(&self.spec, &self.whose));
+        let alerts = alerts.flat_map(|objective| objective.alerts(&self.spec, &self.target));
         let alerts = alerts.filter(move |(burn, _)| burn.severity == severity);
         alerts.map(|(_, alert)| Rule::Alert(alert)).collect()
     }
 }
 
 /// The metric target that covers all pools.
-fn whose(first: &Pool, pools: &[Pool]) -> Whose {
-    Whose::of(&first.owner, pools.iter().map(|pool| pool.set.as_str()))
+fn target_of(first: &Pool, pools: &[Pool]) -> MetricTarget {
+    MetricTarget::of(&first.owner, pools.iter().map(|pool| pool.set.as_str()))
 }
 
 /// The objectives of every request class.
-pub(crate) fn objectives(pools: &[Pool], classes: &[Class]) -> Vec<Objective> {
+pub(crate) fn objectives(pools: &[Pool], classes: &[RequestClass]) -> Vec<Objective> {
     let Some(first) = pools.first() else {
         return Vec::new();
     };
-    let whose = whose(first, pools);
+    let target = target_of(first, pools);
     let classes = classes.iter();
-    let objectives = classes.flat_map(|class| Objective::of(class, &first.slo, &whose));
+    let objectives = classes.flat_map(|class| Objective::of(class, &first.slo, &target));
     objectives.collect()
 }
 
 /// The windows, in seconds, of the alerts with this severity.
-fn times(severity: Severity) -> BTreeSet<u32> {
-    let burns = BURNS.iter().filter(|burn| burn.severity == severity);
+fn windows(severity: Severity) -> BTreeSet<u32> {
+    let burns = BURN_RATES.iter().filter(|burn| burn.severity == severity);
     burns.flat_map(|burn| [burn.short, burn.long]).collect()
 }

@@ -12,7 +12,7 @@ const FILE: &str = "rules.yaml";
 
 /// The type of object that holds the rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RulesAs {
+pub enum RulesFormat {
     /// For the Prometheus operator.
     PrometheusRule,
     /// A rule file to mount into Prometheus.
@@ -54,13 +54,13 @@ impl RuleOptions {
 
 impl Rules {
     /// The object that holds them.
-    pub(super) fn object(&self, metadata: ObjectMeta, form: RulesAs) -> Object {
+    pub(super) fn object(&self, metadata: ObjectMeta, form: RulesFormat) -> Object {
         match form {
-            RulesAs::PrometheusRule => {
+            RulesFormat::PrometheusRule => {
                 let spec = serde_json::to_value(self).unwrap_or_default();
                 Object::PrometheusRule(PrometheusRule::new(metadata, spec))
             }
-            RulesAs::ConfigMap => {
+            RulesFormat::ConfigMap => {
                 // Line folding would depend on the length of names.
                 let whole = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
                 let file = serde_saphyr::to_string_with_options(self, whole).unwrap_or_default();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_what_the_object_says() {
+    fn the_config_map_and_the_prometheus_rule_have_the_same_rules() {
         let long = format!("sum({}) > 0", "a + ".repeat(100));
         let record = Record {
             record: "a:b".into(),
@@ -116,9 +116,9 @@ mod tests {
         };
         let object =
             |form| serde_json::to_value(rules.object(ObjectMeta::default(), form)).unwrap();
-        let spec = object(RulesAs::PrometheusRule)["spec"].take();
+        let spec = object(RulesFormat::PrometheusRule)["spec"].take();
         assert_eq!(spec["groups"][0]["rules"][0]["expr"], json!(long));
-        let file = object(RulesAs::ConfigMap)["data"][FILE].take();
+        let file = object(RulesFormat::ConfigMap)["data"][FILE].take();
         let file = file.as_str().unwrap();
         assert_eq!(serde_saphyr::from_str::<Value>(file).unwrap(), spec);
         assert!(file.contains(&long), "no line is broken: {file}");

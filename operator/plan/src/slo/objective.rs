@@ -2,10 +2,10 @@
 
 use quorate_api as api;
 
-use super::burn::{BURNS, Burn, SHORTEST, decimal, span};
-use super::class::Class;
+use super::burn_rate::{BURN_RATES, BurnRate, SHORTEST_WINDOW, decimal, prom_duration};
+use super::class::RequestClass;
 use super::rules::{Alert, Labels, Record, annotations};
-use super::series::{Series, Whose, written};
+use super::series::{MetricTarget, Series, format_series};
 
 pub(super) const REQUESTS: &str = "quorate:requests:rate5m";
 pub(super) const FAILURES: &str = "quorate:failures:rate5m";
@@ -24,7 +24,7 @@ pub(crate) struct Objective {
     /// The labels of its recorded series.
     pub(super) labels: Labels,
     /// How many of 100,000 requests may fail.
-    pub may_fail: u32,
+    pub allowed_failures: u32,
     /// The name of its alerts.
     pub(super) alert: &'static str,
     /// Describes a miss, for messages.
@@ -37,19 +37,19 @@ pub(crate) struct Objective {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Failures {
     /// A counter of the failures.
-    These(Series),
+    Counted(Series),
     /// A counter of the successes. All other requests are failures.
     AllBut(Series),
 }
 
 impl Objective {
     /// Both objectives of a class.
-    pub(super) fn of(class: &Class, slo: &api::Slo, whose: &Whose) -> [Self; 2] {
+    pub(super) fn of(class: &RequestClass, slo: &api::Slo, whose: &MetricTarget) -> [Self; 2] {
         let own = slo.classes.get(class.name);
         let availability = own.and_then(|own| own.availability.as_ref());
         let latency = own.and_then(|own| own.latency.as_ref());
         let within = own.and_then(|own| own.within_ms).unwrap_or(slo.within_ms);
-        let step = decimal(class.seconds.step(within), 9);
+        let step = decimal(class.seconds.bucket_for(within), 9);
         let labels = |objective: &str| {
             let mut labels = whose.labels();
             labels.insert("class".into(), class.name.into());
@@ -60,15 +60,15 @@ impl Objective {
         [
             Self {
                 labels: labels("availability"),
-                may_fail: availability.unwrap_or(&slo.availability).rest(),
+                allowed_failures: availability.unwrap_or(&slo.availability).error_budget(),
                 alert: "QuorateRequestsFail",
                 fault: format!("too many {} requests fail", class.name),
                 requests: class.all.clone(),
-                failures: Failures::These(class.failed.clone()),
+                failures: Failures::Counted(class.failed.clone()),
             },
             Self {
                 labels: labels("latency"),
-                may_fail: latency.unwrap_or(&slo.latency).rest(),
+                allowed_failures: latency.unwrap_or(&slo.latency).error_budget(),
                 alert: "QuorateRequestsSlow",
                 fault: format!("too many {} requests take more than {step} s", class.name),
                 requests: class.seconds.series.part("count"),
@@ -78,13 +78,13 @@ impl Objective {
     }
 
     /// Whether it covers all requests of its class. A latency objective covers only timed ones.
-    pub(crate) fn is_of_all(&self) -> bool {
-        matches!(self.failures, Failures::These(_))
+    pub(crate) fn covers_all_requests(&self) -> bool {
+        matches!(self.failures, Failures::Counted(_))
     }
 
     /// The request and failure rates, summed over members. All other rules build on these.
-    pub(super) fn rates(&self, whose: &Whose) -> [Record; 2] {
-        let rate = format!("[{}]", span(SHORTEST));
+    pub(super) fn rates(&self, whose: &MetricTarget) -> [Record; 2] {
+        let rate = format!("[{}]", prom_duration(SHORTEST_WINDOW));
         let all = self.requests.selector(whose);
         let record = |record: &str, expr| Record {
             record: record.into(),
@@ -103,11 +103,11 @@ impl Objective {
 
     /// The error ratio over a window. It is a ratio of sums, so that quiet hours weigh little.
     pub(super) fn ratio(&self, seconds: u32) -> Record {
-        let (requests, failures) = (self.own(REQUESTS), self.own(FAILURES));
-        let expr = if seconds == SHORTEST {
+        let (requests, failures) = (self.recorded(REQUESTS), self.recorded(FAILURES));
+        let expr = if seconds == SHORTEST_WINDOW {
             format!("{failures} / ({requests} > 0)")
         } else {
-            over(&requests, &failures, &span(seconds))
+            over(&requests, &failures, &prom_duration(seconds))
         };
         Record {
             record: ratio(seconds),
@@ -118,7 +118,7 @@ impl Objective {
 
     /// The objective's target as a constant series. Dashboards compute burn rates from it.
     pub(super) fn target(&self) -> Record {
-        let target = 100_000_u64.saturating_sub(self.may_fail.into());
+        let target = 100_000_u64.saturating_sub(self.allowed_failures.into());
         Record {
             record: TARGET.into(),
             expr: format!("vector({})", decimal(target, 5)),
@@ -128,9 +128,9 @@ impl Objective {
 
     /// The remaining error budget: 1 at first, negative when overspent.
     pub(super) fn budget(&self, days: i64) -> Record {
-        let (requests, failures) = (self.own(REQUESTS), self.own(FAILURES));
+        let (requests, failures) = (self.recorded(REQUESTS), self.recorded(FAILURES));
         let failed = over(&requests, &failures, &format!("{days}d"));
-        let may_fail = decimal(self.may_fail.into(), 5);
+        let may_fail = decimal(self.allowed_failures.into(), 5);
         Record {
             record: BUDGET.into(),
             expr: format!("1 - ({failed} or 0 * {requests}) / {may_fail}"),
@@ -139,19 +139,26 @@ impl Objective {
     }
 
     /// The alert for one burn rate.
-    pub(super) fn alert(&self, burn: Burn, slo: &api::Slo, whose: &Whose) -> Alert {
-        let share = burn.share(self.may_fail);
-        let above = |seconds| format!("{} > {share}", self.own(&ratio(seconds)));
-        let failed = self.failed("increase", &format!("[{}]", span(burn.long)), whose);
+    pub(super) fn alert(&self, burn: BurnRate, slo: &api::Slo, whose: &MetricTarget) -> Alert {
+        let share = burn.error_ratio(self.allowed_failures);
+        let above = |seconds| format!("{} > {share}", self.recorded(&ratio(seconds)));
+        let failed = self.failed(
+            "increase",
+            &format!("[{}]", prom_duration(burn.long)),
+            whose,
+        );
         let (days, least) = (slo.window_days, slo.min_failures);
         let summary = format!(
             "{}: {}. At this rate, the {days}-day error budget lasts at most {}",
-            whose.words(),
+            whose.display_name(),
             self.fault,
-            burn.lasts(days)
+            burn.time_to_exhaustion(days)
         );
         let mut labels = self.labels.clone();
-        labels.extend([burn.severity.label(), ("window".into(), span(burn.long))]);
+        labels.extend([
+            burn.severity.label(),
+            ("window".into(), prom_duration(burn.long)),
+        ]);
         Alert {
             alert: self.alert,
             expr: format!(
@@ -166,20 +173,20 @@ impl Objective {
     }
 
     /// Its alerts, fastest burn rate first.
-    pub(super) fn alerts(&self, slo: &api::Slo, whose: &Whose) -> [(Burn, Alert); 4] {
-        BURNS.map(|burn| (burn, self.alert(burn, slo, whose)))
+    pub(super) fn alerts(&self, slo: &api::Slo, whose: &MetricTarget) -> [(BurnRate, Alert); 4] {
+        BURN_RATES.map(|burn| (burn, self.alert(burn, slo, whose)))
     }
 
     /// The selector of one of its recorded series.
-    pub(super) fn own(&self, metric: &str) -> String {
-        written(metric, &self.labels)
+    pub(super) fn recorded(&self, metric: &str) -> String {
+        format_series(metric, &self.labels)
     }
 
     /// A query that applies `function` to the failures. `range` is the suffix of the selector, such as `[5m]`.
-    pub(super) fn failed(&self, function: &str, range: &str, whose: &Whose) -> String {
+    pub(super) fn failed(&self, function: &str, range: &str, whose: &MetricTarget) -> String {
         let sum = |series: &Series| format!("sum({function}({}{range}))", series.selector(whose));
         match &self.failures {
-            Failures::These(failed) => sum(failed),
+            Failures::Counted(failed) => sum(failed),
             Failures::AllBut(others) => format!("{} - {}", sum(&self.requests), sum(others)),
         }
     }
@@ -187,7 +194,7 @@ impl Objective {
 
 /// The name of the recorded error ratio for a window.
 pub(super) fn ratio(seconds: u32) -> String {
-    format!("quorate:failures:ratio{}", span(seconds))
+    format!("quorate:failures:ratio{}", prom_duration(seconds))
 }
 
 fn over(requests: &str, failures: &str, time: &str) -> String {

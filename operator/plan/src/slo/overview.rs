@@ -1,9 +1,9 @@
 //! Fleet dashboards: the worst resources and the worst objectives across all kinds.
 
-use super::burn::{BURNS, span};
+use super::burn_rate::{BURN_RATES, prom_duration};
 use super::dashboard::{Dashboard, Panel, Section};
+use super::kind_dashboard::SLO_ALERTS;
 use super::objective::{BUDGET, BUDGETS_LEFT, FAILURES, REQUESTS, TARGET, ratio};
-use super::plots::SLO_ALERTS;
 
 /// Series per chart. More are unreadable.
 const MAX_SERIES: u32 = 20;
@@ -104,8 +104,8 @@ fn objectives() -> Vec<Section> {
     )
     .query(format!("bottomk({MAX_SERIES}, {BUDGET})"), each)
     .alerts(&SLO_ALERTS);
-    let burn_rates = BURNS.map(|burn| {
-        let title = format!("Burn rate ({})", span(burn.long));
+    let burn_rates = BURN_RATES.map(|burn| {
+        let title = format!("Burn rate ({})", prom_duration(burn.long));
         let worst = format!("topk({MAX_SERIES}, {} / (1 - {TARGET}))", ratio(burn.long));
         let threshold = format!("vector({})", f64::from(burn.tenths) / 10.0);
         Panel::chart(

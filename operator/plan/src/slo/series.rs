@@ -40,19 +40,19 @@ impl Series {
     }
 
     /// The selector, restricted to the target's pods.
-    pub(super) fn selector(&self, whose: &Whose) -> String {
-        let mut selector = format!("{}{{{}", self.metric, whose.matchers());
+    pub(super) fn selector(&self, target: &MetricTarget) -> String {
+        let mut selector = format!("{}{{{}", self.metric, target.matchers());
         for (label, values) in &self.labels {
             let sign = if values.len() == 1 { "=" } else { "=~" };
             selector += &format!(",{label}{sign}\"{}\"", values.join("|"));
         }
-        selector + &whose.only + "}"
+        selector + &target.extra_matchers + "}"
     }
 
     /// An example of a selected series, and its labels except `namespace`. The labels in `more` get arbitrary values.
-    pub(super) fn example(&self, whose: &Whose, more: &[&str]) -> (String, Labels) {
+    pub(super) fn example(&self, target: &MetricTarget, more: &[&str]) -> (String, Labels) {
         let any = more.iter().chain(&["pod"]);
-        let pod = whose.pod();
+        let pod = target.pod();
         let any = any.map(|label| (*label, &pod));
         let own = self.labels.iter();
         let own = own.filter_map(|(label, values)| Some((*label, values.first()?)));
@@ -61,8 +61,8 @@ impl Series {
             .map(|(label, value)| (label.to_owned(), value.clone()))
             .collect();
         let mut all = labels.clone();
-        all.insert("namespace".into(), whose.namespace.clone());
-        (written(&self.metric, &all), labels)
+        all.insert("namespace".into(), target.namespace.clone());
+        (format_series(&self.metric, &all), labels)
     }
 
     /// The metric name.
@@ -83,21 +83,21 @@ impl Series {
 
 /// The pods whose metrics are selected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Whose {
+pub(super) struct MetricTarget {
     kind: String,
     namespace: String,
     name: String,
     /// The suffixes of its StatefulSets' names.
-    ends: Vec<String>,
+    set_suffixes: Vec<String>,
     /// The regex for the rest of a pod name.
-    each: &'static str,
+    pod_pattern: &'static str,
     /// A suffix that matches that regex.
-    one: &'static str,
+    example_suffix: &'static str,
     /// Further label matchers, starting with a comma.
-    only: String,
+    extra_matchers: String,
 }
 
-impl Whose {
+impl MetricTarget {
     /// The pods of a resource's StatefulSets.
     pub fn of<'s>(owner: &Owner, sets: impl Iterator<Item = &'s str>) -> Self {
         let name = owner.name();
@@ -106,10 +106,10 @@ impl Whose {
             kind: owner.kind().into(),
             namespace: owner.namespace().into(),
             name: name.into(),
-            ends: sets.map(end).collect(),
-            each: "-[0-9]+",
-            one: "-0",
-            only: String::new(),
+            set_suffixes: sets.map(end).collect(),
+            pod_pattern: "-[0-9]+",
+            example_suffix: "-0",
+            extra_matchers: String::new(),
         }
     }
 
@@ -119,15 +119,15 @@ impl Whose {
             kind: kind.into(),
             namespace: namespace.into(),
             name: name.into(),
-            ends: vec![String::new()],
-            each: "-.+",
-            one: "-7d9f-x2x4z",
-            only: String::new(),
+            set_suffixes: vec![String::new()],
+            pod_pattern: "-.+",
+            example_suffix: "-7d9f-x2x4z",
+            extra_matchers: String::new(),
         }
     }
 
     /// The pods of the resource that a dashboard's variables select.
-    pub fn chosen(&self) -> Self {
+    pub fn with_dashboard_variables(&self) -> Self {
         Self {
             namespace: "$namespace".into(),
             name: "$name".into(),
@@ -136,10 +136,10 @@ impl Whose {
     }
 
     /// Restricts to pods with one of these revisions (`=~`), or with none of them (`!~`).
-    pub fn at(&self, sign: &str, revisions: &[&str]) -> Self {
+    pub fn with_revisions(&self, sign: &str, revisions: &[&str]) -> Self {
         let only = format!(",{REVISION}{sign}\"{}\"", revisions.join("|"));
         Self {
-            only,
+            extra_matchers: only,
             ..self.clone()
         }
     }
@@ -151,8 +151,8 @@ impl Whose {
 
     /// The regex for its pod names.
     fn pods(&self) -> String {
-        let (name, each) = (&self.name, self.each);
-        match self.ends.as_slice() {
+        let (name, each) = (&self.name, self.pod_pattern);
+        match self.set_suffixes.as_slice() {
             [end] => format!("{name}{end}{each}"),
             ends => format!("{name}({}){each}", ends.join("|")),
         }
@@ -160,8 +160,8 @@ impl Whose {
 
     /// An example pod name.
     fn pod(&self) -> String {
-        let end = self.ends.first().map_or("", String::as_str);
-        format!("{}{end}{}", self.name, self.one)
+        let end = self.set_suffixes.first().map_or("", String::as_str);
+        format!("{}{end}{}", self.name, self.example_suffix)
     }
 
     /// Its kind.
@@ -181,13 +181,13 @@ impl Whose {
     }
 
     /// Its name in messages, such as `RaftCluster default/demo`.
-    pub fn words(&self) -> String {
+    pub fn display_name(&self) -> String {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
     }
 }
 
 /// Formats a series as `metric{label="value"}`.
-pub(super) fn written(metric: &str, labels: &Labels) -> String {
+pub(super) fn format_series(metric: &str, labels: &Labels) -> String {
     let labels = labels.iter();
     let labels: Vec<_> = labels
         .map(|(label, value)| format!("{label}=\"{value}\""))

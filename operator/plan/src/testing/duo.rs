@@ -6,22 +6,24 @@ use kube::core::Resource;
 use kube::{CustomResource, KubeSchema};
 use quorate_api::rules::{IMAGE, NAME, Rule, VERSION};
 use quorate_api::{
-    Formation, Logging, Monitoring, Pods, Resources, RolloutSpec, Service, Slo, Status, Storage,
+    GroupBootstrap, Logging, Monitoring, Pods, Resources, RolloutSpec, Service, Slo, Status,
+    Storage,
 };
 use quorate_wire::GroupRequest;
 use serde::{Deserialize, Serialize};
 
-use super::{Example, Size, defaults};
-use crate::common::check::Faults;
+use super::{Example, PoolSize, defaults};
+use crate::common::check::ValidationErrors;
 use crate::common::rules::Rules;
 use crate::pool::{
-    self, Audience, Basics, Crew, Given, Independent, KindNames, Pool, PoolName, Port, Program,
-    Step, View, before_all, before_scaling, before_upgrades, claims, rollout, volumes,
+    self, Audience, CommonSpec, Independent, KindNames, MemberSet, Pool, PoolName, Port, Program,
+    RawCommonSpec, Step, View, before_all, before_scaling, before_upgrades, claims, rollout,
+    volumes,
 };
-use crate::slo::{Alarm, Class, KindPanels};
+use crate::slo::{AlertSpec, KindPanels, RequestClass};
 use crate::{
-    Census, Decision, Desired, Env, Group, GroupSpec, Invalid, Kind, KindStatus, Observed, Refusal,
-    Voters,
+    Decision, Desired, Env, Group, GroupSpec, Invalid, Kind, KindStatus, Observed, ObservedMembers,
+    Refusal, Voters,
 };
 
 /// The CEL rule for `controllers`. Two tolerate no more failures than one.
@@ -97,7 +99,7 @@ pub struct DuoStatus {
     pub common: Status,
     /// The controllers' group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<Formation>,
+    pub group: Option<GroupBootstrap>,
 }
 
 impl KindStatus for DuoStatus {
@@ -105,7 +107,7 @@ impl KindStatus for DuoStatus {
         &mut self.common
     }
 
-    fn unlearn(&mut self) {}
+    fn clear_observed(&mut self) {}
 }
 
 const CONTROLLER: PoolName = PoolName {
@@ -121,8 +123,8 @@ const WORKER: PoolName = PoolName {
 const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(3),
-    salvage: "its folder can be copied",
-    beside: None,
+    salvage_hint: "its folder can be copied",
+    other_data: None,
 };
 
 const PORTS: [Port; 4] = [
@@ -137,16 +139,16 @@ static RULES: Rules<Duo> = Rules::new(&["/spec/storage/size"]);
 /// This kind's test fixture.
 const EXAMPLE: Example = Example {
     pools: &[
-        Size {
+        PoolSize {
             field: "controllers",
             members: &[1, 3, 5],
         },
-        Size {
+        PoolSize {
             field: "workers",
             members: &[1, 2, 3, 4],
         },
     ],
-    beside: "{}",
+    extra_spec: "{}",
     voters: Some(GROUP.voters),
     limits: &[],
     defaults: defaults::<DuoSpec>,
@@ -161,7 +163,7 @@ const EXAMPLE: Example = Example {
 /// A Duo whose every field was checked.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidDuo {
-    basics: Basics,
+    common: CommonSpec,
     controllers: i32,
     workers: i32,
 }
@@ -188,8 +190,8 @@ impl Kind for Duos {
 
     fn validate(resource: &Duo, env: &Env) -> Result<ValidDuo, Vec<Invalid>> {
         let spec = &resource.spec;
-        let mut faults = Faults::from(RULES.faults(resource));
-        let given = Given {
+        let mut faults = ValidationErrors::from(RULES.validate(resource));
+        let raw = RawCommonSpec {
             image: spec.image.as_deref(),
             version: spec.version.as_deref(),
             storage: Some(&spec.storage),
@@ -205,15 +207,21 @@ impl Kind for Duos {
             pod_overrides: None,
         };
         let valid = ValidDuo {
-            basics: Basics::checked::<Duo>(Self::NAMES, resource.meta(), &given, env, &mut faults),
+            common: CommonSpec::checked::<Duo>(
+                Self::NAMES,
+                resource.meta(),
+                &raw,
+                env,
+                &mut faults,
+            ),
             controllers: spec.controllers,
             workers: spec.workers,
         };
-        faults.unless_any(valid)
+        faults.into_result(valid)
     }
 
-    fn unchangeable(old: &Duo, new: &Duo) -> Result<(), Vec<Invalid>> {
-        Faults::from(RULES.faults_of_change(old, new)).unless_any(())
+    fn validate_update(old: &Duo, new: &Duo) -> Result<(), Vec<Invalid>> {
+        ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
     }
 
     fn pools(valid: &ValidDuo) -> Vec<Pool> {
@@ -221,15 +229,15 @@ impl Kind for Duos {
             let program = Program {
                 binary: Self::BINARY,
                 ports: PORTS.to_vec(),
-                heeds_zones: false,
+                is_zone_aware: false,
                 environment: vec![("QUORATE_ROLE", name.name.to_owned())],
                 secrets: Vec::new(),
                 config: String::new(),
-                live: None,
-                starts_within: 60,
+                live_file: None,
+                startup_timeout_seconds: 60,
                 problems: &[],
             };
-            Pool::new(&valid.basics, name, members, program)
+            Pool::new(&valid.common, name, members, program)
         };
         vec![
             pool(CONTROLLER, valid.controllers),
@@ -241,15 +249,15 @@ impl Kind for Duos {
         Some(GROUP.voters)
     }
 
-    fn classes() -> Vec<Class> {
-        vec![Class::http("request", &["GET"])]
+    fn classes() -> Vec<RequestClass> {
+        vec![RequestClass::http("request", &["GET"])]
     }
 
     fn panels() -> KindPanels {
         KindPanels::default()
     }
 
-    fn alarms(_: &Self::Valid) -> Vec<Alarm> {
+    fn alerts(_: &Self::Valid) -> Vec<AlertSpec> {
         Vec::new()
     }
 
@@ -262,63 +270,66 @@ impl Kind for Duos {
         let view = |pool| View::of(pool, env, old.map(|old| &old.common), observed, now);
         let record = old.and_then(|old| old.group.clone());
         let group = Group::of(view(controllers), GROUP, record);
-        let workers = Independent::new(view(workers), None).provided(is_led(&group));
+        let workers = Independent::new(view(workers), None).with_precondition(is_led(&group));
         let deleting = resource.metadata.deletion_timestamp.is_some();
-        let round = pool::round(&[&group, &workers], deleting, || phases(&group, &workers));
+        let round = pool::run_phases(&[&group, &workers], deleting, || phases(&group, &workers));
 
         let group = group.after(&round.step);
-        let crews: &[&dyn Crew<'_>] = &[&group, &workers];
+        let member_sets: &[&dyn MemberSet<'_>] = &[&group, &workers];
         let mut status = old.cloned().unwrap_or_default();
         status.group = group.record().cloned();
-        let pools = crews.iter().map(|crew| &crew.view().census);
-        Self::report(resource, &pools.collect::<Vec<_>>(), &mut status);
+        let pools = member_sets
+            .iter()
+            .map(|member_set| &member_set.view().observed_members);
+        Self::report_status(resource, &pools.collect::<Vec<_>>(), &mut status);
         let generation = resource.metadata.generation;
-        let news = pool::tell(crews, &round.step, generation, &mut status.common);
-        pool::conclude(crews, round, status, news)
+        let degraded_event =
+            pool::update_status(member_sets, &round.step, generation, &mut status.common);
+        pool::conclude(member_sets, round, status, degraded_event)
     }
 
-    fn report(_: &Duo, pools: &[&Census<'_>], status: &mut DuoStatus) {
-        pool::report(pools, "http", &mut status.common);
+    fn report_status(_: &Duo, pools: &[&ObservedMembers<'_>], status: &mut DuoStatus) {
+        pool::report_status(pools, "http", &mut status.common);
     }
 
-    fn try_next(_: &Duo, endpoint: &str) -> Vec<String> {
+    fn example_commands(_: &Duo, endpoint: &str) -> Vec<String> {
         vec![format!("curl {endpoint}/")]
     }
 
-    fn certificates(_: &Duo) -> Option<&str> {
+    fn tls_secret_name(_: &Duo) -> Option<&str> {
         None
     }
 }
 
 fn is_led(group: &Group<'_>) -> Result<(), (Refusal, String)> {
-    let lead = group.lead().map(drop);
+    let lead = group.leader_view().map(drop);
     lead.ok_or_else(|| {
-        let words = "the controllers have no leader, so no worker may be disrupted";
-        (Refusal::NoLeader, words.to_owned())
+        let message = "the controllers have no leader, so no worker may be disrupted";
+        (Refusal::NoLeader, message.to_owned())
     })
 }
 
 /// Each phase handles the controllers before the workers.
 fn phases(group: &Group<'_>, workers: &Independent<'_>) -> Step {
-    let crews: &[&dyn Crew<'_>] = &[group, workers];
+    let member_sets: &[&dyn MemberSet<'_>] = &[group, workers];
     group.form().and_unless_busy(|| {
         let progress = Step::first_busy(&[
             &|_| group.mark().and(workers.mark()),
-            &|_| before_upgrades(crews, workers.form()),
-            &|_| before_all(crews, group.repair().and(workers.repair())),
-            &|_| before_upgrades(crews, group.join()),
-            &|_| before_upgrades(crews, group.scale_before_upgrading()),
-            &|_| before_scaling(crews, pool::pace(crews)),
+            &|_| before_upgrades(member_sets, workers.form()),
+            &|_| before_all(member_sets, group.repair().and(workers.repair())),
+            &|_| before_upgrades(member_sets, group.join()),
+            &|_| before_upgrades(member_sets, group.scale_before_upgrading()),
+            &|_| before_scaling(member_sets, pool::advance_canary(member_sets)),
             &|_| {
-                let upgrade = before_scaling(crews, rollout::roll(group));
-                upgrade.and_while_busy(|| rollout::take_back(workers.view()))
+                let upgrade = before_scaling(member_sets, rollout::roll(group));
+                upgrade.and_while_busy(|| rollout::revoke_restart(workers.view()))
             },
-            &|_| before_scaling(crews, rollout::roll(workers)),
+            &|_| before_scaling(member_sets, rollout::roll(workers)),
             &|_| group.scale(),
             &|_| workers.scale(),
             &|_| claims::release(group).and(claims::release(workers)),
-            &|before| volumes::renew(group, before),
-            &|before| volumes::renew(workers, before),
+            &|before| volumes::recreate_set(group, before),
+            &|before| volumes::recreate_set(workers, before),
         ]);
         let growth = volumes::grow(group.view()).and(volumes::grow(workers.view()));
         progress.and(growth)

@@ -9,7 +9,7 @@ use crate::Voters;
 
 /// One pool of an example.
 #[derive(Clone, Copy, Debug)]
-pub struct Size {
+pub struct PoolSize {
     /// The field of the spec that says how many members it has.
     pub field: &'static str,
     /// Valid sizes in ascending order.
@@ -20,9 +20,9 @@ pub struct Size {
 #[derive(Clone, Copy, Debug)]
 pub struct Example {
     /// Its pools, in the order of its `POOLS`.
-    pub pools: &'static [Size],
+    pub pools: &'static [PoolSize],
     /// Further spec fields, as JSON, that make every size valid.
-    pub beside: &'static str,
+    pub extra_spec: &'static str,
     /// Which members of the first pool vote. `None` if they form no Raft group.
     pub voters: Option<Voters>,
     /// The spec's numeric limits.
@@ -42,7 +42,7 @@ impl Example {
     /// If `extra_spec` is not JSON.
     #[must_use]
     pub fn sized(&self, members: &[i32]) -> Value {
-        let mut spec: Value = serde_json::from_str(self.beside).expect("an example is JSON");
+        let mut spec: Value = serde_json::from_str(self.extra_spec).expect("an example is JSON");
         for (pool, members) in self.pools.iter().zip(members) {
             spec[pool.field] = json!(members);
         }

@@ -8,15 +8,15 @@ use quorate_api::{Logging, Monitoring, Pods, Resources, RolloutSpec, Service, Sl
 use quorate_wire::MemberRequest;
 use serde::{Deserialize, Serialize};
 
-use super::{Example, Size, defaults};
-use crate::common::check::Faults;
+use super::{Example, PoolSize, defaults};
+use crate::common::check::ValidationErrors;
 use crate::common::rules::Rules;
 use crate::pool::{
-    self, Audience, Basics, Given, Independent, KindNames, Pool, PoolName, Port, Problem, Program,
-    Step, View, before_all, before_scaling, rollout,
+    self, Audience, CommonSpec, Independent, KindNames, Pool, PoolName, Port, Problem, Program,
+    RawCommonSpec, Step, View, before_all, before_scaling, rollout,
 };
-use crate::slo::{Alarm, Class, KindPanels};
-use crate::{Census, Decision, Desired, Env, Invalid, Kind, Observed, Refusal, Voters};
+use crate::slo::{AlertSpec, KindPanels, RequestClass};
+use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Refusal, Voters};
 
 /// The CEL rule for `members`.
 pub const HERD_MEMBERS: Rule = ("self >= 1 && self <= 9", "members must be 1 to 9");
@@ -84,11 +84,11 @@ static RULES: Rules<Herd> = Rules::new(&[]);
 
 /// This kind's test fixture.
 const EXAMPLE: Example = Example {
-    pools: &[Size {
+    pools: &[PoolSize {
         field: "members",
         members: &[1, 2, 3, 5],
     }],
-    beside: "{}",
+    extra_spec: "{}",
     voters: None,
     limits: &[],
     defaults: defaults::<HerdSpec>,
@@ -102,18 +102,18 @@ const EXAMPLE: Example = Example {
 const PROBLEMS: [Problem; 2] = [
     Problem {
         code: "Ill",
-        is_grave: true,
+        affects_readiness: true,
     },
     Problem {
         code: "Bored",
-        is_grave: false,
+        affects_readiness: false,
     },
 ];
 
 /// A Herd whose every field was checked.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidHerd {
-    basics: Basics,
+    common: CommonSpec,
     members: i32,
 }
 
@@ -139,8 +139,8 @@ impl Kind for Herds {
 
     fn validate(resource: &Herd, env: &Env) -> Result<ValidHerd, Vec<Invalid>> {
         let spec = &resource.spec;
-        let mut faults = Faults::from(RULES.faults(resource));
-        let given = Given {
+        let mut faults = ValidationErrors::from(RULES.validate(resource));
+        let raw = RawCommonSpec {
             image: spec.image.as_deref(),
             version: spec.version.as_deref(),
             storage: None,
@@ -156,44 +156,50 @@ impl Kind for Herds {
             pod_overrides: None,
         };
         let valid = ValidHerd {
-            basics: Basics::checked::<Herd>(Self::NAMES, resource.meta(), &given, env, &mut faults),
+            common: CommonSpec::checked::<Herd>(
+                Self::NAMES,
+                resource.meta(),
+                &raw,
+                env,
+                &mut faults,
+            ),
             members: spec.members,
         };
-        faults.unless_any(valid)
+        faults.into_result(valid)
     }
 
-    fn unchangeable(old: &Herd, new: &Herd) -> Result<(), Vec<Invalid>> {
-        Faults::from(RULES.faults_of_change(old, new)).unless_any(())
+    fn validate_update(old: &Herd, new: &Herd) -> Result<(), Vec<Invalid>> {
+        ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
     }
 
     fn pools(valid: &ValidHerd) -> Vec<Pool> {
         let program = Program {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
-            heeds_zones: false,
+            is_zone_aware: false,
             environment: Vec::new(),
             secrets: Vec::new(),
             config: String::new(),
-            live: None,
-            starts_within: 60,
+            live_file: None,
+            startup_timeout_seconds: 60,
             problems: &PROBLEMS,
         };
-        vec![Pool::new(&valid.basics, POOL, valid.members, program)]
+        vec![Pool::new(&valid.common, POOL, valid.members, program)]
     }
 
     fn voters(_: &ValidHerd) -> Option<Voters> {
         None
     }
 
-    fn classes() -> Vec<Class> {
-        vec![Class::http("request", &["GET"])]
+    fn classes() -> Vec<RequestClass> {
+        vec![RequestClass::http("request", &["GET"])]
     }
 
     fn panels() -> KindPanels {
         KindPanels::default()
     }
 
-    fn alarms(_: &Self::Valid) -> Vec<Alarm> {
+    fn alerts(_: &Self::Valid) -> Vec<AlertSpec> {
         Vec::new()
     }
 
@@ -206,23 +212,23 @@ impl Kind for Herds {
         let drain = MemberRequest::new("Drain", "drain", &serde_json::json!({}));
         let herd = Independent::new(View::of(pool, env, old, observed, now), Some(drain));
         let deleting = resource.metadata.deletion_timestamp.is_some();
-        let round = pool::round(&[&herd], deleting, || phases(&herd));
+        let round = pool::run_phases(&[&herd], deleting, || phases(&herd));
         let mut status = old.cloned().unwrap_or_default();
-        Self::report(resource, &[herd.census()], &mut status);
+        Self::report_status(resource, &[herd.observed_members()], &mut status);
         let generation = resource.metadata.generation;
-        let news = pool::tell(&[&herd], &round.step, generation, &mut status);
-        pool::conclude(&[&herd], round, status, news)
+        let degraded_event = pool::update_status(&[&herd], &round.step, generation, &mut status);
+        pool::conclude(&[&herd], round, status, degraded_event)
     }
 
-    fn report(_: &Herd, pools: &[&Census<'_>], status: &mut Status) {
-        pool::report(pools, "http", status);
+    fn report_status(_: &Herd, pools: &[&ObservedMembers<'_>], status: &mut Status) {
+        pool::report_status(pools, "http", status);
     }
 
-    fn try_next(_: &Herd, endpoint: &str) -> Vec<String> {
+    fn example_commands(_: &Herd, endpoint: &str) -> Vec<String> {
         vec![format!("curl {endpoint}/")]
     }
 
-    fn certificates(_: &Herd) -> Option<&str> {
+    fn tls_secret_name(_: &Herd) -> Option<&str> {
         None
     }
 }
@@ -231,7 +237,7 @@ fn phases(herd: &Independent<'_>) -> Step {
     Step::first_busy(&[
         &|_| herd.form(),
         &|_| before_all(&[herd], herd.repair()),
-        &|_| before_scaling(&[herd], pool::pace(&[herd])),
+        &|_| before_scaling(&[herd], pool::advance_canary(&[herd])),
         &|_| before_scaling(&[herd], rollout::roll(herd)),
         &|_| herd.scale(),
     ])

@@ -6,10 +6,10 @@ mod example;
 mod herd;
 
 pub use duo::{Duo, Duos};
-pub use example::{Example, Size, defaults};
+pub use example::{Example, PoolSize, defaults};
 pub use herd::{Herd, Herds};
 
-pub use crate::imagined::{Members, group, sound_group, sound_member, sound_voter};
+pub use crate::fake::{FakeMembers, group, healthy_group, healthy_member, healthy_voter};
 use crate::{AnyKind, Erased, kinds};
 
 static HERDS: Erased<Herds> = Erased::new();

@@ -8,7 +8,7 @@ use crate::MemberRequest;
 /// migrate in the background, and `/status` reports the progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ShareOut {
+pub struct Reshard {
     /// The resource's generation. Requests from older generations are ignored.
     pub generation: u64,
     /// Number of shards.
@@ -17,14 +17,14 @@ pub struct ShareOut {
     pub replicas: u32,
 }
 
-impl ShareOut {
+impl Reshard {
     /// The request's name in events and metrics.
     pub const NAME: &'static str = "ShareOut";
 }
 
-impl From<ShareOut> for MemberRequest {
-    fn from(body: ShareOut) -> Self {
-        Self::new(ShareOut::NAME, "layout", &body)
+impl From<Reshard> for MemberRequest {
+    fn from(body: Reshard) -> Self {
+        Self::new(Reshard::NAME, "layout", &body)
     }
 }
 

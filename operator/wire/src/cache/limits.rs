@@ -1,6 +1,6 @@
 //! The numeric settings of a Cache, in configuration file order.
 
-use crate::{Least, Limit, Relation, Unit};
+use crate::{Limit, Margin, Relation, Unit};
 
 const KIB: i64 = 1024;
 const MIB: i64 = 1024 * KIB;
@@ -18,15 +18,15 @@ pub const LIMITS: [Limit; 5] = [
 pub const MEMORY_BYTES: Limit = Limit {
     field: "memoryBytes",
     default: 256 * MIB,
-    least: 32 * MIB,
-    most: i64::MAX,
+    min: 32 * MIB,
+    max: i64::MAX,
     unit: Unit::Bytes,
 };
 
 /// Memory must hold several values of the maximum size.
 pub const VALUES_FIT: Relation = Relation {
     larger: MEMORY_BYTES,
-    least: Least::Times(4),
+    margin: Margin::Times(4),
     smaller: MAX_VALUE_BYTES,
     why: "one value could evict all others",
 };
@@ -35,17 +35,17 @@ pub const VALUES_FIT: Relation = Relation {
 pub const MAX_CLIENTS: Limit = Limit {
     field: "limits.maxClients",
     default: 10_000,
-    least: 1,
-    most: 1 << 20,
-    unit: Unit::Things,
+    min: 1,
+    max: 1 << 20,
+    unit: Unit::Count,
 };
 
 /// The longest key: each is held in memory whole, beside its value.
 pub const MAX_KEY_BYTES: Limit = Limit {
     field: "limits.maxKeyBytes",
     default: 64 * KIB,
-    least: 1,
-    most: MIB,
+    min: 1,
+    max: MIB,
     unit: Unit::Bytes,
 };
 
@@ -53,8 +53,8 @@ pub const MAX_KEY_BYTES: Limit = Limit {
 pub const MAX_VALUE_BYTES: Limit = Limit {
     field: "limits.maxValueBytes",
     default: 8 * MIB,
-    least: 1,
-    most: 512 * MIB,
+    min: 1,
+    max: 512 * MIB,
     unit: Unit::Bytes,
 };
 
@@ -62,8 +62,8 @@ pub const MAX_VALUE_BYTES: Limit = Limit {
 pub const MAX_REQUEST_BYTES: Limit = Limit {
     field: "limits.maxRequestBytes",
     default: 16 * MIB,
-    least: 64 * KIB,
-    most: 1024 * MIB,
+    min: 64 * KIB,
+    max: 1024 * MIB,
     unit: Unit::Bytes,
 };
 
@@ -71,7 +71,7 @@ pub const MAX_REQUEST_BYTES: Limit = Limit {
 pub const MAX_OUTPUT_BYTES: Limit = Limit {
     field: "limits.maxOutputBytes",
     default: 64 * MIB,
-    least: 64 * KIB,
-    most: 1024 * MIB,
+    min: 64 * KIB,
+    max: 1024 * MIB,
     unit: Unit::Bytes,
 };

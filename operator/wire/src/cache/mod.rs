@@ -9,7 +9,7 @@ pub use limits::*;
 pub use status::*;
 
 /// How many members a cluster can have: the most shards, each with the most replicas.
-pub const MOST_MEMBERS: usize = 600;
+pub const MAX_MEMBERS: usize = 600;
 
 /// Number of voters. They are the members with the lowest ordinals.
 pub const VOTERS: u8 = 3;

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_who_asked_nothing_missed() {
+    fn hit_ratio_is_absent_before_the_first_read() {
         let of = |hits, misses| {
             let status = CacheMemberStatus {
                 hits,

@@ -20,17 +20,17 @@ pub const LIMITS: [Limit; 6] = [
 pub const PARTITIONS: Limit = Limit {
     field: "topics.partitions",
     default: 4,
-    least: 1,
-    most: 1000,
-    unit: Unit::Things,
+    min: 1,
+    max: 1000,
+    unit: Unit::Count,
 };
 
 /// Default retention time of a topic.
 pub const RETENTION_MS: Limit = Limit {
     field: "topics.retentionMs",
     default: 7 * 24 * 60 * MINUTE,
-    least: MINUTE,
-    most: i64::MAX,
+    min: MINUTE,
+    max: i64::MAX,
     unit: Unit::Milliseconds,
 };
 
@@ -38,26 +38,26 @@ pub const RETENTION_MS: Limit = Limit {
 pub const PARTITIONS_PER_BROKER: Limit = Limit {
     field: "limits.partitionsPerBroker",
     default: 1000,
-    least: 16,
-    most: 10_000,
-    unit: Unit::Things,
+    min: 16,
+    max: 10_000,
+    unit: Unit::Count,
 };
 
 /// The open client connections.
 pub const MAX_CLIENTS: Limit = Limit {
     field: "limits.maxClients",
     default: 10_000,
-    least: 1,
-    most: 1 << 20,
-    unit: Unit::Things,
+    min: 1,
+    max: 1 << 20,
+    unit: Unit::Count,
 };
 
 /// The longest request.
 pub const MAX_REQUEST_BYTES: Limit = Limit {
     field: "limits.maxRequestBytes",
     default: 16 * MIB,
-    least: 64 * KIB,
-    most: 1024 * MIB,
+    min: 64 * KIB,
+    max: 1024 * MIB,
     unit: Unit::Bytes,
 };
 
@@ -65,7 +65,7 @@ pub const MAX_REQUEST_BYTES: Limit = Limit {
 pub const MAX_FETCH_BYTES: Limit = Limit {
     field: "limits.maxFetchBytes",
     default: 16 * MIB,
-    least: 64 * KIB,
-    most: 1024 * MIB,
+    min: 64 * KIB,
+    max: 1024 * MIB,
     unit: Unit::Bytes,
 };

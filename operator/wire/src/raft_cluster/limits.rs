@@ -1,7 +1,7 @@
 //! The numeric settings of a RaftCluster, in configuration file order.
 
 pub use crate::group_limits::*;
-use crate::{Least, Limit, Relation, Unit};
+use crate::{Limit, Margin, Relation, Unit};
 
 const KIB: i64 = 1024;
 const MIB: i64 = 1024 * KIB;
@@ -33,8 +33,8 @@ pub const LIMITS: [Limit; 18] = [
 
 /// Constraints between limits.
 pub const RELATIONS: [Relation; 4] = [
-    ELECTION_OUTLASTS_HEARTBEATS,
-    MORE_IS_COMPACTED_THAN_KEPT,
+    ELECTION_TIMEOUT_EXCEEDS_HEARTBEATS,
+    COMPACTION_THRESHOLD_EXCEEDS_KEPT,
     room_for(MAX_VALUE_BYTES),
     room_for(MAX_BATCH_BYTES),
 ];
@@ -43,7 +43,7 @@ pub const RELATIONS: [Relation; 4] = [
 const fn room_for(largest: Limit) -> Relation {
     Relation {
         larger: MAX_PENDING_BYTES,
-        least: Least::Times(1),
+        margin: Margin::Times(1),
         smaller: largest,
         why: "the largest request that is allowed could never be written",
     }
@@ -53,8 +53,8 @@ const fn room_for(largest: Limit) -> Relation {
 pub const MAX_KEY_BYTES: Limit = Limit {
     field: "limits.maxKeyBytes",
     default: 4 * KIB,
-    least: 1,
-    most: 32 * KIB,
+    min: 1,
+    max: 32 * KIB,
     unit: Unit::Bytes,
 };
 
@@ -62,8 +62,8 @@ pub const MAX_KEY_BYTES: Limit = Limit {
 pub const MAX_VALUE_BYTES: Limit = Limit {
     field: "limits.maxValueBytes",
     default: MIB,
-    least: 1,
-    most: MAX_BODY_BYTES,
+    min: 1,
+    max: MAX_BODY_BYTES,
     unit: Unit::Bytes,
 };
 
@@ -71,17 +71,17 @@ pub const MAX_VALUE_BYTES: Limit = Limit {
 pub const MAX_BATCH_OPERATIONS: Limit = Limit {
     field: "limits.maxBatchOperations",
     default: 128,
-    least: 1,
-    most: 10_000,
-    unit: Unit::Things,
+    min: 1,
+    max: 10_000,
+    unit: Unit::Count,
 };
 
 /// The largest body of a batch.
 pub const MAX_BATCH_BYTES: Limit = Limit {
     field: "limits.maxBatchBytes",
     default: 4 * MIB,
-    least: 1,
-    most: MAX_BODY_BYTES,
+    min: 1,
+    max: MAX_BODY_BYTES,
     unit: Unit::Bytes,
 };
 
@@ -89,16 +89,16 @@ pub const MAX_BATCH_BYTES: Limit = Limit {
 pub const MAX_PAGE_ENTRIES: Limit = Limit {
     field: "limits.maxPageEntries",
     default: 1000,
-    least: 1,
-    most: 100_000,
-    unit: Unit::Things,
+    min: 1,
+    max: 100_000,
+    unit: Unit::Count,
 };
 
 /// The open client connections.
 pub const MAX_CONNECTIONS: Limit = Limit {
     field: "limits.maxConnections",
     default: 4096,
-    least: 1,
-    most: 1 << 20,
-    unit: Unit::Things,
+    min: 1,
+    max: 1 << 20,
+    unit: Unit::Count,
 };

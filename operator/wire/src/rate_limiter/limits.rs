@@ -18,25 +18,25 @@ pub const LIMITS: [Limit; 5] = [
 pub const MAX_COUNTERS: Limit = Limit {
     field: "limits.maxCounters",
     default: 1_000_000,
-    least: 1000,
-    most: 100_000_000,
-    unit: Unit::Things,
+    min: 1000,
+    max: 100_000_000,
+    unit: Unit::Count,
 };
 
 /// The open client connections, of each protocol.
 pub const MAX_CONNECTIONS: Limit = Limit {
     field: "limits.maxConnections",
     default: 4096,
-    least: 1,
-    most: 1 << 20,
-    unit: Unit::Things,
+    min: 1,
+    max: 1 << 20,
+    unit: Unit::Count,
 };
 
 /// The largest request, whatever protocol it comes by.
 pub const MAX_REQUEST_BYTES: Limit = Limit {
     field: "limits.maxRequestBytes",
     default: 64 * KIB,
-    least: KIB,
-    most: 16 * KIB * KIB,
+    min: KIB,
+    max: 16 * KIB * KIB,
     unit: Unit::Bytes,
 };

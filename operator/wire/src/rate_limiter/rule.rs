@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 /// A sliding log stores every request, so its limit is bounded.
-const LONGEST_LOG: u32 = 10_000;
+const MAX_SLIDING_LOG_LIMIT: u32 = 10_000;
 
 /// A rate limit rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,7 +173,7 @@ impl OnPartition {
 
 /// A validation error in a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RuleFault {
+pub struct RuleError {
     /// Where, as `rules[3].limit`.
     pub field: String,
     /// What to do about it.
@@ -186,12 +186,12 @@ fn one() -> u32 {
 
 /// Returns all semantic errors in rules that have already been parsed.
 #[must_use]
-pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
-    let (mut names, mut faults) = (BTreeSet::new(), Vec::new());
+pub fn validate_rules(rules: &[Rule]) -> Vec<RuleError> {
+    let (mut names, mut errors) = (BTreeSet::new(), Vec::new());
     let all: BTreeSet<_> = rules.iter().map(|rule| rule.name.as_str()).collect();
     for (at, rule) in rules.iter().enumerate() {
         let mut add = |field: &str, message: &str| {
-            faults.push(RuleFault {
+            errors.push(RuleError {
                 field: format!("rules[{at}].{field}"),
                 message: message.to_owned(),
             });
@@ -208,11 +208,11 @@ pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
                 "must be unique: responses and metrics identify rules by name",
             );
         }
-        rule.judge_limit(&mut add);
-        rule.judge_network(&mut add);
+        rule.validate_limit(&mut add);
+        rule.validate_network(&mut add);
         rule.validate_overdraft(&mut add);
         for (number, condition) in rule.when.iter().enumerate() {
-            if let Some(message) = condition.fault() {
+            if let Some(message) = condition.validate() {
                 add(&format!("when[{number}]"), message);
             }
         }
@@ -221,7 +221,7 @@ pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
             add("replaces", "must be names of other rules");
         }
     }
-    faults
+    errors
 }
 
 fn is_name(text: &str) -> bool {
@@ -242,7 +242,7 @@ impl Rule {
         }
     }
 
-    fn judge_network(&self, add: &mut impl FnMut(&str, &str)) {
+    fn validate_network(&self, add: &mut impl FnMut(&str, &str)) {
         let Some(network) = &self.by_network else {
             return;
         };
@@ -257,7 +257,7 @@ impl Rule {
         }
     }
 
-    fn judge_limit(&self, add: &mut impl FnMut(&str, &str)) {
+    fn validate_limit(&self, add: &mut impl FnMut(&str, &str)) {
         match (self.mode, self.limit) {
             (Mode::Unlimited, Some(_)) => {
                 add("limit", "must be left out where mode is Unlimited");
@@ -293,7 +293,11 @@ impl Rule {
             );
         }
         let is_log = self.algorithm == Algorithm::SlidingLog;
-        if is_log && self.limit.is_some_and(|limit| limit > LONGEST_LOG) {
+        if is_log
+            && self
+                .limit
+                .is_some_and(|limit| limit > MAX_SLIDING_LOG_LIMIT)
+        {
             add(
                 "limit",
                 "must be at most 10000 for a SlidingLog, which stores each request; use SlidingWindow for higher limits",
@@ -303,7 +307,7 @@ impl Rule {
 }
 
 impl Condition {
-    fn fault(&self) -> Option<&'static str> {
+    fn validate(&self) -> Option<&'static str> {
         match (&self.value, &self.prefix, &self.network) {
             (Some(_), None, None) | (None, Some(_), None) => None,
             (None, None, Some(network)) if is_network(network) => None,
@@ -334,14 +338,14 @@ mod tests {
 
     use super::*;
 
-    fn told(rules: Value) -> Vec<String> {
+    fn invalid_fields(rules: Value) -> Vec<String> {
         let rules: Vec<Rule> = serde_json::from_value(rules).unwrap();
-        let faults = faults(&rules).into_iter();
-        faults.map(|fault| fault.field).collect()
+        let errors = validate_rules(&rules).into_iter();
+        errors.map(|fault| fault.field).collect()
     }
 
     #[test]
-    fn what_is_wrong_with_rules_is_told_by_its_place() {
+    fn errors_name_the_invalid_field() {
         let network = |network: &str| json!({ "key": "a", "network": network });
         let table: [(Value, &[&str]); 22] = [
             (
@@ -423,12 +427,12 @@ mod tests {
                 .iter()
                 .map(|place| format!("rules[0].{place}"))
                 .collect();
-            assert_eq!(told(json!([rule])), places, "{rule}");
+            assert_eq!(invalid_fields(json!([rule])), places, "{rule}");
         }
         let (one, other) = (
             json!({ "name": "a", "limit": 1 }),
             json!({ "name": "b", "limit": 1, "replaces": ["a"] }),
         );
-        assert_eq!(told(json!([one, other, one])), ["rules[2].name"]);
+        assert_eq!(invalid_fields(json!([one, other, one])), ["rules[2].name"]);
     }
 }

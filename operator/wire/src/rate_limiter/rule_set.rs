@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Rule, faults};
+use super::{Rule, validate_rules};
 
 /// A versioned set of rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ impl RuleSet {
     /// The errors, each with its field path.
     pub fn read(text: &str) -> Result<Self, String> {
         let set: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        let faults = faults(&set.rules).into_iter();
+        let faults = validate_rules(&set.rules).into_iter();
         let faults: Vec<_> = faults
             .map(|fault| format!("{} {}", fault.field, fault.message))
             .collect();
@@ -41,10 +41,10 @@ mod tests {
         let read = |rules: &str| RuleSet::read(&format!(r#"{{"version": 3, "rules": {rules}}}"#));
         let set = read(r#"[{"name": "a", "limit": 1}]"#).unwrap();
         assert_eq!((set.version, set.rules.len()), (3, 1));
-        let said = read(r#"[{"name": "a", "limit": 1}, {"name": "a"}]"#).unwrap_err();
+        let error = read(r#"[{"name": "a", "limit": 1}, {"name": "a"}]"#).unwrap_err();
         assert!(
-            said.contains("rules[1].name") && said.contains("rules[1].limit"),
-            "{said}"
+            error.contains("rules[1].name") && error.contains("rules[1].limit"),
+            "{error}"
         );
         assert!(read(r#"[{"name": "a", "limits": 1}]"#).is_err());
     }

@@ -5,7 +5,7 @@ use quorate_group::GroupVitals;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::cache::CacheMemberStatus;
-use quorate_wire::{LackingShare, MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::{LeadershipDeficit, MemberStatus, RestartBlocker, SummaryPair};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -68,14 +68,14 @@ impl StatusSource for CacheStatusSource {
                 own.layout = Some(layout_status(&cluster.node_status.borrow().map));
                 let mut status = cluster.group.status();
                 status.restart_blockers.extend(cluster.blocker());
-                status.lacking_share = cluster.lacking_share();
+                status.leadership_deficit = cluster.lacking_share();
                 status
             }
             None => self.about.status(self.incarnation.clone(), ready),
         };
         status.ready = ready;
         status.summary = summary(&own);
-        status.own = serde_json::to_value(&own).ok();
+        status.kind_status = serde_json::to_value(&own).ok();
         status
     }
 
@@ -113,18 +113,18 @@ impl ClusterStatus {
 
     /// Why this member gets no representative traffic: clients use primaries, and errors just after a failover say nothing about
     /// its revision.
-    fn lacking_share(&self) -> Option<LackingShare> {
+    fn lacking_share(&self) -> Option<LeadershipDeficit> {
         let node_status = self.node_status.borrow();
         match node_status.role {
             Role::Replica { shard, .. } => {
                 let primary = node_status.map.shard(shard)?.primary.as_ref();
-                Some(LackingShare {
+                Some(LeadershipDeficit {
                     message: format!("it is not the primary of shard {shard}"),
                     held_by: primary.map(|id| id.name.to_string()),
                 })
             }
             Role::Primary { shard, .. } if !node_status.is_ready || node_status.is_only_copy => {
-                Some(LackingShare {
+                Some(LeadershipDeficit {
                     message: format!("it is still taking over shard {shard}"),
                     held_by: None,
                 })
@@ -154,10 +154,10 @@ fn summary(own: &CacheMemberStatus) -> Vec<SummaryPair> {
         .iter()
         .map(|role| SummaryPair::steady("role", role));
     let figures = [
-        SummaryPair::moving("keys", own.keys),
-        SummaryPair::moving("used", percent(used)),
-        SummaryPair::moving("hits", percent(own.hit_percent())),
-        SummaryPair::moving("clients", own.clients),
+        SummaryPair::volatile("keys", own.keys),
+        SummaryPair::volatile("used", percent(used)),
+        SummaryPair::volatile("hits", percent(own.hit_percent())),
+        SummaryPair::volatile("clients", own.clients),
     ];
     role.chain(figures).collect()
 }

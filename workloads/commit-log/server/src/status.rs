@@ -5,7 +5,7 @@ use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::commit_log::{CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD};
 use quorate_wire::{
-    LackingShare, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
+    LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -46,13 +46,13 @@ impl StatusSource for MemberVitals {
         status.problems.extend(offline(&report.offline));
         status.problems.extend(unassigned(&report));
         status.restart_blockers.extend(blocker(report.at_min_isr));
-        status.lacking_share = lacking_share(report.non_preferred_leader);
+        status.leadership_deficit = lacking_share(report.non_preferred_leader);
         status.summary = vec![
-            SummaryPair::moving("topics", own.topics),
-            SummaryPair::moving("partitions", own.partitions),
-            SummaryPair::moving("clients", own.clients),
+            SummaryPair::volatile("topics", own.topics),
+            SummaryPair::volatile("partitions", own.partitions),
+            SummaryPair::volatile("clients", own.clients),
         ];
-        status.own = serde_json::to_value(&own).ok();
+        status.kind_status = serde_json::to_value(&own).ok();
         status
     }
 
@@ -100,8 +100,8 @@ fn blocker(needed_by: usize) -> Option<RestartBlocker> {
 }
 
 /// Reports leadership that has not returned yet. Preferred leader election restores it automatically.
-fn lacking_share(displaced_in: usize) -> Option<LackingShare> {
-    (displaced_in > 0).then(|| LackingShare {
+fn lacking_share(displaced_in: usize) -> Option<LeadershipDeficit> {
+    (displaced_in > 0).then(|| LeadershipDeficit {
         message: format!("{displaced_in} partitions that prefer this broker are led by others"),
         held_by: None,
     })

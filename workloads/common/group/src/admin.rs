@@ -16,7 +16,8 @@ use quorate_node::http::body;
 use quorate_node::http::problem::{ApiError, bad_request, internal, no_such_method, no_such_path};
 use quorate_raft::{Change, Contact, MemberId};
 use quorate_wire::{
-    AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, RaiseLevel, SetAside, TransferLeader,
+    AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, Quarantine, RaiseLevel,
+    TransferLeader,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -223,7 +224,7 @@ async fn transfer<G: GroupAccess>(
 
 async fn quarantine<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    JsonBody(body): JsonBody<SetAside>,
+    JsonBody(body): JsonBody<Quarantine>,
 ) -> AdminResult {
     let incarnation = id(&body.incarnation, "incarnation")?;
     admin.change(Request::Quarantine { incarnation }).await

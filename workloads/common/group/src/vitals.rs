@@ -31,7 +31,7 @@ impl StatusSource for GroupVitals {
         let mut status = self.about.status(groups.id.to_string(), ready);
         status.state = groups.state;
         status.reason.clone_from(&groups.reason);
-        status.can_set_aside = groups.can_quarantine;
+        status.can_quarantine = groups.can_quarantine;
         status.problems.splice(..0, problem(&groups));
         status.restart_blockers.clone_from(&groups.restart_blockers);
         if let Some(group) = groups.group(self.group) {

@@ -36,15 +36,15 @@ impl MemberInfo {
             incarnation,
             state: MemberState::Running,
             reason: None,
-            can_set_aside: false,
+            can_quarantine: false,
             ready,
             insecure: self.tls.is_none(),
             problems: self.tls.iter().filter_map(|tls| tls.problem()).collect(),
-            lacking_share: None,
+            leadership_deficit: None,
             restart_blockers: vec![],
             summary: vec![],
             groups: vec![],
-            own: None,
+            kind_status: None,
         }
     }
 }

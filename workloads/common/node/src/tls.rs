@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGauge, Registry};
-use quorate_certificates::{Credentials, Fault, Pem};
+use quorate_certificates::{Credentials, CredentialsError, Pem};
 use quorate_wire::{BAD_CERTIFICATES, EXPIRED_CERTIFICATES, MemberProblem};
 use rustls::client::Resumption;
 use rustls::server::NoServerSessionStorage;
@@ -44,7 +44,7 @@ pub enum TlsError {
         /// The folder.
         dir: PathBuf,
         /// The cause.
-        fault: Fault,
+        fault: CredentialsError,
     },
     /// rustls refused the configuration.
     #[error("tls-dir: {0}")]
@@ -124,7 +124,7 @@ impl Tls {
         let (credentials, now) = (self.configs().credentials, Timestamp::now());
         let reload_error = self.reload_error.lock();
         let reload_error = reload_error.unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(how) = credentials.out_of_time(now) {
+        if let Some(how) = credentials.validity_error(now) {
             let next =
                 reload_error.unwrap_or_else(|| "put a renewed one into the Secret".to_owned());
             let words = format!(
@@ -135,7 +135,7 @@ impl Tls {
         let refused = reload_error.map(|why| {
             format!("{why}; the certificates before these stay in use, but a restart would fail")
         });
-        let message = refused.or_else(|| credentials.ends_soon(now))?;
+        let message = refused.or_else(|| credentials.expiry_warning(now))?;
         Some(told(BAD_CERTIFICATES, message))
     }
 

@@ -281,7 +281,7 @@ mod tests {
             let flag = format!("--{}", limit.id().replace('_', "-"));
             let refused = |value: u64| {
                 let told = load(&[&format!("{flag}={value}")]).err();
-                let words = format!("file key {}): {}", limit.key(), limit.demand());
+                let words = format!("file key {}): {}", limit.key(), limit.requirement());
                 told.is_some_and(|told| told.contains(&words))
             };
             let (least, most) = (*limit.range().start(), *limit.range().end());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::ring::Command;
 use quorate_rate_limiter_core::{self as core, OriginalLimit};
-use quorate_wire::rate_limiter::{Rule, RuleSet, faults};
+use quorate_wire::rate_limiter::{Rule, RuleSet, validate_rules};
 use serde::{Deserialize, Serialize};
 
 use crate::rules::compiled;
@@ -42,7 +42,7 @@ impl RulesRecord {
     /// Decodes and validates what the group stores.
     pub fn decode(version: u64, text: &[u8]) -> Result<Self, String> {
         let record: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-        match faults(&record.rules).first() {
+        match validate_rules(&record.rules).first() {
             Some(fault) => Err(format!("{} {}", fault.field, fault.message)),
             None => Ok(Self { version, ..record }),
         }

@@ -77,11 +77,11 @@ impl StatusSource for StatusReporter {
             ready,
             summary: vec![
                 SummaryPair::steady("rules", own.rules),
-                SummaryPair::moving("allowed", own.allowed),
-                SummaryPair::moving("refused", own.refused),
-                SummaryPair::moving("counters", own.counters),
+                SummaryPair::volatile("allowed", own.allowed),
+                SummaryPair::volatile("refused", own.refused),
+                SummaryPair::volatile("counters", own.counters),
             ],
-            own: serde_json::to_value(&own).ok(),
+            kind_status: serde_json::to_value(&own).ok(),
             ..status
         }
     }

@@ -11,8 +11,8 @@ use cargo_metadata::Message;
 use clap::Args;
 use serde::Deserialize;
 
-use super::out::Out;
-use super::{middle, usage};
+use super::output::Output;
+use super::{median, usage};
 use crate::tool;
 use peer::Peer;
 
@@ -37,7 +37,7 @@ pub struct Bench {
 const CLIENTS: &str = "load";
 
 /// One benchmark scenario.
-struct Cell {
+struct Scenario {
     name: &'static str,
     /// The server's memory limit.
     megabytes: u64,
@@ -47,10 +47,10 @@ struct Cell {
     /// Extra arguments for the load generator.
     clients: &'static [&'static str],
     /// Whether it runs an open loop at half the slowest server's throughput in the first scenario.
-    is_open: bool,
+    is_open_loop: bool,
 }
 
-impl Cell {
+impl Scenario {
     const fn new(name: &'static str, clients: &'static [&'static str]) -> Self {
         Self {
             name,
@@ -58,51 +58,51 @@ impl Cell {
             keys: 1_000_000,
             bytes: 64,
             clients,
-            is_open: false,
+            is_open_loop: false,
         }
     }
 }
 
-const CELLS: [Cell; 8] = [
-    Cell::new("GET 64 B", &["--what", "get"]),
-    Cell::new("SET 64 B", &["--what", "set"]),
-    Cell::new(
+const SCENARIOS: [Scenario; 8] = [
+    Scenario::new("GET 64 B", &["--what", "get"]),
+    Scenario::new("SET 64 B", &["--what", "set"]),
+    Scenario::new(
         "GET 64 B, 16 at once",
         &["--what", "get", "--pipeline", "16"],
     ),
-    Cell::new(
+    Scenario::new(
         "SET 64 B, 16 at once",
         &["--what", "set", "--pipeline", "16"],
     ),
-    Cell {
+    Scenario {
         keys: 200_000,
         bytes: 1024,
-        ..Cell::new("GET 1 KiB", &["--what", "get"])
+        ..Scenario::new("GET 1 KiB", &["--what", "get"])
     },
-    Cell::new(
+    Scenario::new(
         "GET 64 B, 500 clients",
         &["--what", "get", "--clients", "500"],
     ),
     // Five times the memory limit.
-    Cell {
+    Scenario {
         megabytes: 64,
         keys: 1_800_000,
         bytes: 160,
-        ..Cell::new(
+        ..Scenario::new(
             "Zipf 0.99, 1/5 fits",
             &["--what", "aside", "--skew", "0.99"],
         )
     },
-    Cell {
-        is_open: true,
-        ..Cell::new("GET 64 B, half of peak", &["--what", "get"])
+    Scenario {
+        is_open_loop: true,
+        ..Scenario::new("GET 64 B, half of peak", &["--what", "get"])
     },
 ];
 
 /// The load generator's output.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Found {
+struct Measurement {
     requests: f64,
     per_second: f64,
     p50: f64,
@@ -124,7 +124,7 @@ impl Bench {
     pub fn run(&self, root: &Path) -> Result<()> {
         let release = crate::build_release()?;
         let clients = clients(root)?;
-        let mut out = Out::default();
+        let mut out = Output::default();
         out.line(&format!(
             "one server on one processor, its clients on another (50 unless told), closed loop, {} rounds of {} s in turns",
             self.rounds, self.seconds
@@ -143,28 +143,28 @@ impl Bench {
         ))?;
         let mut ratios = Vec::new();
         let mut rate = None;
-        for cell in &CELLS {
+        for cell in &SCENARIOS {
             let peers = Peer::all(&release, cell.megabytes)?;
             let entries = self.fill(cell, &clients, &peers)?;
             if rate.is_none() {
-                ratios.push(told(
+                ratios.push(format_ratios(
                     "memory of an entry of 64 B",
                     &entries,
                     |bytes| *bytes,
                     " B",
                 ));
             }
-            let open = cell.is_open.then_some(rate).flatten();
+            let open = cell.is_open_loop.then_some(rate).flatten();
             let rows = self.measure(cell, &clients, &peers, open, &mut out)?;
             let least = rows.iter().map(|row| row.per_second).reduce(f64::min);
             rate = rate.or(least.map(|least| least / 2.0));
-            ratios.push(told(
+            ratios.push(format_ratios(
                 &format!("{}: CPU", cell.name),
                 &rows,
                 |row| row.cpu,
                 " us",
             ));
-            ratios.push(told(
+            ratios.push(format_ratios(
                 &format!("{}: p99", cell.name),
                 &rows,
                 |row| row.p99,
@@ -175,11 +175,11 @@ impl Bench {
         for line in ratios {
             out.line(&line)?;
         }
-        out.keep(self.output.as_deref())
+        out.save(self.output.as_deref())
     }
 
     /// Loads all keys into each server, and returns the memory used per key.
-    fn fill(&self, cell: &Cell, clients: &Path, peers: &[Peer]) -> Result<Vec<f64>> {
+    fn fill(&self, cell: &Scenario, clients: &Path, peers: &[Peer]) -> Result<Vec<f64>> {
         let mut bytes = Vec::new();
         for peer in peers {
             let before = usage::rss_max(&[peer.pid()?])?;
@@ -192,16 +192,16 @@ impl Bench {
 
     fn measure(
         &self,
-        cell: &Cell,
+        cell: &Scenario,
         clients: &Path,
         peers: &[Peer],
         rate: Option<f64>,
-        out: &mut Out,
+        out: &mut Output,
     ) -> Result<Vec<Row>> {
         let seconds = self.seconds.to_string();
         let rate = rate.unwrap_or(0.0).to_string();
         let arguments = [cell.clients, &["--seconds", &seconds, "--rate", &rate]].concat();
-        let mut rounds: Vec<Vec<(Found, f64)>> = peers.iter().map(|_| Vec::new()).collect();
+        let mut rounds: Vec<Vec<(Measurement, f64)>> = peers.iter().map(|_| Vec::new()).collect();
         for _ in 0..self.rounds.max(1) {
             for (peer, found) in peers.iter().zip(&mut rounds) {
                 let before = usage::cpu(&[peer.pid()?])?;
@@ -213,10 +213,11 @@ impl Bench {
         }
         let mut rows = Vec::new();
         for (peer, found) in peers.iter().zip(rounds) {
-            let of = |figure: fn(&Found) -> f64| middle(found.iter().map(|(one, _)| figure(one)));
+            let of =
+                |figure: fn(&Measurement) -> f64| median(found.iter().map(|(one, _)| figure(one)));
             let row = Row {
                 per_second: of(|one| one.per_second),
-                cpu: middle(found.iter().map(|(_, cpu)| *cpu)),
+                cpu: median(found.iter().map(|(_, cpu)| *cpu)),
                 p99: of(|one| one.p99),
             };
             out.line(&format!(
@@ -238,7 +239,7 @@ impl Bench {
 }
 
 /// Runs the load generator against a server.
-fn load(cell: &Cell, clients: &Path, peer: &Peer, arguments: &[&str]) -> Result<Found> {
+fn load(cell: &Scenario, clients: &Path, peer: &Peer, arguments: &[&str]) -> Result<Measurement> {
     let clients = clients.to_str().context("a path in UTF-8")?;
     let (keys, bytes) = (cell.keys.to_string(), cell.bytes.to_string());
     let all = [
@@ -261,7 +262,7 @@ fn load(cell: &Cell, clients: &Path, peer: &Peer, arguments: &[&str]) -> Result<
 }
 
 /// Formats the ratios of the first row's figure to the others'.
-fn told<T>(what: &str, rows: &[T], figure: impl Fn(&T) -> f64, unit: &str) -> String {
+fn format_ratios<T>(what: &str, rows: &[T], figure: impl Fn(&T) -> f64, unit: &str) -> String {
     let figures: Vec<f64> = rows.iter().map(figure).collect();
     let ratios = figures.iter().skip(1).map(|other| figures[0] / other);
     let ratios: String = ratios.map(|ratio| format!("{ratio:>7.2}")).collect();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::Cell;
+use super::Scenario;
 use crate::tool;
 
 /// The load generator's binary.
@@ -14,7 +14,7 @@ pub struct Clients(PathBuf);
 /// The load generator's output.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Found {
+pub struct Measurement {
     /// Records per second.
     pub per_second: f64,
     /// p50, p99 and p99.9 from a record's scheduled time to its acknowledgement. Only for a fixed rate.
@@ -34,9 +34,15 @@ impl Clients {
     }
 
     /// Runs a scenario against a topic.
-    pub fn run(&self, cell: &Cell, address: &str, topic: &str, records: u64) -> Result<Found> {
+    pub fn run(
+        &self,
+        cell: &Scenario,
+        address: &str,
+        topic: &str,
+        records: u64,
+    ) -> Result<Measurement> {
         let [records, bytes, pace] =
-            [records, cell.bytes, cell.pace.unwrap_or(0)].map(|number| number.to_string());
+            [records, cell.bytes, cell.rate.unwrap_or(0)].map(|number| number.to_string());
         let mut arguments = vec![address, topic, &records];
         if let Some(settings) = cell.settings {
             arguments.extend([&bytes, &pace, "acks=all"]);

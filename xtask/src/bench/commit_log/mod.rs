@@ -9,9 +9,9 @@ use anyhow::Result;
 use clap::Args;
 use quorate_world::commit_log::Kafka;
 
-use super::out::Out;
-use super::{middle, probe, usage};
-use clients::{Clients, Found};
+use super::output::Output;
+use super::{median, probe, usage};
+use clients::{Clients, Measurement};
 use peer::Peer;
 
 /// Compares CommitLog brokers with Kafka's, using a librdkafka producer and consumer.
@@ -32,7 +32,7 @@ pub struct Bench {
 }
 
 /// One benchmark scenario.
-struct Cell {
+struct Scenario {
     name: &'static str,
     /// Number of brokers, which is also the replication factor.
     brokers: usize,
@@ -41,60 +41,60 @@ struct Cell {
     bytes: u64,
     records: u64,
     /// Records per second; `None` for as fast as possible.
-    pace: Option<u64>,
+    rate: Option<u64>,
     /// Producer settings in addition to `acks=all`. `None` consumes the previous scenario's records.
     settings: Option<&'static [&'static str]>,
 }
 
-const LARGE: Cell = Cell {
+const LARGE: Scenario = Scenario {
     name: "100 B, large batches",
     brokers: 1,
     partitions: 1,
     bytes: 100,
     records: 2_000_000,
-    pace: None,
+    rate: None,
     settings: Some(&[]),
 };
 
-const CELLS: [Cell; 8] = [
+const SCENARIOS: [Scenario; 8] = [
     LARGE,
-    Cell {
+    Scenario {
         name: "the same, consumed",
         settings: None,
         ..LARGE
     },
-    Cell {
+    Scenario {
         name: "1 KiB, large batches",
         bytes: 1024,
         records: 200_000,
         ..LARGE
     },
-    Cell {
+    Scenario {
         name: "100 B, idempotent",
         settings: Some(&["enable.idempotence=true"]),
         ..LARGE
     },
-    Cell {
+    Scenario {
         name: "100 B, one a batch",
         records: 30_000,
         settings: Some(&["batch.num.messages=1", "linger.ms=0"]),
         ..LARGE
     },
-    Cell {
+    Scenario {
         name: "100 B, 100,000/s",
         records: 400_000,
-        pace: Some(100_000),
+        rate: Some(100_000),
         settings: Some(&["linger.ms=1"]),
         ..LARGE
     },
-    Cell {
+    Scenario {
         name: "1,000 partitions",
         partitions: 1000,
         records: 1_000_000,
         settings: Some(&["linger.ms=100", "sticky.partitioning.linger.ms=0"]),
         ..LARGE
     },
-    Cell {
+    Scenario {
         name: "100 B, three replicas",
         brokers: 3,
         records: 1_000_000,
@@ -115,14 +115,14 @@ impl Bench {
     pub fn run(&self) -> Result<()> {
         let release = crate::build_release()?;
         let (kafka, clients) = (Kafka::get()?, Clients::build(&release)?);
-        let mut out = Out::default();
+        let mut out = Output::default();
         out.line(&format!(
             "{} cores for brokers and clients, acks=all, Kafka {}, the middle of {} rounds in turns; CPU of all brokers, RSS of the largest",
             std::thread::available_parallelism()?,
             Kafka::VERSION,
             self.rounds
         ))?;
-        for cells in CELLS.chunk_by(|one, next| one.brokers == next.brokers) {
+        for cells in SCENARIOS.chunk_by(|one, next| one.brokers == next.brokers) {
             // Beside the binaries: the same disk as a user's, and not a tmpfs.
             let folder = tempfile::Builder::new()
                 .prefix("bench-")
@@ -146,16 +146,16 @@ impl Bench {
             self.compare(cells, &rows, &kafka, &clients, &mut out)?;
             out.line(&probe::fsync(folder, "after")?)?;
         }
-        out.keep(self.output.as_deref())
+        out.save(self.output.as_deref())
     }
 
     fn compare(
         &self,
-        cells: &[Cell],
+        cells: &[Scenario],
         rows: &[Row<'_>],
         kafka: &Kafka,
         clients: &Clients,
-        out: &mut Out,
+        out: &mut Output,
     ) -> Result<()> {
         out.line(&format!(
             "{:<22} {:<15} {:>10} {:>7} {:>7} {:>9} {:>11} {:>9} {:>7}",
@@ -182,18 +182,18 @@ impl Bench {
                     found.push(self.measure(cell, clients, row.peer, &topic(row))?);
                 }
             }
-            let cpu = |found: &[(Found, f64)]| middle(found.iter().map(|(_, cpu)| *cpu));
+            let cpu = |found: &[(Measurement, f64)]| median(found.iter().map(|(_, cpu)| *cpu));
             for (row, found) in rows.iter().zip(&rounds) {
                 let [p50, p99, p999] = [0, 1, 2].map(|which| {
                     let micros = found.iter().filter_map(|(one, _)| Some(one.micros?[which]));
-                    let millis = cell.pace.map(|_| format!("{:.1}", middle(micros) / 1e3));
+                    let millis = cell.rate.map(|_| format!("{:.1}", median(micros) / 1e3));
                     millis.unwrap_or_else(|| "-".to_owned())
                 });
                 out.line(&format!(
                     "{:<22} {:<15} {:>10.0} {p50:>7} {p99:>7} {p999:>9} {:>11.2} {:>9.2} {:>7.0}",
                     cell.name,
                     row.name,
-                    middle(found.iter().map(|(one, _)| one.per_second)),
+                    median(found.iter().map(|(one, _)| one.per_second)),
                     cpu(found),
                     cpu(found) / cpu(&rounds[0]),
                     usage::rss_max(&row.peer.pids)? as f64 / 1e6
@@ -206,11 +206,11 @@ impl Bench {
     /// The clients' measurement, and the brokers' CPU time per record in microseconds.
     fn measure(
         &self,
-        cell: &Cell,
+        cell: &Scenario,
         clients: &Clients,
         peer: &Peer,
         topic: &str,
-    ) -> Result<(Found, f64)> {
+    ) -> Result<(Measurement, f64)> {
         let records = (cell.records * self.percent / 100).max(1);
         // Flush the previous run's dirty pages, so that they do not slow this run's syncs.
         rustix::fs::sync();
@@ -222,7 +222,7 @@ impl Bench {
 }
 
 /// Creates the topic explicitly, because the systems' defaults differ.
-fn create(kafka: &Kafka, row: &Row<'_>, cell: &Cell, topic: &str) -> Result<()> {
+fn create(kafka: &Kafka, row: &Row<'_>, cell: &Scenario, topic: &str) -> Result<()> {
     let arguments = format!(
         "--bootstrap-server {} --create --topic {topic} --partitions {} --replication-factor {} --config flush.messages={}",
         row.peer.address,

@@ -44,7 +44,7 @@ impl Registers {
 }
 
 impl Client for Registers {
-    async fn ask(&mut self, rng: &mut Rng) -> Result<bool> {
+    async fn request(&mut self, rng: &mut Rng) -> Result<bool> {
         let (method, body) = match &self.value {
             Some(value) => (Method::PUT, value.clone()),
             None => (Method::GET, Bytes::new()),

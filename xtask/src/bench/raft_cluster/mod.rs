@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
 use super::load::{Load, Pace, Report};
-use super::out::Out;
+use super::output::Output;
 use super::probe;
 use crate::shipped::Profile;
 use client::Registers;
@@ -70,7 +70,7 @@ impl Bench {
         // Before the first probe of the disk, which a build would disturb.
         let build = || self.profile.build(&crate::workspace()?);
         let built = self.endpoints.is_empty().then(build).transpose()?;
-        let mut out = Out::default();
+        let mut out = Output::default();
         out.line(&format!(
             "RaftCluster, 3 members, {} cores, fsync on, 8 B keys, {} B values, requests spread over the members",
             std::thread::available_parallelism()?,
@@ -94,7 +94,7 @@ impl Bench {
             self.loops(&self.endpoints, &[], &runtime, &mut out)?;
         }
         out.line(&probe::fsync(folder.path(), "after")?)?;
-        out.keep(self.output.as_deref())
+        out.save(self.output.as_deref())
     }
 
     /// Writes, then reads, by each number of clients.
@@ -103,7 +103,7 @@ impl Bench {
         endpoints: &[String],
         pids: &[i32],
         runtime: &Runtime,
-        out: &mut Out,
+        out: &mut Output,
     ) -> Result<()> {
         let value = Bytes::from(vec![b'v'; self.value_bytes]);
         out.line(&Report::header())?;
@@ -138,7 +138,7 @@ impl Bench {
     }
 
     /// Kills the leader repeatedly, and reports how long eight clients cannot write each time.
-    fn failovers(&self, up: &Up, runtime: &Runtime, out: &mut Out) -> Result<()> {
+    fn failovers(&self, up: &Up, runtime: &Runtime, out: &mut Output) -> Result<()> {
         let count = self.failovers;
         if count == 0 {
             return Ok(());

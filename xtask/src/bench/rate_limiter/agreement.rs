@@ -55,13 +55,13 @@ impl Reference {
 }
 
 /// Runs the users, round-robin over the members.
-pub fn judge(members: &[String]) -> Result<Agreement> {
+pub fn measure(members: &[String]) -> Result<Agreement> {
     Runtime::new()?.block_on(all(members))
 }
 
 async fn all(members: &[String]) -> Result<Agreement> {
     let start = Instant::now() + Duration::from_secs(1);
-    let users = (0..USERS).map(|user| tokio::spawn(ask(user, members.to_vec(), start)));
+    let users = (0..USERS).map(|user| tokio::spawn(run_user(user, members.to_vec(), start)));
     let (users, mut all) = (users.collect::<Vec<_>>(), Agreement::default());
     for user in users {
         let one = user.await??;
@@ -82,7 +82,7 @@ async fn connect(member: &str) -> Result<SendRequest<Full<Bytes>>> {
     Ok(sender)
 }
 
-async fn ask(user: u32, members: Vec<String>, start: Instant) -> Result<Agreement> {
+async fn run_user(user: u32, members: Vec<String>, start: Instant) -> Result<Agreement> {
     let mut connections = Vec::new();
     for member in &members {
         connections.push(connect(member).await?);

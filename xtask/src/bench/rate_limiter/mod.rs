@@ -11,8 +11,8 @@ use quorate_world::{Member, Up};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::out::Out;
-use super::{middle, usage};
+use super::output::Output;
+use super::{median, usage};
 use crate::tool;
 use peer::{Peer, Programs, rules};
 
@@ -46,7 +46,7 @@ pub struct Bench {
 /// The load generator's output.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Found {
+struct Measurement {
     checks: f64,
     per_second: f64,
     p50: f64,
@@ -55,7 +55,7 @@ struct Found {
 }
 
 /// A server and the load for it.
-struct Cell<'p> {
+struct Scenario<'p> {
     name: &'static str,
     addresses: String,
     server: &'static str,
@@ -64,9 +64,9 @@ struct Cell<'p> {
     programs: &'p Programs,
 }
 
-impl Cell<'_> {
+impl Scenario<'_> {
     /// Runs one round. Returns the measurement and the servers' CPU time per check, in microseconds.
-    fn round(&self) -> Result<(Found, f64)> {
+    fn round(&self) -> Result<(Measurement, f64)> {
         let program = self.programs.peers.to_str().context("a path in UTF-8")?;
         let clients = self.clients.iter().map(String::as_str);
         let load = ["-c", "1", program, "load", "--addresses", &self.addresses];
@@ -74,7 +74,7 @@ impl Cell<'_> {
         let before = usage::cpu(&self.pids)?;
         let said = tool::run("taskset", &load).with_context(|| self.server)?;
         let used = usage::cpu(&self.pids)?.saturating_sub(before);
-        let found: Found = serde_json::from_str(&said).with_context(|| said.clone())?;
+        let found: Measurement = serde_json::from_str(&said).with_context(|| said.clone())?;
         let cpu = used.as_secs_f64() * 1e6 / found.checks.max(1.0);
         Ok((found, cpu))
     }
@@ -94,11 +94,11 @@ impl Bench {
         let folder = tempfile::Builder::new()
             .prefix("bench-")
             .tempdir_in(&release)?;
-        let mut out = Out::default();
+        let mut out = Output::default();
         if self.agreement {
             let (_up, members) = cluster(&release, folder.path())?;
             agree(&members, &mut out)?;
-            return out.keep(self.output.as_deref());
+            return out.save(self.output.as_deref());
         }
         let programs = Programs::get(root, release, folder.path().to_owned())?;
         out.line(&format!(
@@ -110,22 +110,22 @@ impl Bench {
             "what", "server", "checks/s", "CPU us/check", "p50 us", "p99 us", "p99.9 us"
         ))?;
         let peak = self.unary(&programs, &mut out)?;
-        self.alone(&programs, peak, &mut out)?;
+        self.quorate_only(&programs, peak, &mut out)?;
         self.redis(&programs, &mut out)?;
-        self.three(&programs, &mut out)?;
+        self.three_members(&programs, &mut out)?;
         self.memory(&programs, &mut out)?;
-        out.keep(self.output.as_deref())
+        out.save(self.output.as_deref())
     }
 
     /// Benchmarks Envoy's unary method on all servers, and returns Quorate's throughput.
-    fn unary(&self, programs: &Programs, out: &mut Out) -> Result<f64> {
+    fn unary(&self, programs: &Programs, out: &mut Output) -> Result<f64> {
         let mut peak = 0.0;
         for (name, count) in [("unary, 1,000 rules", 1000), ("unary, 1 rule", 1)] {
             let peers = [
                 Peer::ours(programs, count)?,
                 Peer::empty(programs)?,
                 Peer::limitador(programs, count)?,
-                Peer::envoys(programs, count)?,
+                Peer::envoy_ratelimit(programs, count)?,
             ];
             let clients = [format!("--rules={count}")];
             let cells = peers
@@ -138,7 +138,7 @@ impl Bench {
     }
 
     /// Scenarios that run only on Quorate.
-    fn alone(&self, programs: &Programs, peak: f64, out: &mut Out) -> Result<()> {
+    fn quorate_only(&self, programs: &Programs, peak: f64, out: &mut Output) -> Result<()> {
         let ours = Peer::ours(programs, 1)?;
         let half = [format!("--rate={}", peak / 2.0)];
         let batches = ["--batch=32".to_owned(), "--users=32".to_owned()];
@@ -157,9 +157,9 @@ impl Bench {
         name: &'static str,
         peer: &Peer,
         clients: &[String],
-    ) -> Result<Cell<'p>> {
+    ) -> Result<Scenario<'p>> {
         let seconds = format!("--seconds={}", self.seconds);
-        Ok(Cell {
+        Ok(Scenario {
             name,
             addresses: peer.address.clone(),
             server: peer.name,
@@ -170,8 +170,8 @@ impl Bench {
     }
 
     /// Alternates between the scenarios, and returns the first one's median throughput.
-    fn measure(&self, cells: &[Cell<'_>], out: &mut Out) -> Result<f64> {
-        let mut rounds: Vec<Vec<(Found, f64)>> = cells.iter().map(|_| Vec::new()).collect();
+    fn measure(&self, cells: &[Scenario<'_>], out: &mut Output) -> Result<f64> {
+        let mut rounds: Vec<Vec<(Measurement, f64)>> = cells.iter().map(|_| Vec::new()).collect();
         for _ in 0..self.rounds.max(1) {
             for (cell, found) in cells.iter().zip(&mut rounds) {
                 found.push(cell.round()?);
@@ -179,7 +179,7 @@ impl Bench {
         }
         let mut first = None;
         for (cell, found) in cells.iter().zip(rounds) {
-            let of = |figure: fn(&(Found, f64)) -> f64| middle(found.iter().map(figure));
+            let of = |figure: fn(&(Measurement, f64)) -> f64| median(found.iter().map(figure));
             let per_second = of(|(one, _)| one.per_second);
             first.get_or_insert(per_second);
             out.line(&format!(
@@ -196,7 +196,7 @@ impl Bench {
     }
 
     /// The redis-cell command, with 16 requests pipelined.
-    fn redis(&self, programs: &Programs, out: &mut Out) -> Result<()> {
+    fn redis(&self, programs: &Programs, out: &mut Output) -> Result<()> {
         let ours = Peer::ours(programs, 1)?;
         let (pids, mut found) = (ours.pids()?, Vec::new());
         for _ in 0..self.rounds.max(1) {
@@ -222,8 +222,8 @@ impl Bench {
             let rate = row.rsplit("\",\"").nth(6).context("a rate")?;
             found.push((rate.parse::<f64>()?, used * 1e6 / f64::from(REQUESTS)));
         }
-        let rate = middle(found.iter().map(|(rate, _)| *rate));
-        let cpu = middle(found.iter().map(|(_, cpu)| *cpu));
+        let rate = median(found.iter().map(|(rate, _)| *rate));
+        let cpu = median(found.iter().map(|(_, cpu)| *cpu));
         out.line(&format!(
             "{:<26} {:<10} {rate:>10.0} {cpu:>12.2}",
             "Redis' protocol, 16 at once", "ours"
@@ -231,14 +231,14 @@ impl Bench {
     }
 
     /// Three members that share a limit, round-robin.
-    fn three(&self, programs: &Programs, out: &mut Out) -> Result<()> {
+    fn three_members(&self, programs: &Programs, out: &mut Output) -> Result<()> {
         let (_up, members) = cluster(&programs.release, &programs.folder)?;
         agree(&members, out)?;
         let addresses = members.iter().map(|it| format!("{}:8081", it.address));
         for member in &members {
             tool::run("taskset", &["-a", "-c", "-p", "0", &member.pid.to_string()])?;
         }
-        let cell = Cell {
+        let cell = Scenario {
             name: "unary, three members",
             addresses: addresses.collect::<Vec<_>>().join(","),
             server: "ours",
@@ -250,11 +250,11 @@ impl Bench {
     }
 
     /// Memory per counter.
-    fn memory(&self, programs: &Programs, out: &mut Out) -> Result<()> {
+    fn memory(&self, programs: &Programs, out: &mut Output) -> Result<()> {
         let peers = [
             Peer::ours(programs, 1)?,
             Peer::limitador(programs, 1)?,
-            Peer::envoys(programs, 1)?,
+            Peer::envoy_ratelimit(programs, 1)?,
         ];
         for peer in peers {
             let before = peer.rss()?;
@@ -288,9 +288,9 @@ fn cluster(release: &Path, folder: &Path) -> Result<(Up, Vec<Member>)> {
     Ok((up, members))
 }
 
-fn agree(members: &[Member], out: &mut Out) -> Result<()> {
+fn agree(members: &[Member], out: &mut Output) -> Result<()> {
     let addresses = members.iter().map(|it| format!("{}:8081", it.address));
-    let found = agreement::judge(&addresses.collect::<Vec<_>>())?;
+    let found = agreement::measure(&addresses.collect::<Vec<_>>())?;
     out.line(&format!(
         "three members agreed with an ideal counter on {:.2} % of {} requests, of which {} were allowed; the slowest took \
          {:.1?}",

@@ -113,7 +113,7 @@ impl Peer {
     }
 
     /// envoyproxy/ratelimit with its Redis.
-    pub fn envoys(programs: &Programs, count: u32) -> Result<Self> {
+    pub fn envoy_ratelimit(programs: &Programs, count: u32) -> Result<Self> {
         let host = "127.0.79.14";
         let rules = (0..count).map(|rule| {
             json!({

@@ -6,29 +6,29 @@ use serde_json::{Map, Value, json};
 /// One of the chart's values.
 pub struct Setting {
     name: &'static str,
-    about: &'static str,
+    description: &'static str,
     /// Where it goes in the operator's Deployment. Empty if only templates use it.
-    places: &'static [Place],
+    targets: &'static [Target],
     /// Its schema. The default is the Deployment's value at the first target.
     schema: Value,
 }
 
 /// A location in the Deployment.
-enum Place {
+enum Target {
     /// By its path.
     Field(&'static str),
     /// A variable of the container's environment.
     Variable(&'static str),
 }
 
-use Place::{Field, Variable};
+use Target::{Field, Variable};
 
 /// In the order of values.yaml.
 pub fn settings() -> Vec<Setting> {
     let setting = |name, about, places, schema| Setting {
         name,
-        about,
-        places,
+        description: about,
+        targets: places,
         schema,
     };
     vec![
@@ -211,9 +211,9 @@ pub fn settings() -> Vec<Setting> {
 }
 
 /// Replaces each setting's targets with placeholders, and takes the original value as its default.
-pub fn taken_out(settings: &mut [Setting], deployment: &mut Value) -> Result<()> {
+pub fn insert_placeholders(settings: &mut [Setting], deployment: &mut Value) -> Result<()> {
     for setting in settings {
-        for place in setting.places {
+        for place in setting.targets {
             let there = place.of(deployment)?;
             let asked = if there.is_string() {
                 text(setting.name)
@@ -255,7 +255,7 @@ pub fn include_helpers(deployment: &mut Value) -> Result<String> {
     ))
 }
 
-impl Place {
+impl Target {
     fn of<'a>(&self, deployment: &'a mut Value) -> Result<&'a mut Value> {
         match self {
             Field(path) => {
@@ -340,7 +340,7 @@ pub fn values(settings: &[Setting], mark: &str) -> Result<String> {
     for setting in settings {
         let default = json!({ setting.name: setting.schema["default"] });
         let default = serde_saphyr::to_string(&default)?;
-        text += &format!("\n# {}\n{default}", setting.about);
+        text += &format!("\n# {}\n{default}", setting.description);
     }
     Ok(text)
 }
@@ -351,7 +351,7 @@ pub fn schema(settings: &[Setting], mark: &str) -> Result<String> {
     let mut properties = Map::from_iter([("global".to_owned(), json!({ "type": "object" }))]);
     for setting in settings {
         let mut schema = setting.schema.clone();
-        schema["description"] = json!(setting.about);
+        schema["description"] = json!(setting.description);
         properties.insert(setting.name.into(), schema);
     }
     let schema = json!({

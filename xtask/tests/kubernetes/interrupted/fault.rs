@@ -25,7 +25,7 @@ pub enum Fault {
 
 /// Which request of which operator fails.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Plan {
+pub struct FaultPlan {
     pub fault: Fault,
     /// The 1-based number of the request, or 0 for none.
     pub at: usize,
@@ -35,7 +35,7 @@ pub struct Plan {
     pub tally: PathBuf,
 }
 
-impl Plan {
+impl FaultPlan {
     /// How many mutating requests were made, and how many were sent.
     pub fn counted(&self) -> Result<(usize, usize)> {
         let made = tally(&self.tally)?;
@@ -54,36 +54,36 @@ fn tally(file: &Path) -> Result<usize> {
 }
 
 /// Whether a request counts as mutating. Lease renewals run on a timer and events influence no decision, so neither counts.
-fn counts<B>(request: &Request<B>) -> bool {
+fn is_mutating<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
     request.method() != Method::GET && !path.contains("/leases") && !path.contains("/events")
 }
 
 #[derive(Clone, Debug)]
-pub struct Faults(Arc<(Plan, AtomicUsize)>);
+pub struct FaultLayer(Arc<(FaultPlan, AtomicUsize)>);
 
-impl Faults {
-    pub fn new(plan: Plan) -> Self {
+impl FaultLayer {
+    pub fn new(plan: FaultPlan) -> Self {
         Self(Arc::new((plan, AtomicUsize::new(0))))
     }
 }
 
-impl<S> Layer<S> for Faults {
-    type Service = Faulty<S>;
+impl<S> Layer<S> for FaultLayer {
+    type Service = FaultService<S>;
 
-    fn layer(&self, inner: S) -> Faulty<S> {
+    fn layer(&self, inner: S) -> FaultService<S> {
         let faults = self.clone();
-        Faulty { inner, faults }
+        FaultService { inner, faults }
     }
 }
 
 #[derive(Clone, Debug)]
-pub struct Faulty<S> {
+pub struct FaultService<S> {
     inner: S,
-    faults: Faults,
+    faults: FaultLayer,
 }
 
-impl<S, R> Service<Request<Body>> for Faulty<S>
+impl<S, R> Service<Request<Body>> for FaultService<S>
 where
     S: Service<Request<Body>, Response = Response<R>, Error = BoxError>,
     S::Future: Send + 'static,
@@ -101,7 +101,7 @@ where
         let (plan, count) = &*self.faults.0;
         let agent = HeaderValue::from_str(&plan.agent).unwrap();
         request.headers_mut().insert(header::USER_AGENT, agent);
-        if !counts(&request) {
+        if !is_mutating(&request) {
             return self.inner.call(request).boxed();
         }
         let mut file = std::fs::OpenOptions::new();
@@ -113,9 +113,9 @@ where
         match plan.fault {
             Fault::Exit => std::process::exit(0),
             Fault::Unanswered => {
-                let answer = self.inner.call(request);
+                let response = self.inner.call(request);
                 async move {
-                    answer.await?;
+                    response.await?;
                     Err("cut off before the answer".into())
                 }
                 .boxed()

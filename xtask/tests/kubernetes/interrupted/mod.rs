@@ -23,12 +23,12 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::audit::{Writes, mutations_by_agent};
+use crate::audit::{WriteCounter, mutations_by_agent};
 use crate::cluster::{Cluster, skipped};
 use crate::objects::config;
 use crate::simulated::{CLASS, Kubelet, SCHEDULER};
 
-use fault::{Fault, Plan};
+use fault::{Fault, FaultPlan};
 use operator::{Operator, Start};
 use view::{View, difference, view};
 
@@ -36,16 +36,16 @@ const NAME: &str = "demo";
 /// The prefix of the operators' user agents.
 const AGENT: &str = "interrupted";
 /// The number of concurrent lifecycles.
-const LANES: usize = 6;
+const CONCURRENCY: usize = 6;
 /// Guards against hangs. The longest operation takes a fraction of it.
 const DEADLINE: Duration = Duration::from_secs(180);
 /// How long there must be no writes for a state to count as settled. The StatefulSet controller counts pods 2 s after they
 /// are ready, and nothing waits longer.
-const QUIET: Duration = Duration::from_secs(3);
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// The most operators per operation: the one that must exit, and those that lose their lease on a busy machine.
-const OPERATORS: usize = 4;
+const MAX_OPERATORS: usize = 4;
 /// No operation needs this many requests.
-const MOST: usize = 200;
+const MAX_REQUESTS: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Operation {
@@ -71,7 +71,7 @@ type Expected = BTreeMap<Operation, View>;
 type Reached = Arc<Mutex<BTreeMap<Operation, usize>>>;
 
 /// The fault and the request number for each operation of a lifecycle. `None` for the undisturbed one.
-type Hit = Option<(Fault, usize)>;
+type Injection = Option<(Fault, usize)>;
 
 /// A series of lifecycles, each of which fails a later request than the one before.
 struct Series {
@@ -80,33 +80,33 @@ struct Series {
 }
 
 /// Fails every sixth request from a random start, alternating between the two faults.
-pub fn requests_that_are_drawn_are_hit(cluster: &Cluster) -> Result<()> {
+pub fn fail_sampled_requests(cluster: &Cluster) -> Result<()> {
     let (first, fault) = (fastrand::usize(1..=6), fastrand::usize(0..2));
     let drawn = Series {
         name: format!("every sixth request from {first}"),
-        hits: Box::new(move |life| {
+        hits: Box::new(move |lifecycle| {
             let faults = [Fault::Exit, Fault::Unanswered];
-            (faults[(life + fault) % 2], first + 6 * life)
+            (faults[(lifecycle + fault) % 2], first + 6 * lifecycle)
         }),
     };
-    hit(cluster, vec![drawn])
+    run_and_audit(cluster, vec![drawn])
 }
 
 /// Fails every request, with each fault.
-pub fn every_request_is_hit(cluster: &Cluster) -> Result<()> {
+pub fn fail_every_request(cluster: &Cluster) -> Result<()> {
     let by = |fault: Fault| Series {
         name: format!("{fault:?}"),
-        hits: Box::new(move |life| (fault, life + 1)),
+        hits: Box::new(move |lifecycle| (fault, lifecycle + 1)),
     };
-    hit(cluster, [Fault::Exit, Fault::Unanswered].map(by).into())
+    run_and_audit(cluster, [Fault::Exit, Fault::Unanswered].map(by).into())
 }
 
-fn hit(cluster: &Cluster, series: Vec<Series>) -> Result<()> {
+fn run_and_audit(cluster: &Cluster, series: Vec<Series>) -> Result<()> {
     if skipped("requests of the operator fail: nodes and pods are simulated") {
         return Ok(());
     }
     let folder = tempfile::tempdir()?;
-    let lived = all(cluster, folder.path(), series);
+    let lived = run_all(cluster, folder.path(), series);
     let counted = tokio::runtime::Runtime::new()?.block_on(lived)?;
     let logged = mutations_by_agent(cluster, AGENT)?;
     for (agent, sent) in &counted {
@@ -124,7 +124,7 @@ fn hit(cluster: &Cluster, series: Vec<Series>) -> Result<()> {
 }
 
 /// Runs all series. Returns how many mutating requests each operator sent, by user agent.
-async fn all(
+async fn run_all(
     cluster: &Cluster,
     folder: &Path,
     series: Vec<Series>,
@@ -140,14 +140,14 @@ async fn all(
         expected: Mutex::default(),
     });
     // The other lifecycles compare their states with those that this one reached slightly earlier.
-    let (undisturbed, reached) = (Life::begin(&world, None).await?, Reached::default());
+    let (undisturbed, reached) = (Lifecycle::begin(&world, None).await?, Reached::default());
     let others = async {
         for series in &series {
-            live_all(&world, series).await?;
+            run_series(&world, series).await?;
         }
         anyhow::Ok(())
     };
-    tokio::try_join!(undisturbed.live(&reached), others)?;
+    tokio::try_join!(undisturbed.run(&reached), others)?;
     no_pod_is_left(&world.client).await?;
     kubelet.end().await?;
     Ok(std::mem::take(&mut world.counted.lock().unwrap()))
@@ -157,36 +157,40 @@ async fn all(
 async fn no_pod_is_left(client: &Client) -> Result<()> {
     let pods: Api<Pod> = Api::all(client.clone());
     let simulated = ListParams::default().fields(&format!("spec.schedulerName={SCHEDULER}"));
-    let begun = Instant::now();
+    let started = Instant::now();
     while !pods.list(&simulated).await?.items.is_empty() {
-        ensure!(begun.elapsed() < DEADLINE, "pods are left");
+        ensure!(started.elapsed() < DEADLINE, "pods are left");
         sleep(Duration::from_millis(400)).await;
     }
     Ok(())
 }
 
 /// Runs lifecycles, several at a time, until the failing request is beyond the end of every operation.
-async fn live_all(world: &Arc<World>, series: &Series) -> Result<()> {
-    let (begun, reached) = (Instant::now(), Reached::default());
-    let mut lives = JoinSet::new();
+async fn run_series(world: &Arc<World>, series: &Series) -> Result<()> {
+    let (started, reached) = (Instant::now(), Reached::default());
+    let mut lifecycles = JoinSet::new();
     let mut count = 0;
     while !still_open(&reached, OPERATIONS[0]).is_empty() {
-        ensure!(count < MOST, "an operation takes more than {MOST} requests");
+        ensure!(
+            count < MAX_REQUESTS,
+            "an operation takes more than {MAX_REQUESTS} requests"
+        );
         let hit = (series.hits)(count);
         count += 1;
         let (world, reached) = (Arc::clone(world), Arc::clone(&reached));
-        lives.spawn(async move {
-            let life = Life::begin(&world, Some(hit)).await?;
-            life.live(&reached)
+        lifecycles.spawn(async move {
+            let lifecycle = Lifecycle::begin(&world, Some(hit)).await?;
+            lifecycle
+                .run(&reached)
                 .await
                 .with_context(|| format!("{hit:?}"))
         });
-        if lives.len() == LANES {
-            lives.join_next().await.context("a life")???;
+        if lifecycles.len() == CONCURRENCY {
+            lifecycles.join_next().await.context("a life")???;
         }
     }
-    while let Some(life) = lives.join_next().await {
-        life??;
+    while let Some(lifecycle) = lifecycles.join_next().await {
+        lifecycle??;
     }
     let reached = reached.lock().unwrap();
     let counts = OPERATIONS.map(|operation| {
@@ -197,7 +201,7 @@ async fn live_all(world: &Arc<World>, series: &Series) -> Result<()> {
         "{}: not reached were {}; {count} lives in {:.1} s",
         series.name,
         counts.join(", "),
-        begun.elapsed().as_secs_f64()
+        started.elapsed().as_secs_f64()
     );
     Ok(())
 }
@@ -213,7 +217,7 @@ fn still_open(reached: &Reached, from: Operation) -> Vec<Operation> {
 }
 
 /// How many mutating requests these operators made.
-fn made(plans: &[Plan]) -> Result<usize> {
+fn request_count(plans: &[FaultPlan]) -> Result<usize> {
     plans.iter().map(|plan| Ok(plan.counted()?.0)).sum()
 }
 
@@ -227,15 +231,15 @@ struct World {
 }
 
 /// One RaftCluster, from its creation to its deletion.
-struct Life {
+struct Lifecycle {
     world: Arc<World>,
     namespace: String,
-    hit: Hit,
+    injection: Injection,
     resources: Api<DynamicObject>,
 }
 
-impl Life {
-    async fn begin(world: &Arc<World>, hit: Hit) -> Result<Self> {
+impl Lifecycle {
+    async fn begin(world: &Arc<World>, hit: Injection) -> Result<Self> {
         let namespace = match hit {
             Some((fault, at)) => format!("{fault:?}-{at}").to_lowercase(),
             None => "undisturbed".to_owned(),
@@ -250,19 +254,19 @@ impl Life {
             resources: Api::namespaced_with(world.client.clone(), &namespace, &kind),
             world: Arc::clone(world),
             namespace,
-            hit,
+            injection: hit,
         })
     }
 
     /// Runs the operations, until none of the remaining ones can reach the failing request.
-    async fn live(&self, reached: &Reached) -> Result<()> {
+    async fn run(&self, reached: &Reached) -> Result<()> {
         for operation in OPERATIONS {
-            if self.hit.is_some() && still_open(reached, operation).is_empty() {
-                return self.leave().await;
+            if self.injection.is_some() && still_open(reached, operation).is_empty() {
+                return self.clean_up().await;
             }
-            let made = self.carry_out(operation).await;
+            let made = self.run_operation(operation).await;
             let made = made.with_context(|| format!("{operation:?}"))?;
-            match self.hit {
+            match self.injection {
                 None => println!("{operation:?}: {made} mutating requests"),
                 Some((_, at)) if made < at => {
                     let mut reached = reached.lock().unwrap();
@@ -276,7 +280,7 @@ impl Life {
     }
 
     /// Deletes the resource, without an operator.
-    async fn leave(&self) -> Result<()> {
+    async fn clean_up(&self) -> Result<()> {
         match self.resources.delete(NAME, &DeleteParams::default()).await {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
             deleted => Ok(deleted.map(drop)?),
@@ -284,23 +288,23 @@ impl Life {
     }
 
     /// Runs one operation, and returns how many mutating requests it took.
-    async fn carry_out(&self, operation: Operation) -> Result<usize> {
-        let at = self.hit.map_or(0, |(_, at)| at);
+    async fn run_operation(&self, operation: Operation) -> Result<usize> {
+        let at = self.injection.map_or(0, |(_, at)| at);
         let (mut operator, plan) = self.start(operation, at, 0).await?;
         let mut plans = vec![plan];
-        self.ask_for(operation).await?;
-        let begun = Instant::now();
+        self.trigger(operation).await?;
+        let started = Instant::now();
         loop {
             if operator.has_ended().await? {
-                ensure!(plans.len() < OPERATORS, "operators end again and again");
+                ensure!(plans.len() < MAX_OPERATORS, "operators end again and again");
                 // If an operator exited before its planned fault, the next one inherits the fault.
-                let left = at.saturating_sub(made(&plans)?);
+                let left = at.saturating_sub(request_count(&plans)?);
                 let (next, plan) = self.start(operation, left, plans.len()).await?;
                 operator = next;
                 plans.push(plan);
             }
             if self.is_over(operation).await? {
-                if self.hit.is_none() {
+                if self.injection.is_none() {
                     let settled = self.settled().await?;
                     let mut expected = self.world.expected.lock().unwrap();
                     expected.insert(operation, settled);
@@ -314,16 +318,16 @@ impl Life {
                     break;
                 }
                 ensure!(
-                    begun.elapsed() < DEADLINE,
+                    started.elapsed() < DEADLINE,
                     "the final state differs:\n{}",
                     expected.map_or_else(String::new, |expected| difference(expected, &found))
                 );
             }
-            ensure!(begun.elapsed() < DEADLINE, "it did not end");
+            ensure!(started.elapsed() < DEADLINE, "it did not end");
             sleep(Duration::from_millis(400)).await;
         }
         operator.end().await?;
-        let made = made(&plans)?;
+        let made = request_count(&plans)?;
         for plan in plans {
             let sent = plan.counted()?.1;
             self.world.counted.lock().unwrap().insert(plan.agent, sent);
@@ -333,11 +337,11 @@ impl Life {
 
     /// The state once there are no more writes.
     async fn settled(&self) -> Result<View> {
-        let mut writes = Writes::begin(&self.world.audit_log, &self.namespace)?;
+        let mut writes = WriteCounter::begin(&self.world.audit_log, &self.namespace)?;
         let mut quiet_since = Instant::now();
-        while quiet_since.elapsed() < QUIET {
+        while quiet_since.elapsed() < SETTLE_TIME {
             sleep(Duration::from_millis(250)).await;
-            if writes.more()? > 0 {
+            if writes.take_count()? > 0 {
                 quiet_since = Instant::now();
             }
         }
@@ -350,7 +354,7 @@ impl Life {
         operation: Operation,
         at: usize,
         number: usize,
-    ) -> Result<(Operator, Plan)> {
+    ) -> Result<(Operator, FaultPlan)> {
         let leases: Api<Lease> = Api::namespaced(self.world.client.clone(), &self.namespace);
         let released = json!({
             "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
@@ -361,8 +365,8 @@ impl Life {
             .patch("quorate-operator", &by_us, &Patch::Apply(released))
             .await?;
         let agent = format!("{AGENT}/{}/{operation:?}-{number}", self.namespace);
-        let plan = Plan {
-            fault: self.hit.map_or(Fault::Unanswered, |(fault, _)| fault),
+        let plan = FaultPlan {
+            fault: self.injection.map_or(Fault::Unanswered, |(fault, _)| fault),
             at,
             tally: self.world.folder.join(agent.replace('/', ".")),
             agent,
@@ -375,7 +379,7 @@ impl Life {
         Ok((Operator::start(&start)?, plan))
     }
 
-    async fn ask_for(&self, operation: Operation) -> Result<()> {
+    async fn trigger(&self, operation: Operation) -> Result<()> {
         let change: Value = match operation {
             Operation::Creation => {
                 let spec = json!({

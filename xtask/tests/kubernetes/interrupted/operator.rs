@@ -12,28 +12,28 @@ use serde::{Deserialize, Serialize};
 use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 
-use super::fault::{Fault, Faults, Plan};
+use super::fault::{Fault, FaultLayer, FaultPlan};
 use crate::objects::config;
 
 /// The variable that passes its settings to the child process.
-const TOLD: &str = "QUORATE_INTERRUPTED";
+const SETTINGS_VARIABLE: &str = "QUORATE_INTERRUPTED";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Start {
     pub kubeconfig: PathBuf,
     pub namespace: String,
-    pub plan: Plan,
+    pub plan: FaultPlan,
 }
 
 /// A running operator, stopped on drop.
 pub enum Operator {
-    Here(JoinHandle<Result<()>>),
-    Apart(Box<Child>),
+    InProcess(JoinHandle<Result<()>>),
+    Subprocess(Box<Child>),
 }
 
 impl Drop for Operator {
     fn drop(&mut self) {
-        if let Self::Here(task) = self {
+        if let Self::InProcess(task) = self {
             task.abort();
         }
     }
@@ -44,29 +44,31 @@ impl Operator {
         // A child process is needed only if a fault exits it.
         if start.plan.fault != Fault::Exit || start.plan.at == 0 {
             let start = start.clone();
-            return Ok(Self::Here(tokio::spawn(async move { work(&start).await })));
+            return Ok(Self::InProcess(tokio::spawn(async move {
+                run_operator(&start).await
+            })));
         }
         let test = "interrupted::operator::a_process_of_its_own";
         let child = Command::new(std::env::current_exe()?)
             .args(["--exact", test, "--ignored", "--nocapture"])
-            .env(TOLD, serde_json::to_string(start)?)
+            .env(SETTINGS_VARIABLE, serde_json::to_string(start)?)
             // The child exits when its standard input closes.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .kill_on_drop(true)
             .spawn()?;
-        Ok(Self::Apart(Box::new(child)))
+        Ok(Self::Subprocess(Box::new(child)))
     }
 
     /// Whether it has exited: as planned, or because it could not renew its lease in time.
     pub async fn has_ended(&mut self) -> Result<bool> {
         match self {
-            Self::Here(task) if task.is_finished() => {
+            Self::InProcess(task) if task.is_finished() => {
                 println!("an operator ended: {:?}", task.await?);
                 Ok(true)
             }
-            Self::Here(_) => Ok(false),
-            Self::Apart(child) => match child.try_wait()? {
+            Self::InProcess(_) => Ok(false),
+            Self::Subprocess(child) => match child.try_wait()? {
                 Some(ended) => {
                     if !ended.success() {
                         println!("an operator ended: {ended}");
@@ -81,18 +83,18 @@ impl Operator {
     /// Stops it, so that it sends no more requests.
     pub async fn end(mut self) -> Result<()> {
         match &mut self {
-            Self::Here(task) => {
+            Self::InProcess(task) => {
                 task.abort();
                 // The error is the cancellation.
                 let _ = task.await;
             }
-            Self::Apart(child) => child.kill().await?,
+            Self::Subprocess(child) => child.kill().await?,
         }
         Ok(())
     }
 }
 
-async fn work(start: &Start) -> Result<()> {
+async fn run_operator(start: &Start) -> Result<()> {
     let namespace = start.namespace.as_str();
     let settings = Settings::try_parse_from([
         "quorate-operator",
@@ -106,18 +108,18 @@ async fn work(start: &Start) -> Result<()> {
         "127.0.0.1:0",
     ])?;
     let config = config(&start.kubeconfig).await?;
-    let client = ClientBuilder::try_from(config)?.with_layer(&Faults::new(start.plan.clone()));
+    let client = ClientBuilder::try_from(config)?.with_layer(&FaultLayer::new(start.plan.clone()));
     run_with(settings, quorate_plan::kinds(), client).await
 }
 
 #[test]
 #[ignore = "started by the test of interrupted operators"]
 fn a_process_of_its_own() -> Result<()> {
-    let told = std::env::var(TOLD).context("started by hand")?;
-    let start: Start = serde_json::from_str(&told)?;
+    let json = std::env::var(SETTINGS_VARIABLE).context("started by hand")?;
+    let start: Start = serde_json::from_str(&json)?;
     std::thread::spawn(|| {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
         std::process::exit(0);
     });
-    tokio::runtime::Runtime::new()?.block_on(work(&start))
+    tokio::runtime::Runtime::new()?.block_on(run_operator(&start))
 }

@@ -20,7 +20,7 @@ const KINDS: [(&str, &str, &str); 8] = [
 
 /// Ignored fields: times, versions, random names, addresses and the leader. Field ownership differs harmlessly, because the
 /// apply entry that a create is converted to also owns the defaults until the next apply.
-const PASSING: [&str; 23] = [
+const VOLATILE_FIELDS: [&str; 23] = [
     "fieldsV1",
     "uid",
     "resourceVersion",
@@ -65,30 +65,30 @@ pub async fn view(client: &Client, namespace: &str) -> Result<View> {
     }
     let named = objects.into_iter();
     Ok(named
-        .map(|(name, object)| (name, normal(object, namespace)))
+        .map(|(name, object)| (name, normalize(object, namespace)))
         .collect())
 }
 
-fn normal(value: Value, namespace: &str) -> Value {
+fn normalize(value: Value, namespace: &str) -> Value {
     match value {
         Value::Object(fields) => {
             let kept = fields
                 .into_iter()
-                .filter(|(key, _)| !PASSING.contains(&key.as_str()));
+                .filter(|(key, _)| !VOLATILE_FIELDS.contains(&key.as_str()));
             let fields = kept.map(|(key, value)| {
                 let value = match key.as_str() {
-                    "managedFields" => sorted(normal(value, namespace)),
-                    _ => normal(value, namespace),
+                    "managedFields" => sorted(normalize(value, namespace)),
+                    _ => normalize(value, namespace),
                 };
-                (plain(&key, namespace), value)
+                (mask(&key, namespace), value)
             });
             Value::Object(fields.collect::<Map<_, _>>())
         }
         Value::Array(items) => {
-            let items = items.into_iter().map(|item| normal(item, namespace));
+            let items = items.into_iter().map(|item| normalize(item, namespace));
             Value::Array(items.collect())
         }
-        Value::String(text) => json!(plain(&text, namespace)),
+        Value::String(text) => json!(mask(&text, namespace)),
         other => other,
     }
 }
@@ -103,7 +103,7 @@ fn sorted(value: Value) -> Value {
 }
 
 /// Masks the namespace, UIDs, digests and identities: runs of hexadecimal digits and dashes.
-fn plain(text: &str, namespace: &str) -> String {
+fn mask(text: &str, namespace: &str) -> String {
     let text = text.replace(namespace, "NAMESPACE");
     let mut words = String::new();
     let mut run = String::new();
@@ -127,7 +127,7 @@ pub fn difference(expected: &View, found: &View) -> String {
     let differing = names
         .into_iter()
         .filter(|name| expected.get(*name) != found.get(*name));
-    let told = differing.map(|name| {
+    let diffs = differing.map(|name| {
         let text = |view: &View| match view.get(name) {
             Some(object) => serde_json::to_string_pretty(object).unwrap_or_default(),
             None => String::new(),
@@ -136,5 +136,5 @@ pub fn difference(expected: &View, found: &View) -> String {
         let diff = similar::TextDiff::from_lines(&before, &after);
         format!("{name}:\n{}", diff.unified_diff().context_radius(3))
     });
-    told.collect::<Vec<_>>().join("\n")
+    diffs.collect::<Vec<_>>().join("\n")
 }

@@ -51,7 +51,7 @@ impl Kubelet {
             nodes.create(&PostParams::default(), &node).await?;
         }
         let mut tasks = JoinSet::new();
-        let work = Arc::new(Work {
+        let work = Arc::new(SyncLoop {
             client: client.clone(),
             pods: cached(client, &mut tasks),
             claims: cached(client, &mut tasks),
@@ -64,12 +64,12 @@ impl Kubelet {
             loop {
                 for node in NODES {
                     // The next heartbeat makes up for a lost one.
-                    let _ = beat(&beating, node).await;
+                    let _ = heartbeat(&beating, node).await;
                 }
                 tokio::time::sleep(HEARTBEAT).await;
             }
         });
-        tasks.spawn(work.go());
+        tasks.spawn(work.run());
         let client = client.clone();
         Ok(Self { client, tasks })
     }
@@ -103,7 +103,7 @@ where
     reader
 }
 
-async fn beat(client: &Client, node: &str) -> kube::Result<()> {
+async fn heartbeat(client: &Client, node: &str) -> kube::Result<()> {
     let now = Timestamp::now();
     let ready = json!({
         "type": "Ready", "status": "True", "reason": "Simulated", "message": "simulated",
@@ -124,7 +124,7 @@ struct Running {
     _serving: JoinSet<()>,
 }
 
-struct Work {
+struct SyncLoop {
     client: Client,
     pods: Store<Pod>,
     claims: Store<PersistentVolumeClaim>,
@@ -135,10 +135,10 @@ struct Work {
     addresses: AtomicU16,
 }
 
-impl Work {
-    async fn go(self: Arc<Self>) {
-        let mut looks = JoinSet::new();
-        let mut looked_at = BTreeSet::new();
+impl SyncLoop {
+    async fn run(self: Arc<Self>) {
+        let mut syncs = JoinSet::new();
+        let mut in_flight = BTreeSet::new();
         loop {
             let is_ours = |pod: &Arc<Pod>| {
                 let spec = pod.spec.as_ref();
@@ -146,30 +146,30 @@ impl Work {
             };
             for pod in self.pods.state().into_iter().filter(is_ours) {
                 let uid = pod.metadata.uid.clone().unwrap();
-                if looked_at.insert(uid.clone()) {
+                if in_flight.insert(uid.clone()) {
                     let work = Arc::clone(&self);
-                    looks.spawn(async move {
+                    syncs.spawn(async move {
                         // A failure, usually on a deleted pod, is retried at the next tick.
-                        let _ = work.look(&pod, &uid).await;
+                        let _ = work.sync_pod(&pod, &uid).await;
                         uid
                     });
                 }
             }
             tokio::time::sleep(TICK).await;
             self.members.lock().unwrap().step();
-            while let Some(Ok(uid)) = looks.try_join_next() {
-                looked_at.remove(&uid);
+            while let Some(Ok(uid)) = syncs.try_join_next() {
+                in_flight.remove(&uid);
             }
         }
     }
 
     /// Takes the next step for a pod.
-    async fn look(&self, pod: &Pod, uid: &str) -> Result<()> {
+    async fn sync_pod(&self, pod: &Pod, uid: &str) -> Result<()> {
         let namespace = pod.metadata.namespace.as_deref().context("a namespace")?;
         let name = pod.metadata.name.as_deref().context("a name")?;
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         if is_terminating(pod) {
-            return self.end(&pods, name, uid).await;
+            return self.stop_member(&pods, name, uid).await;
         }
         if pod.spec.as_ref().context("a spec")?.node_name.is_none() {
             return bind(&pods, pod, name).await;
@@ -180,7 +180,7 @@ impl Work {
         });
         let (address, ready) = match known {
             Some(known) => known,
-            None => match self.begin(pod, uid, namespace, name).await? {
+            None => match self.start_member(pod, uid, namespace, name).await? {
                 Some(address) => (address, false),
                 None => return Ok(()),
             },
@@ -198,7 +198,7 @@ impl Work {
     }
 
     /// Starts the member, once its claim is bound.
-    async fn begin(
+    async fn start_member(
         &self,
         pod: &Pod,
         uid: &str,
@@ -252,7 +252,7 @@ impl Work {
     }
 
     /// Stops the member, and then deletes the pod.
-    async fn end(&self, pods: &Api<Pod>, name: &str, uid: &str) -> Result<()> {
+    async fn stop_member(&self, pods: &Api<Pod>, name: &str, uid: &str) -> Result<()> {
         let ended = self.running.lock().unwrap().remove(uid);
         if let Some(ended) = ended {
             self.members.lock().unwrap().stop(&ended.member);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fastrand::Rng;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use quorate_plan::testing::group::Refused;
+use quorate_plan::testing::group::RequestError;
 use quorate_plan::testing::{self, all};
 use quorate_plan::{APP, AnyKind, INSTANCE, OWNER_UID};
 use quorate_wire::{ConfigurationStatus, GroupRequest, MemberStatus};
@@ -36,7 +36,7 @@ impl Member {
         Some(Self {
             name: pod.metadata.name.clone()?,
             namespace: pod.metadata.namespace.clone()?,
-            kind: all().find(|kind| kind.marks().app == app)?,
+            kind: all().find(|kind| kind.kind_names().app == app)?,
             resource: labels.get(INSTANCE)?.clone(),
             cluster: claim.metadata.labels.as_ref()?.get(OWNER_UID)?.clone(),
             disk: claim.metadata.uid.clone()?,
@@ -48,7 +48,7 @@ impl Member {
 /// The members of each resource, by its UID.
 #[derive(Debug)]
 pub struct Members {
-    clusters: BTreeMap<String, testing::Members>,
+    clusters: BTreeMap<String, testing::FakeMembers>,
     rng: Rng,
 }
 
@@ -65,7 +65,7 @@ impl Members {
     pub fn start(&mut self, member: &Member) {
         let made = || {
             let (namespace, resource) = (&member.namespace, &member.resource);
-            let mut made = testing::Members::new(
+            let mut made = testing::FakeMembers::new(
                 member.kind,
                 member.kind.example().voters,
                 namespace,
@@ -102,28 +102,32 @@ impl Members {
     }
 
     pub fn status(&self, member: &Member) -> Option<MemberStatus> {
-        self.clusters.get(&member.cluster)?.document(&member.name)
+        self.clusters.get(&member.cluster)?.status(&member.name)
     }
 
     /// Handles a kind-specific admin request. Returns whether the kind knows the path.
-    pub fn tell(&mut self, member: &Member, path: &str, body: &Value) -> bool {
+    pub fn kind_request(&mut self, member: &Member, path: &str, body: &Value) -> bool {
         let cluster = self.clusters.get_mut(&member.cluster);
-        cluster.is_some_and(|cluster| cluster.tell(path, body))
+        cluster.is_some_and(|cluster| cluster.handle_kind_request(path, body))
     }
 
-    pub fn ask(
+    pub fn group_request(
         &mut self,
         member: &Member,
         request: &GroupRequest,
-    ) -> Result<ConfigurationStatus, Refused> {
+    ) -> Result<ConfigurationStatus, RequestError> {
         let cluster = self.clusters.get_mut(&member.cluster);
-        let cluster = cluster.ok_or(Refused::Gone)?;
-        cluster.ask(&member.name, request)?;
+        let cluster = cluster.ok_or(RequestError::Gone)?;
+        cluster.handle_request(&member.name, request)?;
         for _ in 0..STEPS {
             cluster.step(&mut self.rng).unwrap();
         }
-        let document = cluster.document(&member.name).ok_or(Refused::Gone)?;
-        let group = document.groups.into_iter().next().ok_or(Refused::Gone)?;
+        let document = cluster.status(&member.name).ok_or(RequestError::Gone)?;
+        let group = document
+            .groups
+            .into_iter()
+            .next()
+            .ok_or(RequestError::Gone)?;
         Ok(group.configuration)
     }
 }

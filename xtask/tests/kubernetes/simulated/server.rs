@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_plan::testing::group::Refused;
+use quorate_plan::testing::group::RequestError;
 use quorate_wire::{GroupRequest, PROBLEM_BASE, Problem};
 use serde::Serialize;
 use serde_json::Value;
@@ -39,7 +39,7 @@ pub async fn serve(
                 let (member, members) = (member.clone(), Arc::clone(&members));
                 let service = service_fn(move |request| {
                     let (member, members) = (member.clone(), Arc::clone(&members));
-                    async move { Ok::<_, Infallible>(answer(&member, &members, request).await) }
+                    async move { Ok::<_, Infallible>(handle(&member, &members, request).await) }
                 });
                 connections
                     .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
@@ -50,7 +50,7 @@ pub async fn serve(
     Ok(serving)
 }
 
-async fn answer(
+async fn handle(
     member: &Member,
     members: &Mutex<Members>,
     request: Request<Incoming>,
@@ -66,21 +66,21 @@ async fn answer(
         Ok(asked) => asked,
         Err(error) => return refuse(400, &format!("{error:#}")),
     };
-    let Some(request) = GroupRequest::read(&path, &body) else {
-        let is_known = members.lock().unwrap().tell(member, &path, &body);
+    let Some(request) = GroupRequest::parse(&path, &body) else {
+        let is_known = members.lock().unwrap().kind_request(member, &path, &body);
         return match is_known {
             true => respond(200, &body),
             false => refuse(400, &format!("there is no {path}")),
         };
     };
-    let answer = members.lock().unwrap().ask(member, &request);
+    let answer = members.lock().unwrap().group_request(member, &request);
     match answer {
         Ok(configuration) => respond(200, &configuration),
         Err(refused) => {
             let status = match refused {
-                Refused::NotLeader | Refused::Gone => 503,
-                Refused::NoSuchMember => 404,
-                Refused::OtherConfiguration | Refused::Sound => 409,
+                RequestError::NotLeader | RequestError::Gone => 503,
+                RequestError::NoSuchMember => 404,
+                RequestError::OtherConfiguration | RequestError::Sound => 409,
             };
             refuse(status, &format!("{refused:?}"))
         }

@@ -7,9 +7,9 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::{Mode, compare};
-use crate::known::Told;
+use crate::known::SuiteResult;
 use crate::shell::{go_module, run};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const MODULE: &str = "github.com/redis/go-redis/v9@v9.23.0";
 const KNOWN: &str = include_str!("go_redis.txt");
@@ -21,17 +21,17 @@ const SKIPPED: &str = "races should BLPop";
 
 #[test]
 #[ignore = "go-redis must be compiled, for minutes: make soak PART=processes"]
-fn go_redis_own_tests_pass_but_those_that_are_named() -> Result<()> {
-    let _turn = turn();
+fn the_go_redis_suite_passes_except_for_known_failures() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let module = go_module(folder.path(), MODULE)?;
     run(&module, "go test -c -o suite .", &[])?;
     compare("go-redis' tests", KNOWN, Mode::Standalone, |address| {
-        told(&module, address)
+        run_suite(&module, address)
     })
 }
 
-fn told(folder: &Path, address: &str) -> Result<Told> {
+fn run_suite(folder: &Path, address: &str) -> Result<SuiteResult> {
     // The suite accepts an external address, and needs no sentinels, only in Redis Enterprise mode.
     let endpoints = json!({ "cache": { "endpoints": [format!("redis://{address}")] } });
     std::fs::write(folder.join("endpoints.json"), endpoints.to_string())?;
@@ -60,5 +60,5 @@ fn told(folder: &Path, address: &str) -> Result<Told> {
             }
         }
     }
-    Ok(Told { passed, failed })
+    Ok(SuiteResult { passed, failed })
 }

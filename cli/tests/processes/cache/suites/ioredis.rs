@@ -5,9 +5,9 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use super::{Mode, compare};
-use crate::known::Told;
+use crate::known::SuiteResult;
 use crate::shell::run;
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const PACKAGE: &str = "ioredis@6.0.0";
 const SCRIPT: &str = concat!(
@@ -17,8 +17,8 @@ const SCRIPT: &str = concat!(
 
 #[test]
 #[ignore = "ioredis must be fetched: make soak PART=processes"]
-fn ioredis_finds_what_it_expects_in_a_member_and_in_a_cluster() -> Result<()> {
-    let _turn = turn();
+fn ioredis_works_in_standalone_and_cluster_mode() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     run(
         folder.path(),
@@ -28,17 +28,17 @@ fn ioredis_finds_what_it_expects_in_a_member_and_in_a_cluster() -> Result<()> {
     for (name, mode) in [("standalone", Mode::Standalone), ("cluster", Mode::Cluster)] {
         // Nothing is known to fail.
         compare(&format!("ioredis, {name}"), "", mode, |address| {
-            told(folder.path(), address, name)
+            run_suite(folder.path(), address, name)
         })?;
     }
     Ok(())
 }
 
-fn told(folder: &Path, address: &str, mode: &str) -> Result<Told> {
+fn run_suite(folder: &Path, address: &str, mode: &str) -> Result<SuiteResult> {
     let (host, port) = address.split_once(':').context("a port")?;
     let modules = folder.join("node_modules");
     let modules = modules.to_str().context("a path in UTF-8")?;
     let script = format!("node {SCRIPT} {host} {port} {mode}");
-    let said = run(folder, &script, &[("NODE_PATH", modules)])?;
-    Ok(Told::read(&said, "passed ", "failed "))
+    let printed = run(folder, &script, &[("NODE_PATH", modules)])?;
+    Ok(SuiteResult::parse(&printed, "passed ", "failed "))
 }

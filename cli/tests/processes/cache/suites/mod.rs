@@ -3,15 +3,15 @@
 
 mod go_redis;
 mod ioredis;
-mod original;
 mod redis;
 mod redis_py;
+mod reference;
 
 use anyhow::Result;
 
 use super::{Cache, EXAMPLE, KIND};
-use crate::known::{Told, judge_both};
-use original::Redis;
+use crate::known::{SuiteResult, check_both};
+use reference::Redis;
 
 /// The server topology.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ enum Mode {
 }
 
 /// Starts a Cache, and returns it with its `host:port`.
-fn ours(mode: Mode) -> Result<(Cache, String)> {
+fn start_cache(mode: Mode) -> Result<(Cache, String)> {
     let cache = match mode {
         Mode::Standalone => Cache::start(EXAMPLE, tempfile::tempdir()?)?,
         Mode::Cluster => Cache::of_shards(3)?,
@@ -31,10 +31,15 @@ fn ours(mode: Mode) -> Result<(Cache, String)> {
 }
 
 /// Runs a suite on both servers, and compares the failures with its list. `run` receives the server's address.
-fn compare(suite: &str, list: &str, mode: Mode, run: impl Fn(&str) -> Result<Told>) -> Result<()> {
-    let (cache, address) = ours(mode)?;
+fn compare(
+    suite: &str,
+    list: &str,
+    mode: Mode,
+    run: impl Fn(&str) -> Result<SuiteResult>,
+) -> Result<()> {
+    let (cache, address) = start_cache(mode)?;
     let on_ours = run(&address)?;
     drop(cache);
     let redis = Redis::start(mode)?;
-    judge_both(suite, list, &on_ours, ("Redis", &run(redis.address())?))
+    check_both(suite, list, &on_ours, ("Redis", &run(redis.address())?))
 }

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use super::{Mode, compare, ours};
-use crate::known::{On, Told, judge, known};
-use crate::shell::{kept, run};
-use crate::turn::turn;
+use super::{Mode, compare, start_cache};
+use crate::known::{Server, SuiteResult, check_failures, known_failures};
+use crate::shell::{cached, run};
+use crate::turn::lock_machine;
 
 const KNOWN: &str = include_str!("redis.txt");
 
@@ -26,23 +26,25 @@ const TAGS: &str = "-needs:debug -needs:repl";
 
 #[test]
 fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
-    let _turn = turn();
+    let _lock = lock_machine();
     let units = ["unit/protocol", "unit/quit", "unit/type/incr"];
-    let (_cache, address) = ours(Mode::Standalone)?;
-    let told = told(&source()?, &units, "-slow", &address)?;
+    let (_cache, address) = start_cache(Mode::Standalone)?;
+    let result = run_suite(&source()?, &units, "-slow", &address)?;
     // Each test name ends with its file name.
     let of_units = |name: &&str| {
         let mut units = units.iter();
         units.any(|unit| name.ends_with(&format!("/{unit}.tcl")))
     };
-    let known = known(KNOWN, On::Ours)?.into_iter().filter(of_units);
-    judge("Redis' tests", &told, &known.collect())
+    let known = known_failures(KNOWN, Server::Ours)?
+        .into_iter()
+        .filter(of_units);
+    check_failures("Redis' tests", &result, &known.collect())
 }
 
 #[test]
 #[ignore = "they take half a minute: make soak PART=processes"]
-fn redis_own_tests_pass_but_those_that_are_named() -> Result<()> {
-    let _turn = turn();
+fn the_redis_suite_passes_except_for_known_failures() -> Result<()> {
+    let _lock = lock_machine();
     let folder = source()?;
     let units = [
         "unit/expire",
@@ -53,11 +55,11 @@ fn redis_own_tests_pass_but_those_that_are_named() -> Result<()> {
         "unit/type/string",
     ];
     compare("Redis' tests", KNOWN, Mode::Standalone, |address| {
-        told(&folder, &units, "", address)
+        run_suite(&folder, &units, "", address)
     })
 }
 
-fn told(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result<Told> {
+fn run_suite(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result<SuiteResult> {
     let (host, port) = address.split_once(':').context("a port")?;
     let single: String = units
         .iter()
@@ -70,9 +72,9 @@ fn told(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result<Told
     );
     let said = run(folder, &command, &[])?;
     ensure!(said.contains("The End"), "{said}");
-    Ok(Told::read(&said, "[ok]: ", "[err]: "))
+    Ok(SuiteResult::parse(&said, "[ok]: ", "[err]: "))
 }
 
 fn source() -> Result<PathBuf> {
-    kept("redis-7.0.15", FETCH)
+    cached("redis-7.0.15", FETCH)
 }

@@ -6,9 +6,9 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::{Mode, compare};
-use crate::known::Told;
+use crate::known::SuiteResult;
 use crate::shell::run;
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const PACKAGE: &str = "redis==8.1.0";
 const KNOWN: &str = include_str!("redis_py.txt");
@@ -19,8 +19,8 @@ const PYTHON: &str = "python/bin/python -m";
 
 #[test]
 #[ignore = "they take minutes: make soak PART=processes"]
-fn redis_pys_own_tests_pass_but_those_that_are_named() -> Result<()> {
-    let _turn = turn();
+fn the_redis_py_suite_passes_except_for_known_failures() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     for command in [
         "python3 -m venv python".to_owned(),
@@ -31,22 +31,22 @@ fn redis_pys_own_tests_pass_but_those_that_are_named() -> Result<()> {
         run(folder.path(), &command, &[])?;
     }
     compare("redis-py's tests", KNOWN, Mode::Standalone, |address| {
-        told(folder.path(), address)
+        run_suite(folder.path(), address)
     })
 }
 
-fn told(folder: &Path, address: &str) -> Result<Told> {
+fn run_suite(folder: &Path, address: &str) -> Result<SuiteResult> {
     let tests = format!(
         "{PYTHON} pytest -q -rfEp --tb=no --show-capture=no -o addopts= --timeout 60 --redis-url=redis://{address}/9 \
          -m 'not onlycluster and not redismod and not ssl' {FILES} || true"
     );
-    let said = run(folder, &tests, &[])?;
+    let printed = run(folder, &tests, &[])?;
     let named = |mark: &str| -> BTreeSet<String> {
-        let lines = said.lines().filter_map(|line| line.strip_prefix(mark));
+        let lines = printed.lines().filter_map(|line| line.strip_prefix(mark));
         let names = lines.filter_map(|line| line.split(" - ").next()?.strip_prefix("tests/"));
         names.map(str::to_owned).collect()
     };
-    Ok(Told {
+    Ok(SuiteResult {
         passed: named("PASSED ").len(),
         failed: &named("FAILED ") | &named("ERROR "),
     })

@@ -3,22 +3,22 @@
 use anyhow::Result;
 
 use super::compare;
-use crate::known::{On, Told, known};
+use crate::known::{Server, SuiteResult, known_failures};
 use crate::shell::{go_module, run};
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const MODULE: &str = "github.com/twmb/franz-go@v1.22.3";
 const KNOWN: &str = include_str!("franz_go.txt");
 
 #[test]
 #[ignore = "franz-go must be compiled, for minutes: make soak PART=clients"]
-fn franz_gos_own_tests_pass_but_those_that_are_named() -> Result<()> {
-    let _turn = turn();
+fn the_franz_go_suite_passes_except_for_known_failures() -> Result<()> {
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let package = go_module(folder.path(), MODULE)?.join("pkg/kgo");
     run(&package, "go test -c -o kgo.test .", &[])?;
     // Known failures run separately, because one that hangs would time out the whole run.
-    let apart = Vec::from_iter(known(KNOWN, On::Ours)?);
+    let apart = Vec::from_iter(known_failures(KNOWN, Server::Ours)?);
     compare("commit log: franz-go's tests", KNOWN, |address| {
         let environment = [
             ("KGO_SEEDS", address),
@@ -28,19 +28,19 @@ fn franz_gos_own_tests_pass_but_those_that_are_named() -> Result<()> {
         ];
         let skip = format!("-test.skip '^({})$'", apart.join("|"));
         let tests = format!("./kgo.test -test.v -test.timeout 10m {skip} || [ $? = 1 ]");
-        let said = run(
+        let printed = run(
             &package,
             &format!("({tests}) | cut -d '(' -f 1 | sed 's/ $//'; exit $PIPESTATUS"),
             &environment,
         )?;
-        let mut told = Told::read(&said, "--- PASS: ", "--- FAIL: ");
+        let mut result = SuiteResult::parse(&printed, "--- PASS: ", "--- FAIL: ");
         for name in &apart {
             let test = format!("./kgo.test -test.timeout 4m -test.run '^{name}$'");
             match run(&package, &test, &environment) {
-                Ok(_) => told.passed += 1,
-                Err(_) => drop(told.failed.insert((*name).to_owned())),
+                Ok(_) => result.passed += 1,
+                Err(_) => drop(result.failed.insert((*name).to_owned())),
             }
         }
-        Ok(told)
+        Ok(result)
     })
 }

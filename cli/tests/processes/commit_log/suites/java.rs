@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::super::{DEADLINE, Log, TOPIC, numbers};
 use crate::shell::run;
-use crate::turn::turn;
+use crate::turn::lock_machine;
 
 const RECORDS: usize = 20_000;
 
@@ -19,10 +19,10 @@ type Record = (Option<i64>, Option<i64>, String);
 
 #[test]
 #[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
-fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result<()> {
-    let _turn = turn();
+fn the_java_clients_read_what_they_wrote_while_a_leader_is_killed() -> Result<()> {
+    let _lock = lock_machine();
     let libraries = Kafka::get()?.libraries;
-    let log = Log::of_several(tempfile::tempdir()?)?;
+    let log = Log::start_cluster(tempfile::tempdir()?)?;
     let (folder, addresses) = (log.folder.path(), log.addresses()?);
     let java = format!(
         "timeout 300 java -XX:TieredStopAtLevel=1 -cp '{}/*'",
@@ -73,7 +73,7 @@ fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result
         signal(log.broker(log.wait_in_sync(&addresses)?)?.pid, Signal::KILL)?;
         producer.join().ok().context("a thread panicked")?
     })?;
-    let written = told(
+    let written = event_records(
         &std::fs::read_to_string(folder.join("written"))?,
         "producer_send_success",
     );
@@ -86,7 +86,7 @@ fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result
         "{} {options} --group-id readers --verbose",
         tool("VerifiableConsumer")
     );
-    let read = told(&run(folder, &read, &[])?, "record_data");
+    let read = event_records(&run(folder, &read, &[])?, "record_data");
     let differ = read.symmetric_difference(&written).next();
     ensure!(
         differ.is_none(),
@@ -99,8 +99,8 @@ fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result
 }
 
 /// The records in the events with this name.
-fn told(said: &str, name: &str) -> BTreeSet<Record> {
-    let events = said
+fn event_records(printed: &str, name: &str) -> BTreeSet<Record> {
+    let events = printed
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let record = |event: Value| {

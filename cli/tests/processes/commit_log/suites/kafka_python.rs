@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 
 use super::compare;
-use crate::known::Told;
-use crate::shell::{kept, run};
-use crate::turn::turn;
+use crate::known::SuiteResult;
+use crate::shell::{cached, run};
+use crate::turn::lock_machine;
 
 const KNOWN: &str = include_str!("kafka_python.txt");
 /// The Kafka version that the client assumes. Given an older one, it uses that one's API versions without negotiating.
-const LOOKS_LIKE: &str = "3.0.0";
+const KAFKA_VERSION: &str = "3.0.0";
 
 /// The fixtures need `test/service.py`, which the distribution lacks. Without `__init__.py`, Python's own `test` package
 /// shadows the suite.
@@ -31,14 +31,14 @@ class SpawnedService: pass' >test/service.py
 
 #[test]
 #[ignore = "kafka-python's tests take minutes: make soak PART=clients"]
-fn kafka_pythons_own_tests_pass_but_those_that_are_named() -> Result<()> {
-    let _turn = turn();
-    let folder = kept("kafka-python-3.0.12", GET)?;
+fn the_kafka_python_suite_passes_except_for_known_failures() -> Result<()> {
+    let _lock = lock_machine();
+    let folder = cached("kafka-python-3.0.12", GET)?;
     compare("commit log: kafka-python's tests", KNOWN, |address| {
         let address = format!("kafka://{address}");
         let environment = [
             ("KAFKA_ROOT", "/tmp"),
-            ("KAFKA_VERSION", LOOKS_LIKE),
+            ("KAFKA_VERSION", KAFKA_VERSION),
             ("KAFKA_URI", &address[..]),
         ];
         let tests = "python/bin/python -m pytest -q -rfEp --tb=no --show-capture=no --timeout 120 test/integration/test_admin_integration.py \
@@ -52,6 +52,6 @@ fn kafka_pythons_own_tests_pass_but_those_that_are_named() -> Result<()> {
         let (passed, failed) = (named("PASSED "), &named("FAILED ") | &named("ERROR "));
         ensure!(passed.len() > 15, "{said}");
         let passed = passed.len();
-        Ok(Told { passed, failed })
+        Ok(SuiteResult { passed, failed })
     })
 }

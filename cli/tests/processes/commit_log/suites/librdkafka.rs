@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::super::{DEADLINE, KIND, path};
 use super::on_kafka;
-use crate::known::{On, Told, judge_both, known, reasons};
-use crate::shell::{kept, run};
-use crate::turn::{quorate, turn};
+use crate::known::{Server, SuiteResult, check_both, known_failures, reasons};
+use crate::shell::{cached, run};
+use crate::turn::{lock_machine, quorate};
 
 const TESTS: &str = include_str!("librdkafka.txt");
 /// One broker per concurrent test. The tests mostly wait.
@@ -37,9 +37,9 @@ make -j2 -C tests test-runner
 
 #[test]
 #[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=clients"]
-fn librdkafkas_own_tests_pass_but_those_that_are_named() -> Result<()> {
-    let _turn = turn();
-    let source = kept("librdkafka-2.12.1", BUILD)?;
+fn the_librdkafka_suite_passes_except_for_known_failures() -> Result<()> {
+    let _lock = lock_machine();
+    let source = cached("librdkafka-2.12.1", BUILD)?;
     let folder = tempfile::tempdir()?;
     let resources = BROKERS.map(|name| {
         let metadata = json!({ "name": name, "namespace": "default" });
@@ -58,26 +58,31 @@ fn librdkafkas_own_tests_pass_but_those_that_are_named() -> Result<()> {
         let endpoint = up.endpoints(KIND, name)?.remove(0);
         addresses.push(endpoint.replace("kafka://", ""));
     }
-    let on_ours = all(&source, folder.path(), &addresses, On::Ours)?;
+    let on_ours = run_suite(&source, folder.path(), &addresses, Server::Ours)?;
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
     let on_kafka = on_kafka(|address| {
         let addresses = BROKERS.map(|_| address.to_owned());
-        all(&source, folder.path(), &addresses, On::Original)
+        run_suite(&source, folder.path(), &addresses, Server::Reference)
     })?;
     let suite = "commit log: librdkafka's tests";
-    judge_both(suite, TESTS, &on_ours, ("Kafka", &on_kafka))
+    check_both(suite, TESTS, &on_ours, ("Kafka", &on_kafka))
 }
 
-fn all(source: &Path, folder: &Path, addresses: &[String], on: On) -> Result<Told> {
+fn run_suite(
+    source: &Path,
+    folder: &Path,
+    addresses: &[String],
+    on: Server,
+) -> Result<SuiteResult> {
     let names = reasons(TESTS)?.into_iter().flat_map(|(_, names)| names);
     let names: BTreeSet<_> = names.collect();
     let mut passed = passing(source, folder, addresses, on, &names)?;
     // Some time out on a busy machine, so they are retried one at a time.
-    let late = &(&names - &passed) - &known(TESTS, on)?;
+    let late = &(&names - &passed) - &known_failures(TESTS, on)?;
     passed.extend(passing(source, folder, &addresses[..1], on, &late)?);
     let failed = names.difference(&passed).map(|name| (*name).to_owned());
-    Ok(Told {
+    Ok(SuiteResult {
         passed: passed.len(),
         failed: failed.collect(),
     })
@@ -88,7 +93,7 @@ fn passing<'n>(
     source: &Path,
     folder: &Path,
     addresses: &[String],
-    on: On,
+    on: Server,
     names: &BTreeSet<&'n str>,
 ) -> Result<BTreeSet<&'n str>> {
     let numbers: BTreeSet<_> = names
@@ -105,7 +110,7 @@ fn passing<'n>(
                     let Some(number) = next.lock().unwrap().next() else {
                         return Ok(());
                     };
-                    let report = one(source, folder, address, on, number)?;
+                    let report = run_test(source, folder, address, on, number)?;
                     let passes = |name: &&&str| report["tests"][**name]["state"] == "PASSED";
                     let passing = names.iter().filter(passes);
                     all_passed.lock().unwrap().extend(passing);
@@ -121,7 +126,13 @@ fn passing<'n>(
 }
 
 /// The report of one test number. Null if the tests were killed or never contacted our broker.
-fn one(source: &Path, folder: &Path, address: &str, on: On, number: &str) -> Result<Value> {
+fn run_test(
+    source: &Path,
+    folder: &Path,
+    address: &str,
+    on: Server,
+    number: &str,
+) -> Result<Value> {
     let (own, report) = (folder.join(number), "report.json");
     std::fs::create_dir_all(&own)?;
     std::fs::write(
@@ -133,7 +144,7 @@ fn one(source: &Path, folder: &Path, address: &str, on: On, number: &str) -> Res
         "rm -f {report}; timeout 300 {} -L >said 2>&1 || true",
         runner.display()
     );
-    let requests = || (on == On::Ours).then(|| requests(address)).transpose();
+    let requests = || (on == Server::Ours).then(|| requests(address)).transpose();
     let before = requests()?;
     let libraries = ["src", "src-cpp"].map(|part| source.join(part).display().to_string());
     let environment = [

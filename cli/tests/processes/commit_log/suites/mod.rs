@@ -12,18 +12,18 @@ use quorate_world::commit_log::Kafka;
 use rustix::process::Signal;
 
 use super::{DEADLINE, EXAMPLE, Log};
-use crate::known::{Told, judge_both};
+use crate::known::{SuiteResult, check_both};
 
 /// Runs a suite on both servers, and compares the failures with its list. `run` receives the broker's address.
-fn compare(suite: &str, list: &str, run: impl Fn(&str) -> Result<Told>) -> Result<()> {
+fn compare(suite: &str, list: &str, run: impl Fn(&str) -> Result<SuiteResult>) -> Result<()> {
     let mut log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
     let on_ours = run(&log.addresses()?)?;
     let ended = log.up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
-    judge_both(suite, list, &on_ours, ("Kafka", &on_kafka(run)?))
+    check_both(suite, list, &on_ours, ("Kafka", &on_kafka(run)?))
 }
 
-fn on_kafka(run: impl Fn(&str) -> Result<Told>) -> Result<Told> {
+fn on_kafka(run: impl Fn(&str) -> Result<SuiteResult>) -> Result<SuiteResult> {
     let folder = tempfile::tempdir()?;
     let kafka = Kafka::get()?.start(folder.path(), 1)?;
     run(&kafka.address)

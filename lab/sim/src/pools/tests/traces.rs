@@ -33,7 +33,7 @@ fn every_kinds_stateful_sets_match_the_traces() {
         let traces: Vec<Trace> = serde_saphyr::from_str(TRACES).unwrap();
         let mut world = World::created(kind);
         world.reconcile_once();
-        assert_eq!(world.api.sets.len(), kind.sets(super::NAME).len());
+        assert_eq!(world.api.sets.len(), kind.set_names(super::NAME).len());
         for (name, set) in &world.api.sets {
             let claims = set.spec.as_ref().unwrap().volume_claim_templates.as_ref();
             let has_claims = claims.is_some_and(|claims| !claims.is_empty());
@@ -41,8 +41,8 @@ fn every_kinds_stateful_sets_match_the_traces() {
                 let mut own = Replay::of(initial_set(set));
                 let mut other = Replay::of(plain("plain", "default"));
                 for step in &trace.steps {
-                    own.take(step);
-                    other.take(step);
+                    own.apply_step(step);
+                    other.apply_step(step);
                     let (own, other) = (
                         comparable_view(&own, has_claims),
                         comparable_view(&other, has_claims),

@@ -4,10 +4,10 @@ use jiff::Timestamp;
 use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus};
 use quorate_wire::cache::CacheMemberStatus;
 
-use super::shape::{Caches, GROUP};
-use super::{restarts, scale, shares};
+use super::constants::{Caches, GROUP};
+use super::{resharding, restarts, scale};
 use crate::group;
-use crate::pool::{self, Census, Member};
+use crate::pool::{self, Member, ObservedMembers};
 use crate::{Decision, Desired, Observed};
 
 /// Decides one step towards the desired state.
@@ -20,9 +20,9 @@ pub(super) fn decide(
         CacheMode::Standalone => None,
         CacheMode::Cluster => Some(GROUP),
     };
-    let own = group::Own {
-        pool: shares::pool,
-        then: shares::share_out,
+    let own = group::GroupHooks {
+        pool: resharding::pool,
+        after_phases: resharding::reshard,
         restarts: Some(restarts::rules),
     };
     group::decide(desired, observed, now, group, Some(own), |status| {
@@ -31,27 +31,27 @@ pub(super) fn decide(
 }
 
 /// Writes the members' status.
-pub(super) fn report(resource: &Cache, pools: &[&Census<'_>], status: &mut CacheStatus) {
+pub(super) fn report(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
     let scheme = match resource.spec.tls {
         Some(_) => "rediss",
         None => "redis",
     };
-    pool::report(pools, scheme, &mut status.common);
+    pool::report_status(pools, scheme, &mut status.common);
     let members = pools.iter().flat_map(|pool| {
         let there = pool.members.values().filter(|member| member.pod.is_some());
-        there.map(|member| of_member(pool, member))
+        there.map(|member| member_status(pool, member))
     });
     status.members = members.collect();
     scale::report(resource.spec.mode, status);
 }
 
-fn of_member(census: &Census<'_>, member: &Member<'_>) -> CacheMember {
-    let own = member.status.and_then(|status| status.own.clone());
+fn member_status(observed_members: &ObservedMembers<'_>, member: &Member<'_>) -> CacheMember {
+    let own = member.status.and_then(|status| status.kind_status.clone());
     let own = own.and_then(|own| serde_json::from_value::<CacheMemberStatus>(own).ok());
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let used = |own: &CacheMemberStatus| (own.used_bytes * 100).checked_div(own.budget_bytes);
     CacheMember {
-        name: census.pod_name(member.ordinal),
+        name: observed_members.pod_name(member.ordinal),
         role: own.as_ref().and_then(|own| own.role.clone()),
         keys: own.as_ref().map(|own| signed(own.keys)),
         used_percent: own.as_ref().and_then(used).map(signed),

@@ -4,15 +4,15 @@ use quorate_api::CacheSpec;
 use quorate_api::cache::CASES;
 use quorate_wire::cache::LIMITS;
 
-use crate::testing::{Example, Size, defaults};
+use crate::testing::{Example, PoolSize, defaults};
 
 /// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
-    pools: &[Size {
+    pools: &[PoolSize {
         field: "shards",
         members: &[1, 2, 3, 5],
     }],
-    beside: "{}",
+    extra_spec: "{}",
     voters: None,
     limits: &LIMITS,
     defaults: defaults::<CacheSpec>,

@@ -1,41 +1,43 @@
 //! The Cache kind: in-memory members that run standalone or as one cluster.
 
 mod config;
+mod constants;
 mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
+mod example_commands;
+mod resharding;
 mod restarts;
 mod scale;
-mod shape;
-mod shares;
-mod try_next;
 mod validate;
 
 use jiff::Timestamp;
 use quorate_api::{Cache, CacheMode, CacheStatus, Status};
-use quorate_wire::cache::ShareOut;
-use quorate_wire::{GiveWay, GroupRequest};
+use quorate_wire::cache::Reshard;
+use quorate_wire::{FailoverRequest, GroupRequest};
 use serde_json::Value;
 
 use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{Alarm, Class, Histogram, KindPanels, Series, Severity, When};
-use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
+use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
+use crate::{
+    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
+};
 
-pub use shape::{Caches, POOL};
-use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
-pub use validate::{ValidCache, unchangeable, validate};
+pub use constants::{Caches, POOL};
+use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
+pub use validate::{ValidCache, validate, validate_update};
 
 /// The admin requests to its Raft group and to the cluster.
 const REQUESTS: [&str; 9] = {
     let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
-    [a, b, c, d, e, f, g, ShareOut::NAME, GiveWay::NAME]
+    [a, b, c, d, e, f, g, Reshard::NAME, FailoverRequest::NAME]
 };
 
 /// Startup is quick, because keys are not persisted.
-const STARTS_WITHIN: i32 = 60;
+const STARTUP_TIMEOUT_SECONDS: i32 = 60;
 
 impl Kind for Caches {
     type Resource = Cache;
@@ -54,8 +56,8 @@ impl Kind for Caches {
         validate(resource, env)
     }
 
-    fn unchangeable(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
-        unchangeable(old, new)
+    fn validate_update(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
+        validate_update(old, new)
     }
 
     fn pools(valid: &ValidCache) -> Vec<Pool> {
@@ -64,40 +66,40 @@ impl Kind for Caches {
             ("MALLOC_MMAP_THRESHOLD_", "65536".to_owned()),
         ];
         let ports = match valid.mode {
-            CacheMode::Standalone => &PORTS[..PORTS_ALONE],
+            CacheMode::Standalone => &PORTS[..STANDALONE_PORT_COUNT],
             CacheMode::Cluster => &PORTS,
         };
         let program = Program {
             binary: Self::BINARY,
             ports: ports.to_vec(),
-            heeds_zones: valid.mode == CacheMode::Cluster,
+            is_zone_aware: valid.mode == CacheMode::Cluster,
             environment,
             secrets: Vec::new(),
             config: config::lines(valid),
-            live: Some(config::hot_keys(valid)),
-            starts_within: STARTS_WITHIN,
+            live_file: Some(config::hot_keys(valid)),
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
         let program = with_password(program, valid.auth.as_ref());
-        vec![Pool::new(&valid.basics, POOL, valid.members(), program)]
+        vec![Pool::new(&valid.common, POOL, valid.members(), program)]
     }
 
     fn voters(valid: &ValidCache) -> Option<Voters> {
         (valid.mode == CacheMode::Cluster).then_some(GROUP.voters)
     }
 
-    fn own(asked: Option<(&str, &Value)>) -> Option<Value> {
-        shares::imagined(asked)
+    fn fake_kind_status(asked: Option<(&str, &Value)>) -> Option<Value> {
+        resharding::fake_status(asked)
     }
 
-    fn classes() -> Vec<Class> {
-        vec![Class {
+    fn classes() -> Vec<RequestClass> {
+        vec![RequestClass {
             name: "command",
             all: Series::of("quorate_cache_requests_total"),
             failed: Series::of("quorate_cache_unserved_total"),
             seconds: Histogram {
                 series: Series::of("quorate_cache_batch_seconds"),
-                first: 2_000,
+                first_bucket: 2_000,
             },
         }]
     }
@@ -106,13 +108,13 @@ impl Kind for Caches {
         dashboard::panels()
     }
 
-    fn alarms(valid: &ValidCache) -> Vec<Alarm> {
-        let refused = Alarm {
+    fn alerts(valid: &ValidCache) -> Vec<AlertSpec> {
+        let refused = AlertSpec {
             name: "QuorateClientsRefused",
             severity: Severity::Page,
             series: Series::of("quorate_cache_refused_connections_total"),
             by: &["pod"],
-            when: When::Counts,
+            when: When::Increases,
             minutes: 5,
             summary: format!(
                 "{{{{ $labels.pod }}}} is rejecting connections because it has reached limits.maxClients ({})",
@@ -135,15 +137,15 @@ impl Kind for Caches {
         decide::decide(desired, observed, now)
     }
 
-    fn report(resource: &Cache, pools: &[&Census<'_>], status: &mut CacheStatus) {
+    fn report_status(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
         decide::report(resource, pools, status);
     }
 
-    fn try_next(resource: &Cache, endpoint: &str) -> Vec<String> {
-        try_next::try_next(resource, endpoint)
+    fn example_commands(resource: &Cache, endpoint: &str) -> Vec<String> {
+        example_commands::example_commands(resource, endpoint)
     }
 
-    fn certificates(resource: &Cache) -> Option<&str> {
+    fn tls_secret_name(resource: &Cache) -> Option<&str> {
         let tls = resource.spec.tls.as_ref();
         tls.map(|tls| tls.secret_name.as_str())
     }
@@ -154,5 +156,5 @@ impl KindStatus for CacheStatus {
         &mut self.common
     }
 
-    fn unlearn(&mut self) {}
+    fn clear_observed(&mut self) {}
 }

@@ -57,7 +57,7 @@ fn sole_copies(view: &View<'_>) -> BTreeMap<i32, String> {
 /// The shard of which a member has a full copy. A replica is ready only while it is in sync.
 fn shard_held_by<'a>(member: &Member<'a>) -> Option<&'a str> {
     let status = member.status?;
-    let role = status.own.as_ref()?.get("role")?.as_str()?;
+    let role = status.kind_status.as_ref()?.get("role")?.as_str()?;
     let replica = || role.strip_prefix("Replica of ").filter(|_| status.ready);
     role.strip_prefix("Primary of ").or_else(replica)
 }

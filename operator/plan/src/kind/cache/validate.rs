@@ -3,18 +3,18 @@
 use kube::core::Resource;
 use quorate_api::{Acknowledge, Auth, Cache, CacheLimits, CacheMode, Eviction, quantity};
 
-use super::shape::{NAMES, POOL};
-use crate::common::check::{Checked, Faults};
+use super::constants::{NAMES, POOL};
+use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_patterns};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::rules::Rules;
-use crate::pool::{Basics, Given};
+use crate::pool::{CommonSpec, RawCommonSpec};
 use crate::{Env, Invalid};
 
 /// A Cache whose every field was checked. Only [`validate`] makes one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidCache {
-    pub(super) basics: Basics,
+    pub(super) common: CommonSpec,
     pub(super) mode: CacheMode,
     pub(super) shards: i32,
     pub(super) replicas: i32,
@@ -44,16 +44,22 @@ impl ValidCache {
 static RULES: Rules<Cache> = Rules::new(&["/spec/memory", "/spec/storage/size"]);
 
 /// Explains [`required_memory`] in an error message.
-const PARTS: &str = "memory, an eighth of it and 64Mi";
+const MEMORY_BREAKDOWN: &str = "memory, an eighth of it and 64Mi";
 
 /// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
     let spec = &resource.spec;
-    let mut faults = Faults::from(RULES.faults(resource));
+    let mut faults = ValidationErrors::from(RULES.validate(resource));
     let memory = quantity::whole(&spec.memory).unwrap_or(0);
-    let needed = needed(memory);
-    let resources = with_memory(&spec.resources, needed, PARTS, "memory", &mut faults);
-    let given = Given {
+    let needed = required_memory(memory);
+    let resources = with_memory(
+        &spec.resources,
+        needed,
+        MEMORY_BREAKDOWN,
+        "memory",
+        &mut faults,
+    );
+    let raw = RawCommonSpec {
         image: spec.image.as_deref(),
         version: spec.version.as_deref(),
         storage: (spec.mode == CacheMode::Cluster).then_some(&spec.storage),
@@ -69,11 +75,11 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         pod_overrides: spec.pod_overrides.as_ref(),
     };
     let names = NAMES;
-    let basics = Basics::checked::<Cache>(names, resource.meta(), &given, env, &mut faults);
-    let mut allowed_hosts = client_names(&basics.owner, POOL, env);
-    allowed_hosts.extend(pod_patterns(&basics.owner, POOL, env));
+    let common = CommonSpec::checked::<Cache>(names, resource.meta(), &raw, env, &mut faults);
+    let mut allowed_hosts = client_names(&common.owner, POOL, env);
+    allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let valid = ValidCache {
-        basics,
+        common,
         mode: spec.mode,
         shards: spec.shards,
         replicas: spec.replicas,
@@ -86,15 +92,15 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         auth: spec.auth.clone(),
         allowed_hosts,
     };
-    faults.unless_any(valid)
+    faults.into_result(valid)
 }
 
 /// Checks the CRD's transition rules, for a host without an API server.
-pub fn unchangeable(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
-    Faults::from(RULES.faults_of_change(old, new)).unless_any(())
+pub fn validate_update(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
+    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }
 
 /// A member's peak memory: the keys, an eighth for tables and fragmentation, and 64 MiB for the program.
-fn needed(memory: u128) -> u128 {
+fn required_memory(memory: u128) -> u128 {
     (memory + memory / 8).div_ceil(MIB) * MIB + 64 * MIB
 }

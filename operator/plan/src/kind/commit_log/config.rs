@@ -13,7 +13,7 @@ const SEVERAL: i32 = 3;
 /// The kind-specific lines: cluster mode and the limits.
 pub(super) fn lines(valid: &ValidCommitLog) -> String {
     let numbers = json!({ "topics": *valid.topics, "limits": *valid.limits });
-    let mut others = match valid.has_several() {
+    let mut others = match valid.is_cluster() {
         true => format!("brokers: {SEVERAL}\n"),
         false => String::new(),
     };

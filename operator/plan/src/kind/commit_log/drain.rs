@@ -6,11 +6,11 @@ use quorate_api::CommitLog;
 use quorate_wire::commit_log::{CommitLogMemberStatus, CommitLogSize, Resize};
 use serde_json::Value;
 
-use super::shape::GROUP;
+use super::constants::GROUP;
 use crate::Action;
 use crate::common::owner::spec_version;
-use crate::group::{Group, Lead};
-use crate::pool::{Census, Crew, Pool, Reason, Step, View};
+use crate::group::{Group, LeaderView};
+use crate::pool::{MemberSet, ObservedMembers, Pool, Reason, Step, View};
 
 /// The resize request for the spec.
 fn wanted(resource: &CommitLog) -> Resize {
@@ -22,20 +22,27 @@ fn wanted(resource: &CommitLog) -> Resize {
 }
 
 /// The reassignment progress, as the metadata group's leader reports it.
-fn size(census: &Census<'_>, lead: Option<&Lead<'_>>) -> Option<CommitLogSize> {
-    let own = census.member(lead?.ordinal).status?.own.clone()?;
+fn size(
+    observed_members: &ObservedMembers<'_>,
+    lead: Option<&LeaderView<'_>>,
+) -> Option<CommitLogSize> {
+    let own = observed_members
+        .member(lead?.ordinal)
+        .status?
+        .kind_status
+        .clone()?;
     let own = serde_json::from_value::<CommitLogMemberStatus>(own);
     own.ok()?.size
 }
 
 /// The pool with the brokers needed now. All stay until the cluster has acknowledged the spec, and then those with replicas.
 pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
-    let there = view.replicas().unwrap_or(0);
-    let lead = Lead::of(&view.census, GROUP);
-    let heard = size(&view.census, lead.as_ref());
-    let heard = heard.filter(|size| size.generation == wanted(resource).generation);
-    let needed = heard.map_or(there, |size| {
-        i32::try_from(size.needed).map_or(there, |needed| needed.min(there))
+    let current = view.replicas().unwrap_or(0);
+    let lead = LeaderView::of(&view.observed_members, GROUP);
+    let acknowledged = size(&view.observed_members, lead.as_ref());
+    let acknowledged = acknowledged.filter(|size| size.generation == wanted(resource).generation);
+    let needed = acknowledged.map_or(current, |size| {
+        i32::try_from(size.needed).map_or(current, |needed| needed.min(current))
     });
     Pool {
         members: pool.members.max(needed),
@@ -46,8 +53,8 @@ pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
 /// Sends the desired broker count, and waits until the leaving brokers are drained.
 pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> Step {
     let (view, wanted) = (group.view(), wanted(resource));
-    let Some((lead, size)) = group.lead().and_then(|lead| {
-        let size = size(&view.census, Some(lead))?;
+    let Some((lead, size)) = group.leader_view().and_then(|lead| {
+        let size = size(&view.observed_members, Some(lead))?;
         Some((lead, size))
     }) else {
         return Step::default();
@@ -67,17 +74,17 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
         return Step::default();
     }
     let pod = view.pod_name(lead.ordinal);
-    let ask = Action::ask(&pod, &view.member(lead.ordinal), wanted.into());
-    if view.replicas().is_none_or(|there| there <= stay) {
+    let ask = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
+    if view.replicas().is_none_or(|current| current <= stay) {
         // Usually another part of the spec changed.
-        return Step::acts(ask);
+        return Step::with_actions(ask);
     }
-    let words = format!("reassigning all partitions to the {stay} remaining brokers");
-    Step::attempt(Reason::SCALING, Ok(()), words, ask)
+    let message = format!("reassigning all partitions to the {stay} remaining brokers");
+    Step::attempt(Reason::SCALING, Ok(()), message, ask)
 }
 
 /// The status of a fake broker. It has no partitions, so a resize finishes at once.
-pub(super) fn imagined(asked: Option<(&str, &Value)>) -> Option<Value> {
+pub(super) fn fake_status(asked: Option<(&str, &Value)>) -> Option<Value> {
     let size = match asked {
         None => CommitLogSize::default(),
         Some(("size", body)) => {
@@ -90,9 +97,9 @@ pub(super) fn imagined(asked: Option<(&str, &Value)>) -> Option<Value> {
         }
         Some(_) => return None,
     };
-    let shown = CommitLogMemberStatus {
+    let status = CommitLogMemberStatus {
         size: Some(size),
         ..CommitLogMemberStatus::default()
     };
-    serde_json::to_value(shown).ok()
+    serde_json::to_value(status).ok()
 }

@@ -5,15 +5,15 @@ use quorate_api::commit_log::CASES;
 use quorate_wire::commit_log::LIMITS;
 
 use crate::Voters;
-use crate::testing::{Example, Size, defaults};
+use crate::testing::{Example, PoolSize, defaults};
 
 /// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
-    pools: &[Size {
+    pools: &[PoolSize {
         field: "brokers",
         members: &[3, 4, 5],
     }],
-    beside: "{}",
+    extra_spec: "{}",
     voters: Some(Voters::First(3)),
     limits: &LIMITS,
     defaults: defaults::<CommitLogSpec>,

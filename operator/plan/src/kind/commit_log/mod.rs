@@ -1,12 +1,12 @@
 //! The CommitLog kind: brokers with logs on their volumes. In a cluster, the first brokers form the metadata Raft group.
 
 mod config;
+mod constants;
 mod dashboard;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
-mod shape;
-mod try_next;
+mod example_commands;
 mod validate;
 
 use jiff::Timestamp;
@@ -17,25 +17,27 @@ use serde_json::Value;
 
 use crate::group::{self, GroupSpec, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program};
-use crate::slo::{Alarm, Class, Histogram, KindPanels, Series, Severity, When};
-use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
+use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
+use crate::{
+    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
+};
 
-pub use shape::{CommitLogs, POOL};
-use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
-pub use validate::{ValidCommitLog, unchangeable, validate};
+pub use constants::{CommitLogs, POOL};
+use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
+pub use validate::{ValidCommitLog, validate, validate_update};
 
 /// Crash recovery reads the tail of every log, which is slow on a slow disk.
-const STARTS_WITHIN: i32 = 600;
+const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// Problems that affect only some partitions.
 const PROBLEMS: [Problem; 2] = [
     Problem {
         code: DATA_OFFLINE,
-        is_grave: true,
+        affects_readiness: true,
     },
     Problem {
         code: PARTITIONS_UNREAD,
-        is_grave: false,
+        affects_readiness: false,
     },
 ];
 
@@ -49,11 +51,11 @@ const REQUESTS: [&str; 8] = {
 /// Leaving brokers keep their vote while they exist.
 fn group_of(valid: &ValidCommitLog, there: i32) -> Option<GroupSpec> {
     let voters = if valid.brokers.max(there) < 5 { 3 } else { 5 };
-    valid.has_several().then_some(GroupSpec {
+    valid.is_cluster().then_some(GroupSpec {
         number: GROUP,
         voters: Voters::First(voters),
-        salvage: "the records of each partition are files on the volumes, in topics/",
-        beside: Some("records"),
+        salvage_hint: "the records of each partition are files on the volumes, in topics/",
+        other_data: Some("records"),
     })
 }
 
@@ -74,19 +76,19 @@ impl Kind for CommitLogs {
         validate(resource, env)
     }
 
-    fn unchangeable(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
-        unchangeable(old, new)
+    fn validate_update(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
+        validate_update(old, new)
     }
 
     fn pools(valid: &ValidCommitLog) -> Vec<Pool> {
-        let ports = match valid.has_several() {
+        let ports = match valid.is_cluster() {
             true => &PORTS,
-            false => &PORTS[..PORTS_ALONE],
+            false => &PORTS[..STANDALONE_PORT_COUNT],
         };
         let program = Program {
             binary: Self::BINARY,
             ports: ports.to_vec(),
-            heeds_zones: valid.has_several(),
+            is_zone_aware: valid.is_cluster(),
             environment: vec![
                 ("QUORATE_ADVERTISED_HOST", valid.advertised_host.clone()),
                 // A variable, because earlier releases reject unknown keys in the shared file.
@@ -94,29 +96,29 @@ impl Kind for CommitLogs {
             ],
             secrets: Vec::new(),
             config: config::lines(valid),
-            live: None,
-            starts_within: STARTS_WITHIN,
+            live_file: None,
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &PROBLEMS,
         };
-        vec![Pool::new(&valid.basics, POOL, valid.brokers, program)]
+        vec![Pool::new(&valid.common, POOL, valid.brokers, program)]
     }
 
     fn voters(valid: &ValidCommitLog) -> Option<Voters> {
         group_of(valid, valid.brokers).map(|group| group.voters)
     }
 
-    fn own(asked: Option<(&str, &Value)>) -> Option<Value> {
-        drain::imagined(asked)
+    fn fake_kind_status(asked: Option<(&str, &Value)>) -> Option<Value> {
+        drain::fake_status(asked)
     }
 
-    fn classes() -> Vec<Class> {
-        vec![Class {
+    fn classes() -> Vec<RequestClass> {
+        vec![RequestClass {
             name: "produce",
             all: Series::of("quorate_commit_log_produced_total"),
             failed: Series::of("quorate_commit_log_unserved_total"),
             seconds: Histogram {
                 series: Series::of("quorate_commit_log_produce_seconds"),
-                first: 1_000_000,
+                first_bucket: 1_000_000,
             },
         }]
     }
@@ -125,8 +127,8 @@ impl Kind for CommitLogs {
         dashboard::panels()
     }
 
-    fn alarms(valid: &ValidCommitLog) -> Vec<Alarm> {
-        let alarm = |name, series: &str, when, summary: String| Alarm {
+    fn alerts(valid: &ValidCommitLog) -> Vec<AlertSpec> {
+        let alert = |name, series: &str, when, summary: String| AlertSpec {
             name,
             severity: Severity::Page,
             series: Series::of(series),
@@ -135,27 +137,27 @@ impl Kind for CommitLogs {
             minutes: 5,
             summary: format!("{{{{ $labels.pod }}}} {summary}"),
         };
-        let most = valid.limits.max_clients;
+        let max_clients = valid.limits.max_clients;
         let no_leader = || {
             group::no_leader("Partition leaders cannot be elected, and topics cannot be created")
         };
         let own = [
-            alarm(
+            alert(
                 "QuorateDataOffline",
                 "quorate_commit_log_offline_partitions",
                 When::Above(0),
                 "has offline partitions. They are damaged, unwritable or without a leader"
                     .to_owned(),
             ),
-            alarm(
+            alert(
                 "QuorateClientsRefused",
                 "quorate_commit_log_refused_connections_total",
-                When::Counts,
-                format!("is rejecting connections because it has reached limits.maxClients ({most})"),
+                When::Increases,
+                format!("is rejecting connections because it has reached limits.maxClients ({max_clients})"),
             ),
-            Alarm {
+            AlertSpec {
                 severity: Severity::Ticket,
-                ..alarm(
+                ..alert(
                     "QuoratePartitionsUnread",
                     "quorate_commit_log_unread_partitions",
                     When::Above(0),
@@ -166,7 +168,7 @@ impl Kind for CommitLogs {
             group::disk_fills(Series::of("quorate_commit_log_free_bytes"), 0),
         ];
         own.into_iter()
-            .chain(valid.has_several().then(no_leader))
+            .chain(valid.is_cluster().then(no_leader))
             .collect()
     }
 
@@ -178,9 +180,9 @@ impl Kind for CommitLogs {
         let set = observed.stateful_sets.get(&desired.pools[0].set);
         let there = set.and_then(|set| set.spec.as_ref()?.replicas);
         let spec = group_of(&desired.valid, there.unwrap_or(0));
-        let own = group::Own {
+        let own = group::GroupHooks {
             pool: drain::pool,
-            then: drain::drain,
+            after_phases: drain::drain,
             restarts: None,
         };
         group::decide(desired, observed, now, spec, Some(own), |status| {
@@ -188,24 +190,28 @@ impl Kind for CommitLogs {
         })
     }
 
-    fn report(resource: &CommitLog, pools: &[&Census<'_>], status: &mut CommitLogStatus) {
+    fn report_status(
+        resource: &CommitLog,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut CommitLogStatus,
+    ) {
         let scheme = match resource.spec.tls {
             Some(_) => "kafka+ssl",
             None => "kafka",
         };
-        pool::report(pools, scheme, &mut status.common);
+        pool::report_status(pools, scheme, &mut status.common);
         let brokers = pools.iter().flat_map(|pool| {
             let there = pool.members.values().filter(|member| member.pod.is_some());
-            there.map(|member| of_broker(pool, member))
+            there.map(|member| broker_status(pool, member))
         });
         status.brokers = brokers.collect();
     }
 
-    fn try_next(resource: &CommitLog, endpoint: &str) -> Vec<String> {
-        try_next::try_next(resource, endpoint)
+    fn example_commands(resource: &CommitLog, endpoint: &str) -> Vec<String> {
+        example_commands::example_commands(resource, endpoint)
     }
 
-    fn certificates(resource: &CommitLog) -> Option<&str> {
+    fn tls_secret_name(resource: &CommitLog) -> Option<&str> {
         let tls = resource.spec.tls.as_ref();
         tls.map(|tls| tls.secret_name.as_str())
     }
@@ -216,15 +222,15 @@ impl KindStatus for CommitLogStatus {
         &mut self.common
     }
 
-    fn unlearn(&mut self) {}
+    fn clear_observed(&mut self) {}
 }
 
-fn of_broker(census: &Census<'_>, member: &Member<'_>) -> CommitLogBroker {
-    let own = member.status.and_then(|status| status.own.clone());
+fn broker_status(observed_members: &ObservedMembers<'_>, member: &Member<'_>) -> CommitLogBroker {
+    let own = member.status.and_then(|status| status.kind_status.clone());
     let own = own.and_then(|own| serde_json::from_value::<CommitLogMemberStatus>(own).ok());
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     CommitLogBroker {
-        name: census.pod_name(member.ordinal),
+        name: observed_members.pod_name(member.ordinal),
         incarnation: member.id().map(str::to_owned),
         partitions: own.as_ref().map(|own| signed(own.partitions)),
         offline_partitions: own.as_ref().map(|own| signed(own.offline_partitions)),

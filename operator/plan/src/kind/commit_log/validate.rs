@@ -3,17 +3,17 @@
 use kube::core::Resource;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 
-use super::shape::{NAMES, POOL};
-use crate::common::check::{Checked, Faults};
+use super::constants::{NAMES, POOL};
+use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_host, pod_patterns};
 use crate::common::rules::Rules;
-use crate::pool::{Basics, Given};
+use crate::pool::{CommonSpec, RawCommonSpec};
 use crate::{Env, Invalid};
 
 /// A CommitLog whose every field was checked. Only [`validate`] makes one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidCommitLog {
-    pub(super) basics: Basics,
+    pub(super) common: CommonSpec,
     pub(super) brokers: i32,
     pub(super) topics: Checked<CommitLogTopics>,
     pub(super) limits: Checked<CommitLogLimits>,
@@ -25,7 +25,7 @@ pub struct ValidCommitLog {
 
 impl ValidCommitLog {
     /// Whether there is more than one broker.
-    pub(super) fn has_several(&self) -> bool {
+    pub(super) fn is_cluster(&self) -> bool {
         self.brokers > 1
     }
 }
@@ -36,8 +36,8 @@ static RULES: Rules<CommitLog> = Rules::new(&["/spec/storage/size"]);
 /// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<Invalid>> {
     let spec = &resource.spec;
-    let mut faults = Faults::from(RULES.faults(resource));
-    let given = Given {
+    let mut faults = ValidationErrors::from(RULES.validate(resource));
+    let raw = RawCommonSpec {
         image: spec.image.as_deref(),
         version: spec.version.as_deref(),
         storage: Some(&spec.storage),
@@ -53,21 +53,21 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         pod_overrides: spec.pod_overrides.as_ref(),
     };
     let names = NAMES;
-    let basics = Basics::checked::<CommitLog>(names, resource.meta(), &given, env, &mut faults);
-    let mut allowed_hosts = client_names(&basics.owner, POOL, env);
-    allowed_hosts.extend(pod_patterns(&basics.owner, POOL, env));
+    let common = CommonSpec::checked::<CommitLog>(names, resource.meta(), &raw, env, &mut faults);
+    let mut allowed_hosts = client_names(&common.owner, POOL, env);
+    allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let valid = ValidCommitLog {
         allowed_hosts,
-        advertised_host: pod_host(&basics.owner, POOL, env, "$(QUORATE_NAME)"),
-        basics,
+        advertised_host: pod_host(&common.owner, POOL, env, "$(QUORATE_NAME)"),
+        common,
         brokers: spec.brokers,
         topics: Checked::new(spec.topics.clone()),
         limits: Checked::new(spec.limits.clone()),
     };
-    faults.unless_any(valid)
+    faults.into_result(valid)
 }
 
 /// Checks the CRD's transition rules, for a host without an API server.
-pub fn unchangeable(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
-    Faults::from(RULES.faults_of_change(old, new)).unless_any(())
+pub fn validate_update(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
+    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }

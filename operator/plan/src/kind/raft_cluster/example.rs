@@ -5,15 +5,15 @@ use quorate_api::raft_cluster::CASES;
 use quorate_wire::raft_cluster::LIMITS;
 
 use crate::Voters;
-use crate::testing::{Example, Size, defaults};
+use crate::testing::{Example, PoolSize, defaults};
 
 /// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
-    pools: &[Size {
+    pools: &[PoolSize {
         field: "members",
         members: &[1, 3, 5, 7],
     }],
-    beside: "{}",
+    extra_spec: "{}",
     voters: Some(Voters::All),
     limits: &LIMITS,
     defaults: defaults::<RaftClusterSpec>,

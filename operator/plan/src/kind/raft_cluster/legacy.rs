@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::RaftCluster;
 use serde_json::{Value, json};
 
-use super::shape::{NAMES, POOL};
+use super::constants::{NAMES, POOL};
 use crate::common::claim_owner::{annotation, owner_of};
 use crate::common::names::{CLIENT, PEERS, ordinal, set_name};
 use crate::pool::{KindNames, Reason, Step, VOLUME};
@@ -69,8 +69,8 @@ pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> 
             "removing StatefulSet {tagged} with its pods and claims: it is an empty duplicate. On Kubernetes, delete the rest with: \
              kubectl delete pdb/{tagged} netpol/{tagged} sa/{tagged} cm/{tagged}-config svc/{tagged}{PEERS} svc/{tagged}{CLIENT}"
         );
-        let orphan = Step::acts([Action::OrphanSet { name, uid }]);
-        return orphan.and(Step::told(Reason::UPGRADING, message));
+        let orphan = Step::with_actions([Action::OrphanSet { name, uid }]);
+        return orphan.and(Step::event(Reason::UPGRADING, message));
     }
     let pods = observed.pods.iter();
     let pods = pods
@@ -80,7 +80,7 @@ pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> 
     let claims = claims_of(objects, &tagged, &uid)
         .filter_map(|claim| not_deleted(&claim.metadata))
         .map(|(name, uid)| Action::DeleteClaim { name, uid });
-    Step::acts(pods.chain(claims))
+    Step::with_actions(pods.chain(claims))
 }
 
 /// Whether the only data is in untagged claims, as a deleted legacy cluster of this name leaves them, perhaps beside its empty

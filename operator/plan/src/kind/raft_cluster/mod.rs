@@ -1,13 +1,13 @@
 //! RaftCluster: one raft group, in which every member of the only pool votes.
 
 mod config;
+mod constants;
 mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
+mod example_commands;
 mod legacy;
-mod shape;
-mod try_next;
 mod validate;
 
 use jiff::Timestamp;
@@ -17,17 +17,18 @@ use serde_json::Value;
 
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{Alarm, Class, KindPanels};
+use crate::slo::{AlertSpec, KindPanels, RequestClass};
 use crate::{
-    Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal, StoredObjects,
+    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
+    StoredObjects,
 };
 
-use shape::{GROUP, NAMES, PORTS};
-pub use shape::{POOL, RaftClusters};
-pub use validate::{ValidRaftCluster, unchangeable, validate};
+use constants::{GROUP, NAMES, PORTS};
+pub use constants::{POOL, RaftClusters};
+pub use validate::{ValidRaftCluster, validate, validate_update};
 
 /// Startup replays the log, which is slow on a slow disk.
-const STARTS_WITHIN: i32 = 600;
+const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 impl Kind for RaftClusters {
     type Resource = RaftCluster;
@@ -54,33 +55,33 @@ impl Kind for RaftClusters {
         validate(resource, env)
     }
 
-    fn unchangeable(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
-        unchangeable(old, new)
+    fn validate_update(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
+        validate_update(old, new)
     }
 
     fn pools(valid: &ValidRaftCluster) -> Vec<Pool> {
         let program = Program {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
-            heeds_zones: false,
+            is_zone_aware: false,
             environment: config::variables(valid),
             secrets: Vec::new(),
             config: config::lines(valid),
-            live: None,
-            starts_within: STARTS_WITHIN,
+            live_file: None,
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
-        vec![Pool::new(&valid.basics, POOL, valid.members, program)]
+        vec![Pool::new(&valid.common, POOL, valid.members, program)]
     }
 
     fn voters(_: &Self::Valid) -> Option<Voters> {
         Some(GROUP.voters)
     }
 
-    fn classes() -> Vec<Class> {
+    fn classes() -> Vec<RequestClass> {
         vec![
-            Class::http("read", &["GET", "HEAD"]),
-            Class::http("write", &["PUT", "POST", "DELETE"]),
+            RequestClass::http("read", &["GET", "HEAD"]),
+            RequestClass::http("write", &["PUT", "POST", "DELETE"]),
         ]
     }
 
@@ -88,9 +89,9 @@ impl Kind for RaftClusters {
         dashboard::panels()
     }
 
-    fn alarms(valid: &ValidRaftCluster) -> Vec<Alarm> {
+    fn alerts(valid: &ValidRaftCluster) -> Vec<AlertSpec> {
         let limits = &valid.limits;
-        group::alarms(limits.lag_bound_entries, limits.free_space_reserve_bytes)
+        group::alerts(limits.lag_bound_entries, limits.free_space_reserve_bytes)
     }
 
     fn decide(
@@ -101,15 +102,19 @@ impl Kind for RaftClusters {
         decide::decide(desired, observed, now)
     }
 
-    fn report(resource: &RaftCluster, pools: &[&Census<'_>], status: &mut RaftClusterStatus) {
+    fn report_status(
+        resource: &RaftCluster,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut RaftClusterStatus,
+    ) {
         decide::report(resource, pools, status);
     }
 
-    fn try_next(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
-        try_next::try_next(resource, endpoint)
+    fn example_commands(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
+        example_commands::example_commands(resource, endpoint)
     }
 
-    fn certificates(resource: &RaftCluster) -> Option<&str> {
+    fn tls_secret_name(resource: &RaftCluster) -> Option<&str> {
         let tls = resource.spec.tls.as_ref();
         tls.map(|tls| tls.secret_name.as_str())
     }
@@ -120,7 +125,7 @@ impl KindStatus for RaftClusterStatus {
         &mut self.common
     }
 
-    fn unlearn(&mut self) {
+    fn clear_observed(&mut self) {
         self.leader = None;
     }
 }

@@ -4,19 +4,19 @@ use kube::core::Resource;
 use quorate_api as api;
 use quorate_api::RaftCluster;
 
+use super::constants::POOL;
 use super::legacy;
-use super::shape::POOL;
 use crate::common::canonical;
-use crate::common::check::{Checked, Faults};
+use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::client_names;
 use crate::common::rules::Rules;
-use crate::pool::{Basics, Given};
+use crate::pool::{CommonSpec, RawCommonSpec};
 use crate::{Env, Invalid};
 
 /// A RaftCluster whose every field was checked. Only [`validate`] makes one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidRaftCluster {
-    pub(super) basics: Basics,
+    pub(super) common: CommonSpec,
     pub(super) members: i32,
     pub(super) timing: Checked<api::RaftClusterTiming>,
     pub(super) snapshots: Checked<api::RaftClusterSnapshots>,
@@ -33,8 +33,8 @@ static RULES: Rules<RaftCluster> = Rules::new(&["/spec/storage/size"]);
 /// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
     let spec = &resource.spec;
-    let mut faults = Faults::from(RULES.faults(resource));
-    let given = Given {
+    let mut faults = ValidationErrors::from(RULES.validate(resource));
+    let raw = RawCommonSpec {
         image: spec.image.as_deref(),
         version: spec.version.as_deref(),
         storage: Some(&spec.storage),
@@ -50,11 +50,11 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         pod_overrides: spec.pod_overrides.as_ref(),
     };
     let names = legacy::names_of(resource);
-    let basics = Basics::checked::<RaftCluster>(names, resource.meta(), &given, env, &mut faults);
-    let mut allowed_hosts = client_names(&basics.owner, POOL, env);
+    let common = CommonSpec::checked::<RaftCluster>(names, resource.meta(), &raw, env, &mut faults);
+    let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(canonical::set(&spec.allowed_hosts));
     let valid = ValidRaftCluster {
-        basics,
+        common,
         members: spec.members,
         timing: Checked::new(spec.timing.clone()),
         snapshots: Checked::new(spec.snapshots.clone()),
@@ -63,10 +63,10 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         allowed_origins: canonical::set(&spec.allowed_origins),
         is_legacy: legacy::is_legacy(resource),
     };
-    faults.unless_any(valid)
+    faults.into_result(valid)
 }
 
 /// Checks the CRD's transition rules, for a host without an API server.
-pub fn unchangeable(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
-    Faults::from(RULES.faults_of_change(old, new)).unless_any(())
+pub fn validate_update(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
+    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }

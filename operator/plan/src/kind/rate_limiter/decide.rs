@@ -4,10 +4,10 @@ use jiff::Timestamp;
 use quorate_api::{RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterStatus};
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
-use super::shape::{GROUP, RateLimiters};
+use super::constants::{GROUP, RateLimiters};
 use super::warnings::literal_wildcard;
 use crate::group;
-use crate::pool::{self, Census, Member};
+use crate::pool::{self, Member, ObservedMembers};
 use crate::{Decision, Desired, Observed};
 
 /// Decides one step towards the desired state.
@@ -30,27 +30,27 @@ pub(super) fn decide(
 /// Writes the members' status.
 pub(super) fn report(
     resource: &RateLimiter,
-    pools: &[&Census<'_>],
+    pools: &[&ObservedMembers<'_>],
     status: &mut RateLimiterStatus,
 ) {
     let scheme = match resource.spec.tls {
         Some(_) => "https",
         None => "http",
     };
-    pool::report(pools, scheme, &mut status.common);
+    pool::report_status(pools, scheme, &mut status.common);
     let members = pools.iter().flat_map(|pool| {
         let there = pool.members.values().filter(|member| member.pod.is_some());
-        there.map(|member| of_member(pool, member))
+        there.map(|member| member_status(pool, member))
     });
     status.members = members.collect();
 }
 
-fn of_member(census: &Census<'_>, member: &Member<'_>) -> RateLimiterMember {
-    let own = member.status.and_then(|status| status.own.clone());
+fn member_status(observed_members: &ObservedMembers<'_>, member: &Member<'_>) -> RateLimiterMember {
+    let own = member.status.and_then(|status| status.kind_status.clone());
     let own = own.and_then(|own| serde_json::from_value::<RateLimiterMemberStatus>(own).ok());
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     RateLimiterMember {
-        name: census.pod_name(member.ordinal),
+        name: observed_members.pod_name(member.ordinal),
         rules_version: own.as_ref().map(|own| signed(own.rules_version)),
         counters: own.as_ref().map(|own| signed(own.counters)),
         refused: own.as_ref().map(|own| signed(own.refused)),

@@ -4,15 +4,15 @@ use quorate_api::RateLimiterSpec;
 use quorate_api::rate_limiter::CASES;
 use quorate_wire::rate_limiter::LIMITS;
 
-use crate::testing::{Example, Size, defaults};
+use crate::testing::{Example, PoolSize, defaults};
 
 /// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
-    pools: &[Size {
+    pools: &[PoolSize {
         field: "replicas",
         members: &[1, 2, 3, 5],
     }],
-    beside: r#"{"mode": "PerMember"}"#,
+    extra_spec: r#"{"mode": "PerMember"}"#,
     voters: None,
     limits: &LIMITS,
     defaults: defaults::<RateLimiterSpec>,

@@ -1,12 +1,12 @@
 //! The RateLimiter kind: members that enforce limits independently or as one cluster.
 
 mod config;
+mod constants;
 mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
-mod shape;
-mod try_next;
+mod example_commands;
 mod validate;
 mod warnings;
 
@@ -17,15 +17,17 @@ use quorate_wire::GroupRequest;
 use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{Alarm, Class, KindPanels, Series};
-use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
+use crate::slo::{AlertSpec, KindPanels, RequestClass, Series};
+use crate::{
+    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
+};
 
-use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
-pub use shape::{POOL, RateLimiters};
-pub use validate::{ValidRateLimiter, unchangeable, validate};
+use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
+pub use constants::{POOL, RateLimiters};
+pub use validate::{ValidRateLimiter, validate, validate_update};
 
 /// Startup is quick, because counters are not persisted.
-const STARTS_WITHIN: i32 = 60;
+const STARTUP_TIMEOUT_SECONDS: i32 = 60;
 
 impl Kind for RateLimiters {
     type Resource = RateLimiter;
@@ -44,40 +46,42 @@ impl Kind for RateLimiters {
         validate(resource, env)
     }
 
-    fn unchangeable(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
-        unchangeable(old, new)
+    fn validate_update(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
+        validate_update(old, new)
     }
 
     fn pools(valid: &ValidRateLimiter) -> Vec<Pool> {
         let ports = match valid.mode {
             RateLimiterMode::Cluster => &PORTS,
-            RateLimiterMode::Standalone | RateLimiterMode::PerMember => &PORTS[..PORTS_ALONE],
+            RateLimiterMode::Standalone | RateLimiterMode::PerMember => {
+                &PORTS[..STANDALONE_PORT_COUNT]
+            }
         };
         let program = Program {
             binary: Self::BINARY,
             ports: ports.to_vec(),
-            heeds_zones: false,
+            is_zone_aware: false,
             environment: Vec::new(),
             secrets: Vec::new(),
             config: config::lines(valid),
-            live: Some(config::rules(valid)),
-            starts_within: STARTS_WITHIN,
+            live_file: Some(config::rules(valid)),
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
         let program = with_password(program, valid.auth.as_ref());
-        vec![Pool::new(&valid.basics, POOL, valid.replicas, program)]
+        vec![Pool::new(&valid.common, POOL, valid.replicas, program)]
     }
 
     fn voters(valid: &ValidRateLimiter) -> Option<Voters> {
         (valid.mode == RateLimiterMode::Cluster).then_some(GROUP.voters)
     }
 
-    fn classes() -> Vec<Class> {
-        vec![Class {
+    fn classes() -> Vec<RequestClass> {
+        vec![RequestClass {
             name: "check",
             all: Series::of("quorate_rate_limiter_decisions_total"),
             failed: Series::of("quorate_rate_limiter_crowded_out_total"),
-            seconds: Class::http("check", &["POST"]).seconds,
+            seconds: RequestClass::http("check", &["POST"]).seconds,
         }]
     }
 
@@ -85,7 +89,7 @@ impl Kind for RateLimiters {
         dashboard::panels()
     }
 
-    fn alarms(valid: &ValidRateLimiter) -> Vec<Alarm> {
+    fn alerts(valid: &ValidRateLimiter) -> Vec<AlertSpec> {
         let no_leader = || {
             group::no_leader(
                 "Counter owners lose their leases, and each member falls back to the rule's onPartition policy",
@@ -103,15 +107,19 @@ impl Kind for RateLimiters {
         decide::decide(desired, observed, now)
     }
 
-    fn report(resource: &RateLimiter, pools: &[&Census<'_>], status: &mut RateLimiterStatus) {
+    fn report_status(
+        resource: &RateLimiter,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut RateLimiterStatus,
+    ) {
         decide::report(resource, pools, status);
     }
 
-    fn try_next(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
-        try_next::try_next(resource, endpoint)
+    fn example_commands(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
+        example_commands::example_commands(resource, endpoint)
     }
 
-    fn certificates(resource: &RateLimiter) -> Option<&str> {
+    fn tls_secret_name(resource: &RateLimiter) -> Option<&str> {
         let tls = resource.spec.tls.as_ref();
         tls.map(|tls| tls.secret_name.as_str())
     }
@@ -122,5 +130,5 @@ impl KindStatus for RateLimiterStatus {
         &mut self.common
     }
 
-    fn unlearn(&mut self) {}
+    fn clear_observed(&mut self) {}
 }

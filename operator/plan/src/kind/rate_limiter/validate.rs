@@ -4,18 +4,18 @@ use kube::core::Resource;
 use quorate_api::{Auth, RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
 use quorate_wire::rate_limiter as wire;
 
-use super::shape::NAMES;
-use crate::common::check::{Checked, Faults};
+use super::constants::NAMES;
+use crate::common::check::{Checked, ValidationErrors};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::owner::spec_version;
 use crate::common::rules::Rules;
-use crate::pool::{Basics, Given};
+use crate::pool::{CommonSpec, RawCommonSpec};
 use crate::{Env, Invalid};
 
 /// A RateLimiter whose every field was checked. Only [`validate`] makes one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidRateLimiter {
-    pub(super) basics: Basics,
+    pub(super) common: CommonSpec,
     pub(super) mode: RateLimiterMode,
     pub(super) replicas: i32,
     /// The spec version of these rules.
@@ -30,25 +30,31 @@ pub struct ValidRateLimiter {
 static RULES: Rules<RateLimiter> = Rules::new(&["/spec/storage/size"]);
 
 /// The size of a counter, including its index entry.
-const COUNTER: u128 = 80;
+const BYTES_PER_COUNTER: u128 = 80;
 /// Explains [`required_memory`] in an error message.
-const PARTS: &str = "80 bytes for each of limits.maxCounters, and 128Mi";
+const MEMORY_BREAKDOWN: &str = "80 bytes for each of limits.maxCounters, and 128Mi";
 
 /// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
     let spec = &resource.spec;
-    let told = RULES.faults(resource);
-    let is_readable = !told.iter().any(|it| it.field.starts_with("spec.rules"));
-    let mut faults = Faults::from(told);
+    let errors = RULES.validate(resource);
+    let is_readable = !errors.iter().any(|it| it.field.starts_with("spec.rules"));
+    let mut faults = ValidationErrors::from(errors);
     // Rules that exceed the schema's bounds are already reported, and may not parse.
     let rules = match is_readable {
         true => rules(&spec.rules, &mut faults),
         false => Vec::new(),
     };
     let counters = u128::try_from(spec.limits.max_counters).unwrap_or(0);
-    let (needed, field) = (needed(counters), "limits.maxCounters");
-    let resources = with_memory(&spec.resources, needed, PARTS, field, &mut faults);
-    let given = Given {
+    let (needed, field) = (required_memory(counters), "limits.maxCounters");
+    let resources = with_memory(
+        &spec.resources,
+        needed,
+        MEMORY_BREAKDOWN,
+        field,
+        &mut faults,
+    );
+    let raw = RawCommonSpec {
         image: spec.image.as_deref(),
         version: spec.version.as_deref(),
         storage: (spec.mode == RateLimiterMode::Cluster).then_some(&spec.storage),
@@ -66,7 +72,7 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
     let (names, meta) = (NAMES, resource.meta());
     let status = resource.status.as_ref().map(|status| &status.common);
     let valid = ValidRateLimiter {
-        basics: Basics::checked::<RateLimiter>(names, meta, &given, env, &mut faults),
+        common: CommonSpec::checked::<RateLimiter>(names, meta, &raw, env, &mut faults),
         mode: spec.mode,
         replicas: spec.replicas,
         generation: spec_version(meta, status),
@@ -75,20 +81,20 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         auth: spec.auth.clone(),
         limits: Checked::new(spec.limits.clone()),
     };
-    faults.unless_any(valid)
+    faults.into_result(valid)
 }
 
 /// Checks the CRD's transition rules, for a host without an API server.
-pub fn unchangeable(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
-    Faults::from(RULES.faults_of_change(old, new)).unless_any(())
+pub fn validate_update(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
+    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }
 
 /// Converts the rules to their wire form, and validates them with the members' own checks.
-fn rules(rules: &[RateLimitRule], faults: &mut Faults) -> Vec<wire::Rule> {
+fn rules(rules: &[RateLimitRule], faults: &mut ValidationErrors) -> Vec<wire::Rule> {
     let read = serde_json::to_value(rules).and_then(serde_json::from_value::<Vec<wire::Rule>>);
     match read {
         Ok(rules) => {
-            for fault in wire::faults(&rules) {
+            for fault in wire::validate_rules(&rules) {
                 faults.add(format!("spec.{}", fault.field), fault.message);
             }
             rules
@@ -101,6 +107,6 @@ fn rules(rules: &[RateLimitRule], faults: &mut Faults) -> Vec<wire::Rule> {
 }
 
 /// A member's peak memory: the counters, and 128 MiB for connections and the program.
-fn needed(counters: u128) -> u128 {
-    (counters * COUNTER).div_ceil(MIB) * MIB + 128 * MIB
+fn required_memory(counters: u128) -> u128 {
+    (counters * BYTES_PER_COUNTER).div_ceil(MIB) * MIB + 128 * MIB
 }

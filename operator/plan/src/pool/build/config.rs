@@ -14,7 +14,7 @@ pub(super) const FILE: &str = "config.yaml";
 /// One ConfigMap for all revisions: a member that restarts in the middle of a roll may read the new file early, which
 /// is harmless, since any two valid files can serve in one group.
 pub(super) fn config_map(pool: &Pool) -> ConfigMap {
-    let live = pool.program.live.iter();
+    let live = pool.program.live_file.iter();
     let live = live.map(|file| (file.name.to_owned(), file.content.clone()));
     ConfigMap {
         metadata: pool.meta("-config"),

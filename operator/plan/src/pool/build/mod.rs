@@ -1,17 +1,17 @@
 //! Builds the Kubernetes objects of a pool. Pure and infallible, because the spec is validated.
 
-mod budget;
 mod config;
+mod disruption_budget;
 mod network;
 mod services;
-mod set;
+mod statefulset;
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-pub(crate) use set::stateful_set;
+pub(crate) use statefulset::stateful_set;
 
 use super::spec::Pool;
 use crate::{Env, Object, PoolStage};
@@ -23,7 +23,7 @@ pub(crate) fn build(pool: &Pool, stage: &PoolStage, env: &Env) -> Vec<Object> {
         Object::ServiceAccount(service_account(pool)),
         Object::ConfigMap(config::config_map(pool)),
         Object::NetworkPolicy(network::policy(pool, env)),
-        Object::PodDisruptionBudget(budget::budget(pool)),
+        Object::PodDisruptionBudget(disruption_budget::disruption_budget(pool)),
         Object::StatefulSet(stateful_set(pool, stage, env)),
     ]
     .into_iter()

@@ -11,8 +11,8 @@ use quorate_cache_core::cluster::{ClusterMap, Layout};
 use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
 use quorate_node::http::problem::{ApiError, bad_request, busy, no_such_method};
-use quorate_wire::cache::{CacheLayout, ShareOut};
-use quorate_wire::{GiveWay, GroupStatus, Role};
+use quorate_wire::cache::{CacheLayout, Reshard};
+use quorate_wire::{FailoverRequest, GroupStatus, Role};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::NodeStatus;
@@ -55,7 +55,7 @@ async fn set_layout(
     State(api): State<Arc<AdminApi>>,
     request: Request,
 ) -> Result<Json<CacheLayout>, ApiError> {
-    let wanted: ShareOut = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, LIMIT_NAME).await?;
+    let wanted: Reshard = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, LIMIT_NAME).await?;
     if wanted.shards == 0 {
         return Err(bad_request("shards", "It must be at least 1."));
     }
@@ -75,7 +75,7 @@ async fn set_layout(
 async fn step_down(
     State(api): State<Arc<AdminApi>>,
     request: Request,
-) -> Result<Json<GiveWay>, ApiError> {
+) -> Result<Json<FailoverRequest>, ApiError> {
     let accepted = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, LIMIT_NAME).await?;
     api.step_down.notify_one();
     Ok(Json(accepted))

@@ -10,7 +10,7 @@ use quorate_cache_core::cluster::member::Input;
 use quorate_node::bus::{Bus, listen};
 use quorate_node::conn::{ClientAuth, Conn};
 use quorate_node::tls::Tls;
-use quorate_wire::cache::MOST_MEMBERS;
+use quorate_wire::cache::MAX_MEMBERS;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::spawn_local;
@@ -20,7 +20,7 @@ use super::server::Server;
 use crate::cluster::{ClusterContext, NodeDriver, NodeStatus};
 
 /// Two per member: its connection, and a stale one from its previous process.
-const MAX_CONNECTIONS: usize = 2 * MOST_MEMBERS;
+const MAX_CONNECTIONS: usize = 2 * MAX_MEMBERS;
 
 type Shared = Rc<RefCell<Server>>;
 

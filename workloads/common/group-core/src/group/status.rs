@@ -105,7 +105,7 @@ impl Group {
                 id: id.to_string(),
                 name: contact.name,
                 address: contact.address,
-                part: part(configuration, *id),
+                suffrage: part(configuration, *id),
                 match_index: matched,
                 caught_up,
             }
@@ -127,15 +127,15 @@ impl Group {
     }
 }
 
-fn part(configuration: &Configuration, id: MemberId) -> wire::Part {
+fn part(configuration: &Configuration, id: MemberId) -> wire::Suffrage {
     let (incoming, outgoing) = (
         configuration.voters.contains(&id),
         configuration.outgoing.contains(&id),
     );
     match (incoming, outgoing) {
-        (true, false) if !configuration.outgoing.is_empty() => wire::Part::Incoming,
-        (true, _) => wire::Part::Voter,
-        (false, true) => wire::Part::Outgoing,
-        (false, false) => wire::Part::Learner,
+        (true, false) if !configuration.outgoing.is_empty() => wire::Suffrage::Incoming,
+        (true, _) => wire::Suffrage::Voter,
+        (false, true) => wire::Suffrage::Outgoing,
+        (false, false) => wire::Suffrage::Learner,
     }
 }

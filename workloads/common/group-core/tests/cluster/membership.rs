@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_group_core::*;
 use quorate_raft::{Change, Refusal};
 use quorate_store::FileSystem as _;
-use quorate_wire::{MemberState, Part};
+use quorate_wire::{MemberState, Suffrage};
 
 use crate::harness::*;
 
@@ -40,7 +40,7 @@ fn a_learner_appears_when_the_leader_addresses_it_and_is_promoted() {
         status
             .members
             .iter()
-            .all(|member| member.part == Part::Voter && member.caught_up == Some(true))
+            .all(|member| member.suffrage == Suffrage::Voter && member.caught_up == Some(true))
     );
 }
 

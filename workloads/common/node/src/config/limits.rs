@@ -15,13 +15,13 @@ pub fn check_limits(
     let number = |limit: &Limit| given[limit.key()].as_u64();
     for limit in limits {
         if !number(limit).is_some_and(|number| limit.range().contains(&number)) {
-            faults.add(&limit.id(), limit.demand());
+            faults.add(&limit.id(), limit.requirement());
         }
     }
     for relation in relations {
         let both = number(&relation.larger).zip(number(&relation.smaller));
         if !both.is_some_and(|(larger, smaller)| relation.holds(larger, smaller)) {
-            faults.add(&relation.larger.id(), relation.demand());
+            faults.add(&relation.larger.id(), relation.requirement());
         }
     }
 }

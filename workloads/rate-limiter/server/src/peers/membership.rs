@@ -188,7 +188,7 @@ fn expired_members(
 
 #[cfg(test)]
 mod tests {
-    use quorate_wire::{ConfigurationStatus, ConfiguredMember, Part};
+    use quorate_wire::{ConfigurationStatus, ConfiguredMember, Suffrage};
 
     use super::*;
 
@@ -197,7 +197,7 @@ mod tests {
             id: "0000000000000001".into(),
             name: name.into(),
             address: String::new(),
-            part: Part::Voter,
+            suffrage: Suffrage::Voter,
             match_index: None,
             caught_up: Some(caught_up),
         }

@@ -6,10 +6,10 @@ mod tests;
 use jiff::Timestamp;
 use quorate_api::{RaftCluster, RaftClusterMember, RaftClusterStatus};
 
+use super::constants::{GROUP, RaftClusters};
 use super::legacy;
-use super::shape::{GROUP, RaftClusters};
-use crate::group::{self, Group, Lead};
-use crate::pool::{self, Census, Crew, Member, View};
+use crate::group::{self, Group, LeaderView};
+use crate::pool::{self, Member, MemberSet, ObservedMembers, View};
 use crate::{Decision, Desired, Observed};
 
 /// Decides one step towards the desired state. The first busy phase ends the reconcile.
@@ -32,47 +32,52 @@ pub(super) fn decide(
     );
     let group = Group::of(view, GROUP, old.and_then(|old| old.group.clone()));
     let deleting = resource.metadata.deletion_timestamp.is_some();
-    let round = pool::round(&[&group], deleting, || {
+    let round = pool::run_phases(&[&group], deleting, || {
         group::phases(&group).and(legacy::remove_duplicates(resource, observed))
     });
 
     let group = group.after(&round.step);
     let mut status = old.cloned().unwrap_or_default();
     status.group = group.record().cloned();
-    report(resource, &[&group.view().census], &mut status);
+    report(resource, &[&group.view().observed_members], &mut status);
     let generation = resource.metadata.generation;
-    let news = pool::tell(&[&group], &round.step, generation, &mut status.common);
-    pool::conclude(&[&group], round, status, news)
+    let degraded_event =
+        pool::update_status(&[&group], &round.step, generation, &mut status.common);
+    pool::conclude(&[&group], round, status, degraded_event)
 }
 
 /// Writes the leader's and the members' status.
 pub(super) fn report(
     resource: &RaftCluster,
-    pools: &[&Census<'_>],
+    pools: &[&ObservedMembers<'_>],
     status: &mut RaftClusterStatus,
 ) {
     let scheme = match resource.spec.tls {
         Some(_) => "https",
         None => "http",
     };
-    pool::report(pools, scheme, &mut status.common);
-    let Some(census) = pools.first() else { return };
-    let lead = Lead::of(census, GROUP.number);
-    let there = census
+    pool::report_status(pools, scheme, &mut status.common);
+    let Some(observed_members) = pools.first() else {
+        return;
+    };
+    let lead = LeaderView::of(observed_members, GROUP.number);
+    let there = observed_members
         .members
         .values()
         .filter(|member| member.pod.is_some());
     status.members = there
-        .map(|member| of_member(census, member, lead.as_ref()))
+        .map(|member| member_status(observed_members, member, lead.as_ref()))
         .collect();
-    status.leader = lead.as_ref().map(|lead| census.pod_name(lead.ordinal));
+    status.leader = lead
+        .as_ref()
+        .map(|lead| observed_members.pod_name(lead.ordinal));
     status.term = lead.map(|lead| saturating(lead.term));
 }
 
-fn of_member(
-    census: &Census<'_>,
+fn member_status(
+    observed_members: &ObservedMembers<'_>,
     member: &Member<'_>,
-    lead: Option<&Lead<'_>>,
+    lead: Option<&LeaderView<'_>>,
 ) -> RaftClusterMember {
     let mut configured = lead
         .into_iter()
@@ -80,7 +85,7 @@ fn of_member(
     let configured = configured.find(|configured| Some(configured.id.as_str()) == member.id());
     let group = member.group(GROUP.number);
     RaftClusterMember {
-        name: census.pod_name(member.ordinal),
+        name: observed_members.pod_name(member.ordinal),
         incarnation: member.id().map(str::to_owned),
         role: group::role(member, GROUP.number),
         term: group.map(|group| saturating(group.term)),

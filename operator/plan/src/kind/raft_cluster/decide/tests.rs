@@ -2,27 +2,27 @@
 #![allow(clippy::unwrap_used)]
 
 mod adoption;
+mod argo_analysis;
+mod bootstrap;
 mod budgets;
-mod founding;
-mod runs;
-mod situation;
+mod canary;
+mod conditions;
+mod scenario;
 mod spread;
-mod steps;
-mod told;
 mod volumes;
 
 use serde_json::json;
 
-use self::situation::Situation;
-use crate::{AnyStatus, IGNORE_BLOCKERS, REMOVED, Refusal, SET_ASIDE};
+use self::scenario::Scenario;
+use crate::{AnyStatus, IGNORE_BLOCKERS, QUARANTINED, REMOVED, Refusal};
 
 #[test]
-fn a_claim_of_an_earlier_resource_comes_into_no_pods_hands() {
-    let mut new = Situation::nothing();
+fn no_pod_mounts_the_claim_of_an_earlier_resource() {
+    let mut new = Scenario::nothing();
     new.make_foreign_claim(1);
     assert_eq!(new.step(), "replicas 1 partition 0");
     assert_eq!(new.refusals(), [Refusal::ForeignClaim]);
-    let mut grown = Situation::formed(3);
+    let mut grown = Scenario::formed(3);
     grown.resource["spec"]["members"] = json!(5);
     grown.make_foreign_claim(3);
     assert_eq!(grown.step(), "replicas 3 partition 0");
@@ -31,7 +31,7 @@ fn a_claim_of_an_earlier_resource_comes_into_no_pods_hands() {
 
 #[test]
 fn a_damaged_member_is_replaced_before_an_upgrade_goes_on() {
-    let mut damaged = Situation::formed(3);
+    let mut damaged = Scenario::formed(3);
     damaged.outdate([0, 1, 2]);
     damaged.set_partition(3);
     damaged.damage(1);
@@ -41,15 +41,15 @@ fn a_damaged_member_is_replaced_before_an_upgrade_goes_on() {
 }
 
 #[test]
-fn what_was_granted_is_taken_back_while_another_member_is_repaired() {
-    let mut damaged = Situation::formed(5);
+fn a_restart_permission_is_revoked_during_a_repair() {
+    let mut damaged = Scenario::formed(5);
     damaged.outdate([0, 1, 2, 3, 4]);
     damaged.set_partition(4);
     damaged.damage(1);
     let step = "replicas 5 partition 5, delete claim data-demo-rcl-1, delete pod demo-rcl-1";
     assert_eq!(damaged.step(), step);
     // With three members, the one that may restart at any time does not count towards the quorum.
-    let mut three = Situation::formed(3);
+    let mut three = Scenario::formed(3);
     three.outdate([0, 1, 2]);
     three.set_partition(2);
     three.damage(1);
@@ -62,35 +62,35 @@ fn what_was_granted_is_taken_back_while_another_member_is_repaired() {
 
 #[test]
 fn a_damaged_disk_is_kept_while_the_others_are_no_quorum() {
-    let mut damaged = Situation::formed(3);
+    let mut damaged = Scenario::formed(3);
     damaged.damage(1);
     damaged.lag(2);
     assert_eq!(damaged.step(), "replicas 3 partition 0");
     assert_eq!(damaged.refusals(), [Refusal::QuorumAtRisk]);
-    damaged.status(1).can_set_aside = true;
+    damaged.status(1).can_quarantine = true;
     assert_eq!(damaged.step(), "replicas 3 partition 0");
     assert_eq!(damaged.refusals(), [Refusal::QuorumAtRisk]);
 }
 
 #[test]
-fn damaged_data_is_set_aside_once_per_disk() {
-    let mut damaged = Situation::formed(3);
+fn damaged_data_is_quarantined_once_per_disk() {
+    let mut damaged = Scenario::formed(3);
     damaged.damage(1);
-    damaged.status(1).can_set_aside = true;
+    damaged.status(1).can_quarantine = true;
     let id = damaged.status(1).incarnation.clone();
     let ask = "replicas 3 partition 0, mark data-demo-rcl-1, SetAside by demo-rcl-1";
     assert_eq!(damaged.step(), ask);
-    damaged.annotate(1, SET_ASIDE, &id);
+    damaged.annotate(1, QUARANTINED, &id);
     // The request is repeated, because the first may have been lost.
     assert_eq!(
         damaged.step(),
         "replicas 3 partition 0, SetAside by demo-rcl-1"
     );
-    damaged.status(1).can_set_aside = false;
+    damaged.status(1).can_quarantine = false;
     let wipe = "replicas 3 partition 0, delete claim data-demo-rcl-1, delete pod demo-rcl-1";
     assert_eq!(damaged.step(), wipe, "it could not");
-    damaged.status(1).can_set_aside = true;
-    damaged.annotate(1, SET_ASIDE, "000000000000000f");
+    damaged.status(1).can_quarantine = true;
+    damaged.annotate(1, QUARANTINED, "000000000000000f");
     assert_eq!(
         damaged.step(),
         wipe,
@@ -99,8 +99,8 @@ fn damaged_data_is_set_aside_once_per_disk() {
 }
 
 #[test]
-fn a_repair_that_is_refused_keeps_no_other_from_being_made() {
-    let mut situation = Situation::formed(5);
+fn a_refused_repair_does_not_block_another() {
+    let mut situation = Scenario::formed(5);
     situation.damage(1);
     situation.lag(2);
     situation.lag(3);
@@ -118,7 +118,7 @@ fn a_repair_that_is_refused_keeps_no_other_from_being_made() {
 /// The checks for both actions use the same observation, so only one may run.
 #[test]
 fn a_disk_is_replaced_before_the_identity_of_another_is_removed() {
-    let mut situation = Situation::formed(5);
+    let mut situation = Scenario::formed(5);
     situation.damage(1);
     situation.empty(2, "new");
     assert_eq!(
@@ -129,24 +129,24 @@ fn a_disk_is_replaced_before_the_identity_of_another_is_removed() {
 
 #[test]
 fn an_identity_whose_disk_is_gone_is_removed_and_one_that_is_silent_is_not() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.empty(2, "new");
     let step = "replicas 3 partition 0, mark data-demo-rcl-2, Remove by demo-rcl-0";
     assert_eq!(situation.step(), step);
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.silence(2);
     assert_eq!(situation.step(), "replicas 3 partition 0");
 }
 
 #[test]
-fn a_learner_that_another_hand_added_is_removed_and_no_pod_is_made_for_it() {
-    let home = Situation::formed(3).address("demo-rcl-9");
+fn an_externally_added_learner_is_removed_and_gets_no_pod() {
+    let home = Scenario::formed(3).address("demo-rcl-9");
     for (name, address) in [
         ("elsewhere", "a:1"),
         ("demo-rcl-9", home.as_str()),
         ("demo-rcl-2", "?"),
     ] {
-        let mut drifted = Situation::formed(3);
+        let mut drifted = Scenario::formed(3);
         drifted.configure_learner("stranger", name, address, false);
         assert_eq!(
             drifted.step(),
@@ -161,8 +161,8 @@ fn a_learner_that_another_hand_added_is_removed_and_no_pod_is_made_for_it() {
 }
 
 #[test]
-fn a_learner_whose_pod_is_yet_to_come_back_is_no_stranger() {
-    let mut situation = Situation::formed(3);
+fn a_learner_whose_pod_is_being_recreated_is_kept() {
+    let mut situation = Scenario::formed(3);
     situation.become_learner(2, "id-2", false);
     situation.observed.pods.remove("demo-rcl-2");
     situation.observed.members.remove("demo-rcl-2");
@@ -172,7 +172,7 @@ fn a_learner_whose_pod_is_yet_to_come_back_is_no_stranger() {
 
 #[test]
 fn an_empty_member_becomes_a_learner_and_a_learner_that_holds_the_log_a_voter() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.leave_configuration(2);
     situation.empty(2, "new");
     assert_eq!(
@@ -188,28 +188,28 @@ fn an_empty_member_becomes_a_learner_and_a_learner_that_holds_the_log_a_voter() 
 
 #[test]
 fn an_identity_that_was_removed_is_never_added_again() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.leave_configuration(2);
     situation.empty(2, "id-2");
     situation.annotate(2, REMOVED, "id-2");
-    situation.carry_out_marks();
+    situation.apply_marks();
     let step = "replicas 3 partition 0, delete claim data-demo-rcl-2, delete pod demo-rcl-2";
     assert_eq!(situation.step(), step);
 }
 
 #[test]
 fn a_removal_that_was_only_asked_for_leaves_the_member_counted() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.annotate(2, REMOVED, "id-2");
     assert_eq!(situation.step(), "replicas 3 partition 0");
     situation.set_replicas(2);
-    situation.nobody_leads();
+    situation.lose_leader();
     assert_eq!(situation.step(), "replicas 3 partition 0", "it comes back");
 }
 
 #[test]
 fn a_removal_that_is_not_committed_is_not_confirmed() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.annotate(2, REMOVED, "id-2");
     situation.leave_configuration(2);
     situation.uncommit();
@@ -217,8 +217,8 @@ fn a_removal_that_is_not_committed_is_not_confirmed() {
 }
 
 #[test]
-fn what_a_leader_confirms_to_have_left_is_marked_before_its_pod_goes_and_counted_no_more() {
-    let mut situation = Situation::formed(5);
+fn a_confirmed_removal_is_annotated_before_the_pod_is_deleted() {
+    let mut situation = Scenario::formed(5);
     situation.resource["spec"]["members"] = json!(3);
     for ordinal in [3, 4] {
         situation.annotate(ordinal, REMOVED, &format!("id-{ordinal}"));
@@ -226,23 +226,23 @@ fn what_a_leader_confirms_to_have_left_is_marked_before_its_pod_goes_and_counted
     }
     let step = "replicas 5 partition 0, mark data-demo-rcl-3, mark data-demo-rcl-4";
     assert_eq!(situation.step(), step);
-    situation.carry_out_marks();
+    situation.apply_marks();
     assert_eq!(situation.step(), "replicas 3 partition 0");
     situation.set_replicas(3);
-    situation.nobody_leads();
+    situation.lose_leader();
     assert_eq!(situation.step(), "replicas 3 partition 0");
 }
 
 #[test]
 fn scaling_out_makes_one_pod_at_a_time() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.resource["spec"]["members"] = json!(5);
     assert_eq!(situation.step(), "replicas 4 partition 0");
 }
 
 #[test]
 fn scaling_in_moves_leadership_then_removes_the_member_and_then_its_pod() {
-    let mut situation = Situation::formed(5);
+    let mut situation = Scenario::formed(5);
     situation.resource["spec"]["members"] = json!(3);
     situation.lead(4);
     assert_eq!(
@@ -260,7 +260,7 @@ fn scaling_in_moves_leadership_then_removes_the_member_and_then_its_pod() {
 
 #[test]
 fn nothing_of_the_membership_is_touched_while_a_change_is_not_committed() {
-    let mut situation = Situation::formed(5);
+    let mut situation = Scenario::formed(5);
     situation.resource["spec"]["members"] = json!(3);
     situation.uncommit();
     assert_eq!(situation.step(), "replicas 5 partition 0");
@@ -269,7 +269,7 @@ fn nothing_of_the_membership_is_touched_while_a_change_is_not_committed() {
 
 #[test]
 fn the_volume_of_a_member_that_was_scaled_in_goes_only_by_the_policy() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.make_claim(3);
     assert_eq!(situation.step(), "replicas 3 partition 0");
     situation.resource["spec"]["storage"] = json!({ "retention": { "whenScaled": "Delete" } });
@@ -281,7 +281,7 @@ fn the_volume_of_a_member_that_was_scaled_in_goes_only_by_the_policy() {
 
 #[test]
 fn a_new_revision_is_published_behind_a_fence_and_then_goes_to_one_follower_at_a_time() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.resource["spec"]["version"] = json!("2.0.0");
     assert_eq!(situation.step(), "replicas 3 partition 3");
     situation.resource["spec"]["version"] = json!(null);
@@ -298,7 +298,7 @@ fn a_new_revision_is_published_behind_a_fence_and_then_goes_to_one_follower_at_a
 
 #[test]
 fn a_leader_hands_over_to_the_lowest_ordinal_before_it_is_restarted() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.outdate([0, 1, 2]);
     situation.set_partition(3);
     situation.lead(2);
@@ -309,7 +309,7 @@ fn a_leader_hands_over_to_the_lowest_ordinal_before_it_is_restarted() {
 
 #[test]
 fn a_restart_waits_for_what_it_would_interrupt() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.outdate([0, 1, 2]);
     situation.set_partition(3);
     situation.block(2, "SendingSnapshot");
@@ -319,7 +319,7 @@ fn a_restart_waits_for_what_it_would_interrupt() {
 
 #[test]
 fn a_group_of_one_is_restarted_and_says_so() {
-    let mut situation = Situation::formed(1);
+    let mut situation = Scenario::formed(1);
     situation.outdate([0]);
     situation.set_partition(1);
     assert_eq!(situation.step(), "replicas 1 partition 0");
@@ -333,7 +333,7 @@ fn a_group_of_one_is_restarted_and_says_so() {
 
 #[test]
 fn two_voters_become_three_before_either_is_restarted_and_the_third_runs_what_they_do() {
-    let mut situation = Situation::formed(2);
+    let mut situation = Scenario::formed(2);
     situation.outdate([0, 1]);
     situation.set_partition(2);
     assert_eq!(situation.step(), "replicas 3 partition 3");
@@ -341,11 +341,11 @@ fn two_voters_become_three_before_either_is_restarted_and_the_third_runs_what_th
 
 #[test]
 fn a_broken_upgrade_that_was_reverted_heals_without_the_quorum_that_only_it_brings_back() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.break_at(2);
     situation.empty(1, "new");
     situation.set_partition(3);
-    situation.nobody_leads();
+    situation.lose_leader();
     assert_eq!(
         situation.step(),
         "replicas 3 partition 3, delete pod demo-rcl-2"
@@ -353,12 +353,12 @@ fn a_broken_upgrade_that_was_reverted_heals_without_the_quorum_that_only_it_brin
 }
 
 #[test]
-fn a_given_up_revision_that_does_not_serve_is_replaced_at_once_and_one_that_serves_has_a_minute() {
+fn an_abandoned_revision_gets_a_grace_period_only_while_it_serves() {
     let replaced = "replicas 3 partition 3, delete pod demo-rcl-2";
     let waits = "replicas 3 partition 3";
     for code in ["CatchingUp", "SendingSnapshot"] {
-        let mut situation = Situation::formed(3);
-        situation.leave_behind(2);
+        let mut situation = Scenario::formed(3);
+        situation.strand(2);
         situation.answer_unready(2, None, false);
         situation.block(2, code);
         for (serves, age, step) in [
@@ -376,9 +376,9 @@ fn a_given_up_revision_that_does_not_serve_is_replaced_at_once_and_one_that_serv
 }
 
 #[test]
-fn a_healthy_member_has_a_minute_when_an_upgrade_is_taken_back_and_its_peers_always_count() {
+fn a_rollback_gives_a_healthy_member_a_grace_period_and_keeps_the_quorum() {
     let (goes, waits) = ("replicas 3 partition 2", "replicas 3 partition 3");
-    for (is_taken_back, serves, age, step) in [
+    for (is_rolled_back, serves, age, step) in [
         (true, false, 1, goes),
         (true, true, 59, waits),
         (true, true, 70, goes),
@@ -386,33 +386,33 @@ fn a_healthy_member_has_a_minute_when_an_upgrade_is_taken_back_and_its_peers_alw
         (false, false, 1, waits),
         (false, true, 70, waits),
     ] {
-        let mut situation = Situation::formed(3);
-        situation.leave_behind(2);
-        if is_taken_back {
-            situation.take_back();
+        let mut situation = Scenario::formed(3);
+        situation.strand(2);
+        if is_rolled_back {
+            situation.revert();
         }
         situation.block(2, "SendingSnapshot");
         situation.start(2, age);
         situation.serve(2, serves);
-        assert_eq!(situation.step(), step, "{is_taken_back} {serves} {age}");
+        assert_eq!(situation.step(), step, "{is_rolled_back} {serves} {age}");
         situation.lag(1);
-        assert_eq!(situation.step(), waits, "{is_taken_back} {serves} {age}");
+        assert_eq!(situation.step(), waits, "{is_rolled_back} {serves} {age}");
     }
 }
 
 #[test]
-fn status_counts_who_has_the_new_revision() {
-    let mut situation = Situation::formed(3);
+fn status_counts_updated_members() {
+    let mut situation = Scenario::formed(3);
     situation.outdate([0, 1]);
     situation.set_partition(2);
     assert_eq!(situation.decided_status()["rollout"]["updated"], 1);
 }
 
 #[test]
-fn who_is_needed_stays_however_long_ago_its_upgrade_was_taken_back() {
-    let mut situation = Situation::formed(3);
-    situation.leave_behind(2);
-    situation.take_back();
+fn a_needed_member_is_not_restarted_after_the_grace_period() {
+    let mut situation = Scenario::formed(3);
+    situation.strand(2);
+    situation.revert();
     situation.start(2, 700);
     situation.serve(2, true);
     situation.block(2, "OnlyCopy");
@@ -423,8 +423,8 @@ fn who_is_needed_stays_however_long_ago_its_upgrade_was_taken_back() {
 }
 
 #[test]
-fn what_a_voter_would_be_interrupted_in_delays_its_leaving() {
-    let mut situation = Situation::formed(5);
+fn a_restart_blocker_delays_the_removal_of_a_voter() {
+    let mut situation = Scenario::formed(5);
     situation.resource["spec"]["members"] = json!(3);
     situation.block(4, "SendingSnapshot");
     for leader in [0, 4] {
@@ -434,20 +434,20 @@ fn what_a_voter_would_be_interrupted_in_delays_its_leaving() {
     }
     situation.lead(0);
     let leaves = "replicas 5 partition 0, mark data-demo-rcl-4, Remove by demo-rcl-0";
-    let mut heedless = situation.resource.clone();
-    heedless["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
-    std::mem::swap(&mut heedless, &mut situation.resource);
+    let mut overriding = situation.resource.clone();
+    overriding["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
+    std::mem::swap(&mut overriding, &mut situation.resource);
     assert_eq!(situation.step(), leaves);
     // A learner never served, so its blockers are ignored.
-    situation.resource = heedless;
+    situation.resource = overriding;
     situation.become_learner(4, "id-4", false);
     situation.block(4, "CatchingUp");
     assert_eq!(situation.step(), leaves);
 }
 
 #[test]
-fn what_a_learner_would_be_interrupted_in_delays_its_restart_too() {
-    let mut situation = Situation::formed(5);
+fn a_restart_blocker_delays_the_restart_of_a_learner() {
+    let mut situation = Scenario::formed(5);
     situation.resource["spec"]["members"] = json!(3);
     situation.become_learner(4, "id-4", false);
     situation.outdate([0, 1, 2, 3, 4]);
@@ -460,21 +460,21 @@ fn what_a_learner_would_be_interrupted_in_delays_its_restart_too() {
 }
 
 #[test]
-fn a_sidecar_that_does_not_start_keeps_nobody_from_voting() {
-    let mut situation = Situation::formed(3);
+fn a_failing_sidecar_does_not_count_as_a_failing_member() {
+    let mut situation = Scenario::formed(3);
     situation.break_before_revert(2);
     situation.empty(1, "new");
     let replaced = "replicas 3 partition 3, delete pod demo-rcl-2";
     situation.set_partition(3);
-    situation.nobody_leads();
+    situation.lose_leader();
     assert_eq!(situation.step(), replaced);
     situation.name_container(2, "sidecar");
     assert_eq!(situation.step(), "replicas 3 partition 3");
 }
 
 #[test]
-fn pods_that_another_hand_scaled_away_come_back_and_the_fence_stays() {
-    let mut situation = Situation::formed(3);
+fn an_external_scale_down_is_reverted_and_the_partition_kept() {
+    let mut situation = Scenario::formed(3);
     situation.outdate([0, 1, 2]);
     situation.set_partition(3);
     situation.set_replicas(0);
@@ -483,7 +483,7 @@ fn pods_that_another_hand_scaled_away_come_back_and_the_fence_stays() {
 
 #[test]
 fn a_paused_resource_and_one_that_is_deleted_are_left_alone_and_still_report() {
-    let mut situation = Situation::formed(3);
+    let mut situation = Scenario::formed(3);
     situation.damage(1);
     situation.resource["spec"]["paused"] = json!(true);
     let decision = situation.decide();
@@ -491,7 +491,7 @@ fn a_paused_resource_and_one_that_is_deleted_are_left_alone_and_still_report() {
     assert_eq!(situation.refusals(), [Refusal::Paused]);
     assert_eq!(decision.status.json()["leader"], "demo-rcl-0");
     assert!(situation.finish()["selector"].is_string());
-    let mut new = Situation::nothing();
+    let mut new = Scenario::nothing();
     new.resource["spec"]["paused"] = json!(true);
     let selector = &new.finish()["selector"];
     assert!(selector.is_null(), "objects that were never made");
@@ -503,10 +503,13 @@ fn a_paused_resource_and_one_that_is_deleted_are_left_alone_and_still_report() {
 }
 
 #[test]
-fn nothing_is_decided_on_what_lies_behind_our_own_writes() {
-    let mut situation = Situation::formed(3);
+fn nothing_is_decided_on_a_stale_observation() {
+    let mut situation = Scenario::formed(3);
     situation.damage(1);
-    situation.observed.behind.push("the status".into());
+    situation
+        .observed
+        .unobserved_writes
+        .push("the status".into());
     let decision = situation.decide();
     assert!(decision.stage.is_none() && decision.actions.is_empty());
     assert_eq!(situation.refusals(), [Refusal::CachesBehind]);
@@ -514,11 +517,11 @@ fn nothing_is_decided_on_what_lies_behind_our_own_writes() {
 
 #[test]
 fn before_the_group_is_formed_a_revision_that_never_ran_leaves_nothing_behind() {
-    let mut broken = Situation::nothing();
+    let mut broken = Scenario::nothing();
     broken.make_pods(3);
     broken.outdate([0, 1, 2]);
     assert_eq!(broken.step(), "replicas 0 partition 0");
-    let mut reverted = Situation::nothing();
+    let mut reverted = Scenario::nothing();
     reverted.make_pods(3);
     reverted.break_before_revert(2);
     assert_eq!(
@@ -528,8 +531,8 @@ fn before_the_group_is_formed_a_revision_that_never_ran_leaves_nothing_behind() 
 }
 
 #[test]
-fn what_was_published_while_the_group_formed_is_fenced_off_when_it_is_there() {
-    let mut edited = Situation::formed(5);
+fn the_partition_is_raised_after_an_edit_during_bootstrap() {
+    let mut edited = Scenario::formed(5);
     edited.resource["status"]["group"]["formed"] = json!(false);
     edited.outdate([0, 1, 2, 3]);
     assert_eq!(edited.step(), "replicas 5 partition 4");

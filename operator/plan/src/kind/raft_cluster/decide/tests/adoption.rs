@@ -3,15 +3,15 @@
 use serde_json::json;
 
 use super::super::super::RaftClusters;
-use super::situation::Situation;
+use super::scenario::Scenario;
 use crate::{ADOPT_CLAIMS, AnyKind, Erased, Object, StoredObjects};
 
 /// The UID of the resource that [`Situation::formed`] describes.
 const FIRST: &str = "resource-1";
 
 /// Deletes the resource, keeps its claims, and creates it again with another UID.
-fn recreate(situation: &Situation, uid: &str) -> Situation {
-    let mut again = Situation::nothing();
+fn recreate(situation: &Scenario, uid: &str) -> Scenario {
+    let mut again = Scenario::nothing();
     again.resource["metadata"]["uid"] = json!(uid);
     again.resource["metadata"]["annotations"] = json!({ ADOPT_CLAIMS: "true" });
     again.observed.claims = situation.observed.claims.clone();
@@ -19,8 +19,8 @@ fn recreate(situation: &Situation, uid: &str) -> Situation {
 }
 
 /// Carries out the annotations of a round, and observes them as a host does.
-fn adopt(situation: &mut Situation) {
-    situation.carry_out_marks();
+fn adopt(situation: &mut Scenario) {
+    situation.apply_marks();
     let objects = StoredObjects {
         stateful_sets: &situation.observed.stateful_sets,
         claims: &situation.observed.claims,
@@ -28,7 +28,7 @@ fn adopt(situation: &mut Situation) {
     Erased::<RaftClusters>::new().migrate(&mut situation.resource, objects);
 }
 
-fn config_file(situation: &Situation) -> String {
+fn config_file(situation: &Scenario) -> String {
     let objects = situation
         .desired()
         .build(&situation.decide().stage.unwrap());
@@ -41,11 +41,11 @@ fn config_file(situation: &Situation) -> String {
 
 #[test]
 fn the_refusal_names_adoption_first_and_nothing_is_adopted_unasked() {
-    let mut again = recreate(&Situation::formed(3), "resource-2");
+    let mut again = recreate(&Scenario::formed(3), "resource-2");
     for annotations in [json!({}), json!({ ADOPT_CLAIMS: "false" })] {
         again.resource["metadata"]["annotations"] = annotations;
         assert_eq!(again.step(), "replicas 0 partition 0");
-        let message = again.words("Degraded");
+        let message = again.message("Degraded");
         let adopt = message.find("annotate this resource with quorate.dev/adopt-claims=true");
         assert!(
             adopt.unwrap() < message.find("delete").unwrap(),
@@ -61,7 +61,7 @@ fn the_refusal_names_adoption_first_and_nothing_is_adopted_unasked() {
 
 #[test]
 fn adopted_members_keep_the_first_cluster_id_and_all_start_at_once() {
-    let mut earlier = Situation::formed(5);
+    let mut earlier = Scenario::formed(5);
     for uid in ["resource-2", "resource-3"] {
         let mut again = recreate(&earlier, uid);
         let decision = again.decide();
@@ -77,7 +77,7 @@ fn adopted_members_keep_the_first_cluster_id_and_all_start_at_once() {
 
 #[test]
 fn a_claim_that_an_adopter_created_belongs_to_the_adopted_cluster() {
-    let mut second = recreate(&Situation::formed(3), "resource-0");
+    let mut second = recreate(&Scenario::formed(3), "resource-0");
     adopt(&mut second);
     // It has the label of `resource-0`, and no annotation yet.
     second.make_foreign_claim(0);
@@ -89,12 +89,12 @@ fn a_claim_that_an_adopter_created_belongs_to_the_adopted_cluster() {
 
 #[test]
 fn claims_of_another_cluster_are_never_mixed_in() {
-    let mut running = Situation::formed(3);
+    let mut running = Scenario::formed(3);
     running.resource["metadata"]["annotations"] = json!({ ADOPT_CLAIMS: "true" });
     running.resource["spec"]["members"] = json!(5);
     running.make_foreign_claim(3);
     assert_eq!(running.step(), "replicas 3 partition 0");
-    let message = running.words("Degraded");
+    let message = running.message("Degraded");
     assert!(message.contains("data of another cluster"), "{message}");
 
     let mut again = recreate(&running, "resource-2");
@@ -105,10 +105,10 @@ fn claims_of_another_cluster_are_never_mixed_in() {
 
 #[test]
 fn claims_are_not_adopted_in_another_namespace() {
-    let mut clone = recreate(&Situation::formed(3), "resource-2");
+    let mut clone = recreate(&Scenario::formed(3), "resource-2");
     clone.resource["metadata"]["namespace"] = json!("staging");
     assert_eq!(clone.step(), "replicas 0 partition 0");
-    let message = clone.words("Degraded");
+    let message = clone.message("Degraded");
     assert!(
         message.contains("demo-rcl-0.demo-rcl-peers.default.svc"),
         "{message}"
@@ -117,7 +117,7 @@ fn claims_are_not_adopted_in_another_namespace() {
 
 #[test]
 fn claims_that_are_deleted_with_their_resource_are_not_adopted() {
-    let mut again = recreate(&Situation::formed(3), "resource-2");
+    let mut again = recreate(&Scenario::formed(3), "resource-2");
     let owner =
         json!([{ "apiVersion": "v1", "kind": "RaftCluster", "name": "demo", "uid": FIRST }]);
     for claim in again.observed.claims.values_mut() {

@@ -2,23 +2,23 @@
 
 use serde_json::json;
 
-use super::situation::Situation;
-use super::steps::ANALYSED;
-use crate::{Budget, IGNORE_BLOCKERS, Refusal};
+use super::canary::ANALYSED;
+use super::scenario::Scenario;
+use crate::{ErrorBudget, IGNORE_BLOCKERS, Refusal};
 
-fn budget(burns: bool) -> Option<Budget> {
-    Some(Budget {
-        left: Some(-0.5),
-        burns: Some(burns),
+fn budget(burns: bool) -> Option<ErrorBudget> {
+    Some(ErrorBudget {
+        remaining: Some(-0.5),
+        is_burning: Some(burns),
     })
 }
 
 #[test]
-fn while_clients_suffer_nobody_is_taken_away_but_by_a_repair_or_the_way_back() {
-    let mut upgrade = Situation::formed(3);
+fn a_burning_budget_blocks_disruptions_except_repair_and_rollback() {
+    let mut upgrade = Scenario::formed(3);
     upgrade.outdate([0, 1, 2]);
     upgrade.set_partition(3);
-    let mut leaving = Situation::formed(5);
+    let mut leaving = Scenario::formed(5);
     leaving.resource["spec"]["members"] = json!(3);
     for mut asked_for in [upgrade, leaving] {
         asked_for.observed.budget = budget(false);
@@ -32,12 +32,12 @@ fn while_clients_suffer_nobody_is_taken_away_but_by_a_repair_or_the_way_back() {
         assert_eq!(asked_for.step(), goes);
     }
 
-    let mut way_back = Situation::formed(3);
-    way_back.leave_behind(2);
-    way_back.take_back();
-    let mut overtaken = Situation::formed(3);
-    overtaken.leave_behind(2);
-    let mut repair = Situation::formed(3);
+    let mut way_back = Scenario::formed(3);
+    way_back.strand(2);
+    way_back.revert();
+    let mut overtaken = Scenario::formed(3);
+    overtaken.strand(2);
+    let mut repair = Scenario::formed(3);
     repair.damage(2);
     for mut cure in [way_back, overtaken, repair] {
         let goes = cure.step();
@@ -48,8 +48,8 @@ fn while_clients_suffer_nobody_is_taken_away_but_by_a_repair_or_the_way_back() {
 }
 
 /// A bad revision is stable, and the spec asks for the one before it.
-fn returning(spec: &str) -> Situation {
-    let mut returning = Situation::formed_of(3, serde_json::from_str(spec).unwrap());
+fn reverting(spec: &str) -> Scenario {
+    let mut returning = Scenario::formed_of(3, serde_json::from_str(spec).unwrap());
     let good = returning.write_status()["stableTemplates"].clone();
     returning.resource["status"]["earlierTemplates"] = good;
     returning.resource["status"]["stableTemplates"] = json!(["bad"]);
@@ -60,8 +60,8 @@ fn returning(spec: &str) -> Situation {
 }
 
 #[test]
-fn the_way_back_from_a_revision_that_reached_all_members_is_open() {
-    let mut back = returning("{}");
+fn a_fully_rolled_out_revision_can_be_reverted_while_the_budget_burns() {
+    let mut back = reverting("{}");
     assert_eq!(back.step(), "replicas 3 partition 2");
     back.resource["status"]["earlierTemplates"] = json!(["another"]);
     assert_eq!(back.step(), "replicas 3 partition 3");
@@ -69,12 +69,12 @@ fn the_way_back_from_a_revision_that_reached_all_members_is_open() {
 }
 
 #[test]
-fn it_stops_at_no_step_while_the_budget_burns() {
+fn a_revert_skips_canary_steps_while_the_budget_burns() {
     for (burns, step) in [
         (true, "replicas 3 partition 1"),
         (false, "replicas 3 partition 2"),
     ] {
-        let mut back = returning(ANALYSED);
+        let mut back = reverting(ANALYSED);
         back.observed.budget = budget(burns);
         back.write_status();
         back.outdate([0, 1]);
@@ -85,9 +85,9 @@ fn it_stops_at_no_step_while_the_budget_burns() {
 }
 
 #[test]
-fn the_revision_before_is_remembered_unless_somebody_went_back_from_it() {
+fn the_previous_revision_is_recorded_unless_it_was_reverted() {
     for (went_back, remembered) in [(false, json!(["bad"])), (true, json!(null))] {
-        let mut ready = Situation::formed(3);
+        let mut ready = Scenario::formed(3);
         let running = ready.write_status()["stableTemplates"].clone();
         let status = &mut ready.resource["status"];
         status["earlierTemplates"] = if went_back {
@@ -110,14 +110,17 @@ fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
         (Some(true), Refusal::BudgetBurns),
         (None, Refusal::BudgetUnknown),
     ] {
-        let mut upgrade = Situation::formed(3);
+        let mut upgrade = Scenario::formed(3);
         upgrade.outdate([0, 1, 2]);
         upgrade.set_partition(3);
-        let mut scale_in = Situation::formed(5);
+        let mut scale_in = Scenario::formed(5);
         scale_in.resource["spec"]["members"] = json!(3);
         for mut change in [upgrade, scale_in] {
             let proceeds = change.step();
-            change.observed.budget = Some(Budget { left: None, burns });
+            change.observed.budget = Some(ErrorBudget {
+                remaining: None,
+                is_burning: burns,
+            });
             assert_ne!(change.step(), proceeds);
             assert_eq!(change.refusals(), [refusal]);
             let status = change.decided_status();
@@ -126,15 +129,18 @@ fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
             change.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
             assert_eq!(change.step(), proceeds);
         }
-        let mut rollback = returning("{}");
-        rollback.observed.budget = Some(Budget { left: None, burns });
+        let mut rollback = reverting("{}");
+        rollback.observed.budget = Some(ErrorBudget {
+            remaining: None,
+            is_burning: burns,
+        });
         assert_eq!(rollback.step(), "replicas 3 partition 2");
     }
 }
 
 #[test]
-fn scheduled_chaos_is_refused_until_somebody_overrides_that() {
-    let mut formed = Situation::formed(3);
+fn scheduled_chaos_is_refused_unless_overridden() {
+    let mut formed = Scenario::formed(3);
     for calm in [None, budget(false)] {
         formed.observed.budget = calm;
         assert!(formed.write_status()["chaosRefusedBy"].is_null());

@@ -3,20 +3,20 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::situation::Situation;
+use super::scenario::Scenario;
 use crate::Refusal;
 
 const STEADY: &str = "replicas 3 partition 0";
 
 /// Created with 10Gi, and now specified with 20Gi.
-fn outgrown() -> Situation {
-    let mut situation = Situation::formed_of(3, json!({ "storage": { "size": "10Gi" } }));
+fn outgrown() -> Scenario {
+    let mut situation = Scenario::formed_of(3, json!({ "storage": { "size": "10Gi" } }));
     (0..3).for_each(|ordinal| situation.size(ordinal, "10Gi", "10Gi"));
     situation.resource["spec"]["storage"]["size"] = json!("20Gi");
     situation
 }
 
-fn grown() -> Situation {
+fn grown() -> Scenario {
     let mut situation = outgrown();
     (0..3).for_each(|ordinal| situation.size(ordinal, "20Gi", "20Gi"));
     situation
@@ -28,7 +28,7 @@ fn claims_grow_whatever_else_is_under_way() {
         "grow data-demo-rcl-0 to 20Gi, grow data-demo-rcl-1 to 20Gi, grow data-demo-rcl-2 to 20Gi";
     let mut outgrown = outgrown();
     assert_eq!(outgrown.step(), format!("{STEADY}, {grow}"));
-    outgrown.nobody_leads();
+    outgrown.lose_leader();
     assert_eq!(outgrown.step(), format!("{STEADY}, {grow}"));
     outgrown.size(0, "21474836480", "10Gi");
     outgrown.size(1, "30Gi", "30Gi");
@@ -41,7 +41,7 @@ fn claims_grow_whatever_else_is_under_way() {
 }
 
 #[test]
-fn the_stateful_set_is_made_anew_around_its_pods_when_all_volumes_are_there() {
+fn the_stateful_set_is_recreated_after_all_volumes_are_expanded() {
     let mut situation = outgrown();
     (0..3).for_each(|ordinal| situation.size(ordinal, "20Gi", "20Gi"));
     situation.size(1, "20Gi", "10Gi");
@@ -75,8 +75,8 @@ fn the_stateful_set_is_made_anew_around_its_pods_when_all_volumes_are_there() {
 }
 
 #[test]
-fn a_stateful_set_that_was_made_anew_has_the_pods_alone_once_it_found_them() {
-    let mut situation = Situation::formed_of(3, json!({ "storage": { "size": "20Gi" } }));
+fn the_temporary_owner_reference_is_removed_after_adoption() {
+    let mut situation = Scenario::formed_of(3, json!({ "storage": { "size": "20Gi" } }));
     (0..3).for_each(|ordinal| situation.size(ordinal, "20Gi", "20Gi"));
     (0..2).for_each(|ordinal| situation.own(ordinal));
     assert_eq!(situation.step(), STEADY);
@@ -104,7 +104,7 @@ fn the_stateful_set_stays_while_a_member_may_need_it() {
 }
 
 #[test]
-fn what_is_decided_otherwise_is_done_first() {
+fn other_actions_come_before_recreating_the_stateful_set() {
     let mut unmarked = grown();
     (0..3).for_each(|ordinal| unmarked.own(ordinal));
     unmarked.resource["spec"]["storage"]["retention"] = json!({ "whenDeleted": "Delete" });
@@ -113,7 +113,7 @@ fn what_is_decided_otherwise_is_done_first() {
 }
 
 /// Member 1 has requested 20Gi and still has 10Gi. `status` is added to its claim's.
-fn expanding(mut status: Value) -> Situation {
+fn expanding(mut status: Value) -> Scenario {
     let mut situation = grown();
     status["phase"] = json!("Bound");
     status["capacity"] = json!({ "storage": "10Gi" });
@@ -150,7 +150,7 @@ fn a_failed_expansion_is_reported_with_its_cause() {
             let expected = (holds.into(), "VolumeExpansionFailed".into());
             assert_eq!(failed.condition(kind), expected, "{cause}");
         }
-        let message = failed.words("Degraded");
+        let message = failed.message("Degraded");
         assert!(
             message.contains("data-demo-rcl-1") && message.contains(cause),
             "{message}"
@@ -185,13 +185,13 @@ fn an_expansion_that_no_resizer_picks_up_times_out() {
 #[test]
 fn a_normal_start_does_not_report_an_unbound_claim() {
     let starting = |seconds, provisioner| {
-        let mut starting = Situation::nothing();
+        let mut starting = Scenario::nothing();
         starting.make_pods(3);
         starting.silence(1);
         starting.wait_for_volume(1, seconds, provisioner);
         starting
     };
-    let reason = |situation: &Situation| situation.condition("Degraded").1;
+    let reason = |situation: &Scenario| situation.condition("Degraded").1;
     let driver = Some("disk.csi.example.com");
     assert_eq!(reason(&starting(90, driver)), "Healthy");
     assert_eq!(reason(&starting(121, driver)), "ClaimUnbound");

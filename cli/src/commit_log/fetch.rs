@@ -1,0 +1,125 @@
+//! Fetches record batches from partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context, Result, bail};
+use quorate_kafka::apis::*;
+use quorate_kafka::{Batch, BatchError, ErrorCode};
+
+use super::client::Client;
+
+/// The size limit of one fetch.
+const MAX_FETCH_BYTES: i32 = 8 << 20;
+/// The size limit of a decompressed batch.
+pub const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
+
+/// The read position in a partition.
+#[derive(Clone, Debug)]
+pub struct Cursor {
+    pub topic: String,
+    pub index: i32,
+    leader: i32,
+    /// The log start offset.
+    pub start: i64,
+    /// The next offset to fetch.
+    pub next: i64,
+    /// The last known high watermark.
+    pub end: i64,
+}
+
+/// A cursor at the start of each partition of these topics.
+pub fn start_cursors(client: &mut Client, topics: &[MetadataTopic]) -> Result<Vec<Cursor>> {
+    let starts = client.offsets(topics, ListOffsetsPartition::EARLIEST)?;
+    let ends = client.offsets(topics, ListOffsetsPartition::LATEST)?;
+    let partitions = topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter();
+        partitions.map(move |partition| (topic.name.clone(), partition))
+    });
+    let cursors = partitions.map(|(topic, partition)| {
+        let index = partition.index;
+        let id = (topic, index);
+        let (start, end) = (starts.get(&id), ends.get(&id));
+        let (Some(start), Some(end)) = (start.copied(), end.copied()) else {
+            bail!("partition {index} of {} has no leader", id.0);
+        };
+        Ok(Cursor {
+            topic: id.0,
+            index,
+            leader: partition.leader,
+            start,
+            next: start,
+            end,
+        })
+    });
+    cursors.collect()
+}
+
+/// Fetches once from each leader and visits the batches. A leader without new records waits up to `wait_ms`.
+pub fn fetch(
+    client: &mut Client,
+    cursors: &mut [Cursor],
+    wait_ms: i32,
+    mut visit: impl FnMut(&Cursor, &Batch<'_>) -> Result<()>,
+) -> Result<()> {
+    let leaders: BTreeSet<_> = cursors.iter().map(|cursor| cursor.leader).collect();
+    for leader in leaders {
+        let mut wanted = BTreeMap::<String, Vec<FetchPartition>>::new();
+        for cursor in cursors.iter().filter(|cursor| cursor.leader == leader) {
+            let of_topic = wanted.entry(cursor.topic.clone()).or_default();
+            of_topic.push(FetchPartition {
+                index: cursor.index,
+                offset: cursor.next,
+                max_bytes: MAX_FETCH_BYTES,
+                ..FetchPartition::default()
+            });
+        }
+        let topics = wanted.into_iter();
+        let request = FetchRequest {
+            max_wait_ms: wait_ms,
+            min_bytes: 1,
+            max_bytes: MAX_FETCH_BYTES,
+            topics: topics
+                .map(|(name, partitions)| FetchTopic {
+                    name,
+                    id: 0,
+                    partitions,
+                })
+                .collect(),
+            ..FetchRequest::default()
+        };
+        for topic in client.request(leader, 12, &request)?.topics {
+            for partition in topic.partitions {
+                let mut cursors = cursors.iter_mut();
+                let cursor = cursors
+                    .find(|one| one.topic == topic.name && one.index == partition.index)
+                    .context("the response contains a partition that was not requested")?;
+                visit_batches(cursor, &partition, &mut visit)
+                    .with_context(|| format!("partition {} of {}", partition.index, topic.name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn visit_batches(
+    cursor: &mut Cursor,
+    found: &FetchedPartition,
+    visit: &mut impl FnMut(&Cursor, &Batch<'_>) -> Result<()>,
+) -> Result<()> {
+    if found.error != ErrorCode::NONE {
+        bail!("{}", found.error);
+    }
+    cursor.end = found.high_watermark;
+    let mut rest = found.records.as_deref().unwrap_or_default();
+    loop {
+        let batch = match Batch::parse(rest) {
+            Ok(batch) => batch,
+            // The last batch may be truncated.
+            Err(BatchError::Truncated { .. }) => return Ok(()),
+            Err(bad) => return Err(bad).with_context(|| format!("after offset {}", cursor.next)),
+        };
+        visit(cursor, &batch)?;
+        cursor.next = batch.header.last_offset() + 1;
+        rest = &rest[batch.bytes.len()..];
+    }
+}

@@ -1,0 +1,279 @@
+//! `quorate kafka produce`: an idempotent producer, which writes each line once even if brokers fail.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read, stdin};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use jiff::Timestamp;
+use quorate_kafka::apis::*;
+use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
+
+use super::client::Client;
+
+/// The input buffer size, which bounds how many lines are sent together.
+const INPUT_BUFFER_BYTES: usize = 256 << 10;
+/// How long a request is retried before it fails.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
+const TIMEOUT_MS: i32 = 10_000;
+
+/// Retriable errors: the partition has a new leader, or soon will.
+const RETRIABLE_ERRORS: [ErrorCode; 7] = [
+    ErrorCode::LEADER_NOT_AVAILABLE,
+    ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    ErrorCode::REQUEST_TIMED_OUT,
+    ErrorCode::NOT_ENOUGH_REPLICAS,
+    ErrorCode::COORDINATOR_NOT_AVAILABLE,
+    ErrorCode::KAFKA_STORAGE_ERROR,
+    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+];
+
+/// Key and value. A record without a value is a tombstone.
+pub type Entry<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+/// A producer of one topic.
+pub struct Producer<'a> {
+    client: &'a mut Client,
+    topic: String,
+    /// The leader of each partition.
+    leaders: Vec<i32>,
+    producer: i64,
+    epoch: i16,
+    /// The next sequence number of each partition.
+    sequences: BTreeMap<usize, i32>,
+}
+
+/// Produces all lines of standard input, and returns their number.
+pub fn produce(client: &mut Client, topic: &str, separator: Option<&str>) -> Result<u64> {
+    let mut writer = Producer::open(client, topic)?;
+    let mut input = BufReader::with_capacity(INPUT_BUFFER_BYTES, stdin().lock());
+    let (mut written, mut turn) = (0, 0);
+    loop {
+        let lines = lines(&mut input)?;
+        if lines.is_empty() {
+            return Ok(written);
+        }
+        let partitions = writer.leaders.len();
+        let mut parts = BTreeMap::<usize, Vec<Entry<'_>>>::new();
+        for line in &lines {
+            let (key, value) = split(line, separator)?;
+            // Keyless records stick to one partition, for fewer and larger batches.
+            let partition = key.map_or(turn % partitions, |key| partition_for(key, partitions));
+            parts.entry(partition).or_default().push((key, Some(value)));
+        }
+        turn += 1;
+        for (partition, records) in parts {
+            writer.write(partition, &records)?;
+        }
+        written += lines.len() as u64;
+    }
+}
+
+impl<'a> Producer<'a> {
+    pub fn open(client: &'a mut Client, topic: &str) -> Result<Self> {
+        let mut writer = Self {
+            client,
+            topic: topic.to_owned(),
+            leaders: Vec::new(),
+            producer: 0,
+            epoch: 0,
+            sequences: BTreeMap::new(),
+        };
+        writer.retry(Self::init_producer_id)?;
+        Ok(writer)
+    }
+
+    fn init_producer_id(&mut self) -> Result<()> {
+        self.refresh_leaders()?;
+        let request = InitProducerIdRequest::default();
+        let given = self.client.request_any(4, &request)?;
+        ensure!(given.error == ErrorCode::NONE, "{}", given.error);
+        (self.producer, self.epoch) = (given.producer, given.epoch);
+        Ok(())
+    }
+
+    /// Refreshes the partition leaders.
+    fn refresh_leaders(&mut self) -> Result<()> {
+        let topics = self
+            .client
+            .topics(Some(std::slice::from_ref(&self.topic)), true)?;
+        let partitions = topics.first().map(|topic| &topic.partitions[..]);
+        let mut leaders: Vec<_> = partitions.unwrap_or_default().iter().collect();
+        leaders.sort_by_key(|partition| partition.index);
+        ensure!(
+            !leaders.is_empty(),
+            "topic {} has no partitions",
+            self.topic
+        );
+        self.leaders = leaders.iter().map(|partition| partition.leader).collect();
+        Ok(())
+    }
+
+    /// Produces one batch, and returns its base offset.
+    pub fn write(&mut self, partition: usize, records: &[Entry<'_>]) -> Result<i64> {
+        let timestamp = Timestamp::now().as_millisecond();
+        let records = records.iter().map(|(key, value)| NewRecord {
+            timestamp,
+            key: *key,
+            value: *value,
+        });
+        let records: Vec<_> = records.collect();
+        let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
+        let stamp = ProducerStamp {
+            producer: self.producer,
+            epoch: self.epoch,
+            sequence,
+        };
+        let batch = build_batch(&records, stamp);
+        let request = ProduceRequest {
+            acks: -1,
+            timeout_ms: TIMEOUT_MS,
+            topics: vec![ProduceTopic {
+                name: self.topic.clone(),
+                partitions: vec![ProducePartition {
+                    index: partition as i32,
+                    records: Some(batch.into()),
+                }],
+            }],
+            ..ProduceRequest::default()
+        };
+        let first = self.retry(|writer| writer.send(partition, &request))?;
+        // Sequence numbers wrap to 0.
+        let next = (i64::from(sequence) + records.len() as i64) & i64::from(i32::MAX);
+        self.sequences.insert(partition, next as i32);
+        Ok(first)
+    }
+
+    fn send(&mut self, partition: usize, request: &ProduceRequest) -> Result<i64> {
+        let leader = self.leaders.get(partition).copied().unwrap_or(-1);
+        let response = self.client.request(leader, 9, request)?;
+        let topic = response.topics.first();
+        let result = topic.and_then(|topic| topic.partitions.first());
+        let result = result.context("the response contains no partition")?;
+        match result.error {
+            ErrorCode::NONE => Ok(result.base_offset),
+            error if RETRIABLE_ERRORS.contains(&error) => bail!("{error}"),
+            error => Err(FatalError(error).into()),
+        }
+    }
+
+    /// Retries `step` until it succeeds, fails permanently or times out.
+    fn retry<T>(&mut self, mut step: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
+        let until = Instant::now() + DELIVERY_TIMEOUT;
+        loop {
+            let error = match step(self) {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            if Instant::now() > until || error.is::<FatalError>() {
+                return Err(error.context(format!("cannot produce to topic {}", self.topic)));
+            }
+            std::thread::sleep(RETRY_BACKOFF);
+            // If this fails, the next attempt reports why.
+            let _ = self.refresh_leaders();
+        }
+    }
+}
+
+/// A non-retriable error.
+#[derive(Debug)]
+struct FatalError(ErrorCode);
+
+impl std::fmt::Display for FatalError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+impl std::error::Error for FatalError {}
+
+/// Reads one line, and any further complete lines that are buffered. Empty at the end of input.
+fn lines(input: &mut BufReader<impl Read>) -> Result<Vec<Vec<u8>>> {
+    let mut lines = Vec::new();
+    loop {
+        let mut line = Vec::new();
+        if input.read_until(b'\n', &mut line)? == 0 {
+            return Ok(lines);
+        }
+        if line.ends_with(b"\n") {
+            line.pop();
+        }
+        lines.push(line);
+        // Do not block for more input.
+        if !input.buffer().contains(&b'\n') {
+            return Ok(lines);
+        }
+    }
+}
+
+fn split<'l>(line: &'l [u8], separator: Option<&str>) -> Result<(Option<&'l [u8]>, &'l [u8])> {
+    let Some(separator) = separator.map(str::as_bytes).filter(|one| !one.is_empty()) else {
+        return Ok((None, line));
+    };
+    let mut places = line.windows(separator.len());
+    let place = places.position(|place| place == separator);
+    let place = place.with_context(|| {
+        let line = String::from_utf8_lossy(line);
+        format!("a line has no key separator: {line}")
+    })?;
+    Ok((Some(&line[..place]), &line[place + separator.len()..]))
+}
+
+/// The partition of a key, as the Java client's default partitioner computes it.
+fn partition_for(key: &[u8], partitions: usize) -> usize {
+    (murmur2(key) & i32::MAX as u32) as usize % partitions
+}
+
+fn murmur2(bytes: &[u8]) -> u32 {
+    const MIX: u32 = 0x5bd1_e995;
+    let mut hash = 0x9747_b28c ^ bytes.len() as u32;
+    let (words, rest) = bytes.as_chunks();
+    for word in words {
+        let word = u32::from_le_bytes(*word).wrapping_mul(MIX);
+        let word = (word ^ (word >> 24)).wrapping_mul(MIX);
+        hash = hash.wrapping_mul(MIX) ^ word;
+    }
+    if !rest.is_empty() {
+        let rest = rest.iter().rev();
+        hash ^= rest.fold(0, |word, byte| (word << 8) | u32::from(*byte));
+        hash = hash.wrapping_mul(MIX);
+    }
+    hash = (hash ^ (hash >> 13)).wrapping_mul(MIX);
+    hash ^ (hash >> 15)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_partitioned_as_in_the_java_client() {
+        for (key, hash) in [
+            ("21", -973_932_308),
+            ("foobar", -790_332_482),
+            ("a-little-bit-long-string", -985_981_536),
+            ("abc", 479_470_107),
+        ] {
+            assert_eq!(murmur2(key.as_bytes()).cast_signed(), hash, "{key}");
+        }
+        assert_eq!(
+            partition_for(b"21", 3),
+            (-973_932_308_i32 & i32::MAX) as usize % 3
+        );
+    }
+
+    #[test]
+    fn buffered_lines_are_batched_and_a_line_without_a_key_is_rejected() {
+        let mut input = BufReader::with_capacity(8, &b"a:b\nc:d\ne::f\ng"[..]);
+        let batches =
+            std::iter::from_fn(|| Some(lines(&mut input).unwrap()).filter(|one| !one.is_empty()));
+        let batches: Vec<_> = batches.collect();
+        let lengths: Vec<_> = batches.iter().map(Vec::len).collect();
+        assert_eq!(lengths, [2, 1, 1]);
+        let of = |line: &'static str| split(line.as_bytes(), Some(":"));
+        assert_eq!(of("e::f").unwrap(), (Some(&b"e"[..]), &b":f"[..]));
+        assert!(of("g").unwrap_err().to_string().ends_with("g"));
+        assert_eq!(split(b"a:b", None).unwrap(), (None, &b"a:b"[..]));
+    }
+}

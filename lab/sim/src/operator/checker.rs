@@ -1,0 +1,467 @@
+//! Safety invariants for the operator's actions. The operator is held only to what it could know: a member that was healthy
+//! in its observation counts as healthy until the operator itself disrupts it. Lag in caches and members is excused too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
+use quorate_plan::OWNER_UID;
+use quorate_plan::testing::group::{ConfigMember, Configuration, FakeGroup, Id, format_id};
+use quorate_plan::{GROUP_MARK, INCARNATION};
+use quorate_wire::{MemberState, Suffrage};
+
+use super::SET;
+use super::api::Api;
+use super::nodes::{Disk, Nodes};
+
+/// A member, claim or status that shows a group with another founder. Without any, nothing is left of that group, and the
+/// operator cannot know of it.
+pub(super) fn evidence_of_group(api: &Api, nodes: &Nodes, founder: Id) -> Option<String> {
+    let member = nodes.disks.values().find(|disk| {
+        disk.id != founder && matches!(disk.content, MemberState::Running | MemberState::Damaged)
+    });
+    let claim = api.claims.iter().find(|(_, claim)| {
+        let mark = |key: &str| claim.metadata.annotations.as_ref()?.get(key);
+        let other = mark(INCARNATION).is_none_or(|id| *id != format_id(founder));
+        mark(GROUP_MARK).is_some() && other
+    });
+    let status = api.resource.as_ref().and_then(|resource| {
+        resource["status"]["group"]["incarnation"]
+            .as_str()
+            .filter(|id| *id != format_id(founder))
+    });
+    member
+        .map(|disk| format!("member {}", format_id(disk.id)))
+        .or_else(|| claim.map(|(name, _)| format!("claim {name}")))
+        .or_else(|| status.map(|_| "the status".to_owned()))
+}
+
+/// Checks each action against what the operator last observed.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Checker {
+    healthy_at_read: BTreeSet<Id>,
+    /// When each member was last healthy. Members that the operator has disrupted since are removed.
+    last_healthy: BTreeMap<Id, i64>,
+    /// Members that the operator has allowed the StatefulSet's controller to restart since it looked.
+    granted: BTreeSet<Id>,
+    /// Whether a member's status showed that a voter needs repair.
+    pub repair_needed_at_read: bool,
+    pub wanted_at_read: i32,
+    pub paused_at_read: bool,
+    pub deletes_scaled_at_read: bool,
+}
+
+/// The state that the checks read.
+pub(super) struct ClusterState<'a> {
+    pub api: &'a Api,
+    pub nodes: &'a Nodes,
+    pub group: &'a FakeGroup,
+    pub now: i64,
+}
+
+impl ClusterState<'_> {
+    fn configuration(&self) -> Option<&Configuration> {
+        self.group.configuration()
+    }
+
+    /// Voters that run, reach their peers, are caught up, and are not being stopped.
+    pub fn healthy(&self) -> BTreeSet<Id> {
+        let Some(configuration) = self.configuration() else {
+            return BTreeSet::new();
+        };
+        let alive = self.nodes.believed_alive(self.now);
+        let stays = |id: Id| {
+            let pod = self.nodes.pod_of(id).and_then(|pod| self.api.pods.get(pod));
+            pod.is_some_and(|pod| !is_terminating(pod))
+        };
+        let voters = configuration.voters().map(|seat| seat.id);
+        voters
+            .filter(|id| alive.contains(id) && self.group.is_caught_up(*id) && stays(*id))
+            .collect()
+    }
+
+    /// Members that the operator allowed the StatefulSet's controller to restart, and that it has not restarted yet.
+    fn granted(&self, set: &StatefulSet) -> BTreeSet<Id> {
+        let update = self.api.update_revision(set);
+        let outdated = |pod: &Pod| revision_of(pod) != update && !is_terminating(pod);
+        self.ids(partition(set)..replicas(set), outdated)
+    }
+
+    /// The identities on the disks of the matching pods.
+    fn ids(&self, ordinals: std::ops::Range<i32>, is: impl Fn(&Pod) -> bool) -> BTreeSet<Id> {
+        let pods = ordinals.map(|ordinal| pod_name(&SET, ordinal));
+        let pods = pods.filter(|name| self.api.pods.get(name).is_some_and(&is));
+        pods.filter_map(|name| self.nodes.disk_of(&name))
+            .map(|disk| disk.id)
+            .collect()
+    }
+
+    fn has_foreign_claim(&self, ordinal: i32) -> bool {
+        let claim = format!("data-{}", pod_name(&SET, ordinal));
+        let labels = self
+            .api
+            .claims
+            .get(&claim)
+            .map(|claim| &claim.metadata.labels);
+        let owner = labels.map(|labels| labels.iter().flatten().find(|(key, _)| *key == OWNER_UID));
+        owner.is_some_and(|owner| owner.is_none_or(|(_, uid)| uid != self.api.resource_uid()))
+    }
+
+    fn member(&self, id: Id) -> Option<&ConfigMember> {
+        self.configuration()?.member(id)
+    }
+}
+
+impl Checker {
+    /// Records which members are healthy now.
+    pub fn record_health(&mut self, state: &ClusterState<'_>) {
+        for id in state.healthy() {
+            self.last_healthy.insert(id, state.now);
+        }
+    }
+
+    /// Records an observation whose oldest data is from `as_of`.
+    pub fn on_observe(&mut self, state: &ClusterState<'_>, as_of: i64) {
+        self.record_health(state);
+        let healthy = self.last_healthy.iter().filter(|(_, at)| **at >= as_of);
+        self.healthy_at_read = healthy.map(|(id, _)| *id).collect();
+        self.granted.clear();
+    }
+
+    /// The members that the operator has allowed the StatefulSet controller to restart.
+    pub fn granted(&self, state: &ClusterState<'_>) -> BTreeSet<Id> {
+        let set = state.api.set.as_ref();
+        set.map_or_else(BTreeSet::new, |set| &state.granted(set) | &self.granted)
+    }
+
+    /// Attributes the controller's restarts of those members to the operator.
+    pub fn use_grants(&mut self, state: &ClusterState<'_>, granted: &BTreeSet<Id>) {
+        let healthy = state.healthy();
+        for id in granted.iter().filter(|id| !healthy.contains(id)) {
+            self.disrupt(*id);
+        }
+    }
+
+    fn disrupt(&mut self, id: Id) {
+        self.last_healthy.remove(&id);
+        self.healthy_at_read.remove(&id);
+    }
+
+    /// Those that count as healthy now.
+    fn assumed_healthy(&self, state: &ClusterState<'_>) -> BTreeSet<Id> {
+        &(&state.healthy() | &self.healthy_at_read) - &self.granted(state)
+    }
+
+    /// Checks that a healthy quorum remains without the victims. If there is none already, no healthy voter may be stopped.
+    fn check_quorum_without(
+        &self,
+        state: &ClusterState<'_>,
+        victims: &BTreeSet<Id>,
+        what: &str,
+    ) -> Result<(), String> {
+        let Some(configuration) = state.configuration() else {
+            return Ok(());
+        };
+        let base = self.assumed_healthy(state);
+        let counts = configuration
+            .voters()
+            .any(|seat| base.contains(&seat.id) && victims.contains(&seat.id));
+        if counts && !configuration.is_quorum(|id| base.contains(&id) && !victims.contains(&id)) {
+            return Err(format!(
+                "{what}: that leaves no quorum of healthy, caught-up voters ({} were healthy)",
+                base.len()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks that the resource was not paused.
+    pub fn check_not_paused(&self, what: &str) -> Result<(), String> {
+        if self.paused_at_read {
+            Err(format!("{what}, though the resource is paused"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks the deletion of a pod.
+    pub fn check_restart(&mut self, state: &ClusterState<'_>, pod: &str) -> Result<(), String> {
+        let Some(disk) = state.nodes.disk_of(pod) else {
+            return Ok(());
+        };
+        let alone = state
+            .configuration()
+            .is_some_and(|configuration| configuration.voters().count() == 1);
+        let victims = BTreeSet::from([disk.id]);
+        if !alone {
+            self.check_quorum_without(state, &victims, &format!("{pod} is restarted"))?;
+        }
+        self.disrupt(disk.id);
+        Ok(())
+    }
+
+    /// Checks the deletion of a claim and its disk.
+    pub fn check_wipe(&mut self, state: &ClusterState<'_>, claim: &str) -> Result<(), String> {
+        let uid = state
+            .api
+            .claims
+            .get(claim)
+            .and_then(|claim| claim.metadata.uid.as_ref());
+        let Some(disk) = uid.and_then(|uid| state.nodes.disks.get(uid)) else {
+            return Ok(());
+        };
+        self.check_data_loss(state, disk, &format!("{claim} is deleted"))?;
+        let useless = matches!(disk.content, MemberState::Damaged | MemberState::Empty);
+        if !useless && !self.deletes_scaled_at_read {
+            return Err(format!(
+                "{claim} is deleted, though its policy is to retain it"
+            ));
+        }
+        self.disrupt(disk.id);
+        Ok(())
+    }
+
+    /// Checks the quarantine of a damaged member's data.
+    pub fn check_quarantine(
+        &self,
+        state: &ClusterState<'_>,
+        pod: &str,
+        disk: &Disk,
+    ) -> Result<(), String> {
+        self.check_data_loss(state, disk, &format!("the data of {pod} is quarantined"))
+    }
+
+    /// Checks that the group can lose the data on a disk.
+    fn check_data_loss(
+        &self,
+        state: &ClusterState<'_>,
+        disk: &Disk,
+        what: &str,
+    ) -> Result<(), String> {
+        let seat = state
+            .member(disk.id)
+            .filter(|seat| seat.part != Suffrage::Learner);
+        let (Some(_), Some(configuration)) = (seat, state.configuration()) else {
+            return Ok(());
+        };
+        if disk.content == MemberState::Running {
+            return Err(format!(
+                "{what}, though it holds the data of a healthy voter"
+            ));
+        }
+        let base = self.assumed_healthy(state);
+        if !configuration.is_quorum(|id| base.contains(&id) && id != disk.id) {
+            return Err(format!("{what}, though the others are no healthy quorum"));
+        }
+        Ok(())
+    }
+
+    /// Checks a StatefulSet change, which may remove pods or let the controller restart them.
+    pub fn check_apply(
+        &mut self,
+        state: &ClusterState<'_>,
+        new: &StatefulSet,
+    ) -> Result<(), String> {
+        let before = state.api.set.as_ref().map_or(0, replicas);
+        for ordinal in before..replicas(new) {
+            if state.has_foreign_claim(ordinal) {
+                return Err(format!(
+                    "{} is put on the disk of an earlier resource",
+                    pod_name(&SET, ordinal)
+                ));
+            }
+        }
+        let Some(old) = &state.api.set else {
+            // A new StatefulSet adopts orphaned pods at once.
+            let template = new
+                .spec
+                .as_ref()
+                .and_then(|spec| spec.template.spec.as_ref());
+            let wanted = template.map(image);
+            let is_other = |pod: &Pod| pod.spec.as_ref().map(image) != wanted;
+            let moved = state.ids(partition(new)..replicas(new), is_other);
+            if !moved.is_empty() {
+                return Err("a recreated StatefulSet restarts the pods that it adopts".into());
+            }
+            return Ok(());
+        };
+        for id in state.ids(replicas(new)..replicas(old), |_| true) {
+            if state.member(id).is_some() {
+                return Err(format!(
+                    "the pod of {} is scaled away, though it is in the configuration",
+                    format_id(id)
+                ));
+            }
+        }
+        let same = old.spec.as_ref().map(|spec| &spec.template)
+            == new.spec.as_ref().map(|spec| &spec.template);
+        let granted = if same {
+            let update = state.api.update_revision(old);
+            state.ids(partition(new)..partition(old).min(replicas(new)), |pod| {
+                revision_of(pod) != update
+            })
+        } else {
+            state.ids(partition(new)..replicas(new), |_| true)
+        };
+        let granted: BTreeSet<Id> = granted
+            .into_iter()
+            .filter(|id| {
+                state
+                    .member(*id)
+                    .is_some_and(|seat| seat.part != Suffrage::Learner)
+            })
+            .collect();
+        if granted.is_empty() {
+            return Ok(());
+        }
+        let alone = state
+            .configuration()
+            .is_some_and(|configuration| configuration.voters().count() == 1);
+        if !alone || granted.len() > 1 {
+            self.check_quorum_without(state, &granted, "members are given another revision")?;
+        }
+        if self.repair_needed_at_read {
+            return Err("a member is upgraded while another needs repair".into());
+        }
+        self.granted.extend(granted);
+        self.others_are_back(state, partition(new), replicas(new))
+    }
+
+    /// Checks that the members updated earlier are healthy, so that a broken revision stops at one member.
+    fn others_are_back(
+        &self,
+        state: &ClusterState<'_>,
+        from: i32,
+        replicas: i32,
+    ) -> Result<(), String> {
+        let Some(configuration) = state.configuration() else {
+            return Ok(());
+        };
+        let (now, base) = (state.healthy(), &self.healthy_at_read);
+        for seat in configuration.voters() {
+            let above = ordinal(&SET, &seat.name)
+                .is_some_and(|ordinal| ordinal > from && ordinal < replicas);
+            if above && !now.contains(&seat.id) && !base.contains(&seat.id) {
+                return Err(format!(
+                    "an upgrade goes on, though {} is not back",
+                    seat.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that an added identity was never used before.
+    pub fn check_add(&self, state: &ClusterState<'_>, id: Id) -> Result<(), String> {
+        let again = state.group.used.contains(&id) && state.member(id).is_none();
+        if again {
+            Err(format!("the identity {} is used twice", format_id(id)))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks the removal of an identity.
+    pub fn check_remove(&self, state: &ClusterState<'_>, id: Id) -> Result<(), String> {
+        let Some((configuration, seat)) =
+            state.configuration().and_then(|c| Some((c, c.member(id)?)))
+        else {
+            return Ok(());
+        };
+        let sound = state
+            .nodes
+            .disks
+            .values()
+            .any(|disk| disk.id == id && disk.content == MemberState::Running);
+        let stays = ordinal(&SET, &seat.name).is_some_and(|ordinal| ordinal < self.wanted_at_read);
+        if sound && stays {
+            return Err(format!(
+                "{} is removed, though its disk is healthy",
+                seat.name
+            ));
+        }
+        let left = Configuration {
+            index: configuration.index,
+            members: configuration
+                .members
+                .iter()
+                .filter(|seat| seat.id != id)
+                .cloned()
+                .collect(),
+        };
+        self.check_change(
+            state,
+            configuration,
+            &left,
+            &self.assumed_healthy(state),
+            &format!("{} is removed", seat.name),
+        )
+    }
+
+    /// Checks the promotion of a learner.
+    pub fn check_promote(&self, state: &ClusterState<'_>, id: Id) -> Result<(), String> {
+        let Some((configuration, seat)) =
+            state.configuration().and_then(|c| Some((c, c.member(id)?)))
+        else {
+            return Ok(());
+        };
+        if !state.group.is_caught_up(id) {
+            return Err(format!(
+                "{} is promoted, though it does not hold the log",
+                seat.name
+            ));
+        }
+        let mut base = self.assumed_healthy(state);
+        base.insert(id);
+        let mut grown = configuration.clone();
+        for seat in grown.members.iter_mut().filter(|seat| seat.id == id) {
+            seat.part = Suffrage::Voter;
+        }
+        self.check_change(
+            state,
+            configuration,
+            &grown,
+            &base,
+            &format!("{} is promoted", seat.name),
+        )
+    }
+
+    fn check_change(
+        &self,
+        state: &ClusterState<'_>,
+        from: &Configuration,
+        to: &Configuration,
+        base: &BTreeSet<Id>,
+        what: &str,
+    ) -> Result<(), String> {
+        let before = self.assumed_healthy(state);
+        if from.is_quorum(|id| before.contains(&id)) && !to.is_quorum(|id| base.contains(&id)) {
+            return Err(format!(
+                "{what}: the configuration that follows has no quorum of healthy, caught-up voters"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn image(pod: &PodSpec) -> Option<&str> {
+    pod.containers.first()?.image.as_deref()
+}
+
+fn partition(set: &StatefulSet) -> i32 {
+    let strategy = set
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.update_strategy.as_ref());
+    strategy
+        .and_then(|strategy| strategy.rolling_update.as_ref()?.partition)
+        .unwrap_or(0)
+}
+
+fn replicas(set: &StatefulSet) -> i32 {
+    set.spec
+        .as_ref()
+        .and_then(|spec| spec.replicas)
+        .unwrap_or(0)
+}

@@ -1,0 +1,397 @@
+//! Expectations: what one operator process remembers about a resource between reconciles. Losing them is safe, because
+//! every write carries a precondition. They only avoid attempts based on a stale cache.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use quorate_plan::{Action, AnyDesired, AnyStatus, Decision, Event, Object, Observed};
+use serde_json::Value;
+
+use crate::Snapshot;
+use crate::backoff::{Backoff, RESYNC_INTERVAL, Schedule};
+
+/// The minimum interval between status writes that change only volatile fields.
+const STATUS_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How often Prometheus rules are checked for drift. They are large and depend only on the spec.
+const RULES_INTERVAL: Duration = Duration::from_mins(5);
+
+/// The operator's recent writes, used to detect a stale observation.
+#[derive(Clone, Debug, Default)]
+pub struct Expectations {
+    /// The generation that a StatefulSet had after we applied it, by its UID.
+    generations: BTreeMap<String, i64>,
+    /// UIDs of pods that we deleted.
+    deleted_pods: BTreeSet<String>,
+    /// UIDs of pods that the resource owns no longer.
+    released_pods: BTreeSet<String>,
+    /// Annotations that we set on claims, by the claim's UID.
+    marks: BTreeMap<String, BTreeMap<String, String>>,
+    /// When each member last got a request, by pod UID. An earlier status is stale.
+    requested_at: BTreeMap<String, Timestamp>,
+    /// The resourceVersion of the resource after we wrote its status.
+    status_version: Option<String>,
+    status_written: Option<Timestamp>,
+    /// The generation whose rules were applied last, and when.
+    rules_applied: Option<(Option<i64>, Timestamp)>,
+    emitted: Vec<Event>,
+    /// `None` keeps the requeue delay of each decision.
+    backoff: Option<Backoff>,
+    /// Until when the last reconcile stays valid, if its inputs do not change.
+    valid_until: Option<Timestamp>,
+}
+
+impl Expectations {
+    /// Expectations that lengthen the requeue delay while reconciles keep reaching the same outcome.
+    pub fn with_backoff() -> Self {
+        Self {
+            backoff: Some(Backoff::default()),
+            ..Self::default()
+        }
+    }
+
+    /// Whether a reconcile would do nothing now, provided that it observed the same as the last one.
+    pub fn is_settled(&self, now: Timestamp) -> bool {
+        self.valid_until.is_some_and(|until| now < until)
+    }
+
+    /// The requeue delay after a skipped reconcile. `previous` is the delay that led to it.
+    pub fn next_delay(&self, previous: Duration, now: Timestamp) -> Duration {
+        let backoff = self.backoff.as_ref();
+        backoff.map_or(previous, |backoff| backoff.next_delay(previous, now))
+    }
+
+    pub(crate) fn schedule(
+        &mut self,
+        desired: &dyn AnyDesired,
+        observed: &Observed,
+        decision: &Decision<Box<dyn AnyStatus>>,
+        volatile: &[&str],
+        now: Timestamp,
+    ) -> Schedule {
+        match &mut self.backoff {
+            Some(backoff) => backoff.schedule(desired, observed, decision, volatile, now),
+            None => Schedule {
+                requeue_after: decision.requeue_after,
+                is_settled: false,
+            },
+        }
+    }
+
+    /// Marks the reconcile as settled: until the next resync, or until a deferred status write is due.
+    pub(crate) fn settle(&mut self, is_status_current: bool, now: Timestamp) {
+        self.valid_until = Some(match is_status_current {
+            true => now + RESYNC_INTERVAL,
+            false => self.status_written.unwrap_or(now) + STATUS_INTERVAL,
+        });
+    }
+
+    pub(crate) fn unsettle(&mut self) {
+        self.valid_until = None;
+    }
+
+    /// Describes the writes that the observation does not reflect yet, and forgets those that it does.
+    pub(crate) fn unobserved_writes(&mut self, seen: &Snapshot) -> Vec<String> {
+        let mut unseen = Vec::new();
+        let (sets, pods) = (&seen.observed.stateful_sets, &seen.observed.pods);
+        self.generations.retain(|uid, written| {
+            let set = sets
+                .values()
+                .find(|set| set.metadata.uid.as_ref() == Some(uid));
+            let is_stale = set.is_some_and(|set| set.metadata.generation.unwrap_or(0) < *written);
+            if is_stale {
+                unseen.push(format!("generation {written} of the StatefulSet"));
+            }
+            is_stale
+        });
+        let pod_of = |uid: &String| {
+            let mut pods = pods.values();
+            pods.find(|pod| pod.metadata.uid.as_ref() == Some(uid))
+        };
+        self.deleted_pods.retain(|uid| {
+            let is_stale = pod_of(uid).is_some_and(|pod| pod.metadata.deletion_timestamp.is_none());
+            if is_stale {
+                unseen.push(format!("the deletion of pod {uid}"));
+            }
+            is_stale
+        });
+        let resource = seen.resource["metadata"]["uid"].as_str();
+        self.released_pods.retain(|uid| {
+            let owners = pod_of(uid).and_then(|pod| pod.metadata.owner_references.as_ref());
+            let mut owners = owners.into_iter().flatten();
+            let is_stale = owners.any(|owner| Some(owner.uid.as_str()) == resource);
+            if is_stale {
+                unseen.push(format!("the removal of the owner reference from pod {uid}"));
+            }
+            is_stale
+        });
+        let claims = &seen.observed.claims;
+        self.marks.retain(|uid, marks| {
+            let claim = claims
+                .values()
+                .find(|claim| claim.metadata.uid.as_ref() == Some(uid));
+            let is_stale = claim.is_some_and(|claim| {
+                let shown = claim.metadata.annotations.as_ref();
+                let shows = |(key, value)| shown.and_then(|shown| shown.get(key)) == Some(value);
+                !marks.iter().all(shows)
+            });
+            if is_stale {
+                unseen.push(format!("the annotations on claim {uid}"));
+            }
+            is_stale
+        });
+        let answers = &seen.observed.members;
+        self.requested_at.retain(|uid, asked| {
+            let answer = answers.values().find(|answer| answer.pod_uid == *uid);
+            let is_stale = answer.is_some_and(|answer| answer.at <= *asked);
+            if is_stale {
+                unseen.push(format!("the effect of the request to pod {uid}"));
+            }
+            is_stale
+        });
+        let number =
+            |version: Option<&str>| version.and_then(|version| version.parse::<u64>().ok());
+        let observed = seen
+            .resource
+            .pointer("/metadata/resourceVersion")
+            .and_then(Value::as_str);
+        match (number(observed), number(self.status_version.as_deref())) {
+            (Some(observed), Some(written)) if observed < written => {
+                unseen.push("the status".to_owned())
+            }
+            _ => self.status_version = None,
+        }
+        unseen
+    }
+
+    pub(crate) fn record_applied(&mut self, object: &Object) {
+        if let Object::StatefulSet(set) = object
+            && let (Some(uid), Some(generation)) = (&set.metadata.uid, set.metadata.generation)
+        {
+            self.generations.insert(uid.clone(), generation);
+        }
+    }
+
+    /// Records a request before it is sent, because it may take effect even if the response is lost.
+    pub(crate) fn before_action(&mut self, action: &Action, now: Timestamp) {
+        if let Action::AdminRequest { pod_uid, .. } = action {
+            self.requested_at.insert(pod_uid.clone(), now);
+        }
+    }
+
+    pub(crate) fn after_action(&mut self, action: &Action) {
+        match action {
+            Action::DeletePod { uid, .. } => {
+                self.deleted_pods.insert(uid.clone());
+            }
+            Action::MarkClaim {
+                uid, annotations, ..
+            } => {
+                let marks = self.marks.entry(uid.clone()).or_default();
+                marks.extend(annotations.clone());
+            }
+            Action::OwnPod {
+                uid, owned: false, ..
+            } => {
+                self.released_pods.insert(uid.clone());
+            }
+            // Repeating these is harmless.
+            Action::GrowClaim { .. }
+            | Action::OwnPod { .. }
+            | Action::OrphanSet { .. }
+            | Action::DeleteClaim { .. }
+            | Action::AdminRequest { .. } => {}
+        }
+    }
+
+    pub(crate) fn status_written(&mut self, version: String, now: Timestamp) {
+        self.status_version = Some(version);
+        self.status_written = Some(now);
+    }
+
+    /// Whether a non-volatile field changed, or a volatile one changed and a write is due.
+    pub(crate) fn should_write_status(
+        &self,
+        resource: &Value,
+        status: &Value,
+        volatile: &[&str],
+        now: Timestamp,
+    ) -> bool {
+        let old = resource.get("status").unwrap_or(&Value::Null);
+        if old == status {
+            return false;
+        }
+        let due = self
+            .status_written
+            .is_none_or(|written| now.duration_since(written).unsigned_abs() >= STATUS_INTERVAL);
+        due || without_volatile(old, volatile) != without_volatile(status, volatile)
+    }
+
+    pub(crate) fn record_rules_applied(&mut self, generation: Option<i64>, now: Timestamp) {
+        self.rules_applied = Some((generation, now));
+    }
+
+    /// Whether the rules of this generation were applied within [`RULES_INTERVAL`].
+    pub(crate) fn are_rules_current(&self, generation: Option<i64>, now: Timestamp) -> bool {
+        self.rules_applied.is_some_and(|(applied, at)| {
+            applied == generation && now.duration_since(at).unsigned_abs() < RULES_INTERVAL
+        })
+    }
+
+    /// Whether this event is not already ongoing.
+    pub(crate) fn is_new_event(&self, event: &Event) -> bool {
+        !self.emitted.contains(event)
+    }
+
+    /// Remembers the emitted events that still hold: refusals, and actions that have not succeeded yet.
+    pub(crate) fn set_ongoing_events(&mut self, events: Vec<Event>) {
+        self.emitted = events;
+    }
+}
+
+/// A status without its volatile fields.
+pub(crate) fn without_volatile(status: &Value, volatile: &[&str]) -> Value {
+    match status {
+        Value::Object(fields) => fields
+            .iter()
+            .filter(|(name, _)| !volatile.contains(&name.as_str()))
+            .map(|(name, value)| (name.clone(), without_volatile(value, volatile)))
+            .collect(),
+        Value::Array(items) => items
+            .iter()
+            .map(|item| without_volatile(item, volatile))
+            .collect(),
+        other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_plan::{Observed, StatusResponse};
+    use quorate_wire::MemberRequest;
+    use serde_json::json;
+
+    fn snapshot(resource: Value, observed: Observed) -> Snapshot {
+        Snapshot { resource, observed }
+    }
+
+    fn observed(generation: i64) -> Observed {
+        let set = serde_json::from_value(
+            json!({ "metadata": { "name": "a", "uid": "s", "generation": generation } }),
+        );
+        let owner = json!({ "apiVersion": "v1", "kind": "R", "name": "a", "uid": "r" });
+        let pod = json!({ "metadata": { "name": "a-0", "uid": "p", "ownerReferences": [owner] } });
+        let pod = serde_json::from_value(pod);
+        let claim =
+            serde_json::from_value(json!({ "metadata": { "name": "data-a-0", "uid": "c" } }));
+        Observed {
+            stateful_sets: [("a".to_owned(), set.unwrap())].into(),
+            pods: [("a-0".to_owned(), pod.unwrap())].into(),
+            claims: [("data-a-0".to_owned(), claim.unwrap())].into(),
+            ..Observed::default()
+        }
+    }
+
+    #[test]
+    fn detects_an_observation_older_than_own_writes() {
+        let mut expectations = Expectations::default();
+        let written = observed(7).stateful_sets.remove("a").unwrap();
+        expectations.record_applied(&Object::StatefulSet(written));
+        let deleted = Action::DeletePod {
+            name: "a-0".into(),
+            uid: "p".into(),
+        };
+        expectations.after_action(&deleted);
+        expectations.after_action(&Action::OwnPod {
+            name: "a-0".into(),
+            uid: "p".into(),
+            owned: false,
+        });
+        expectations.after_action(&Action::MarkClaim {
+            name: "data-a-0".into(),
+            uid: "c".into(),
+            annotations: [("mark".to_owned(), "1".to_owned())].into(),
+            owned: false,
+        });
+        expectations.status_written("40".into(), Timestamp::UNIX_EPOCH);
+
+        let old = snapshot(
+            json!({ "metadata": { "uid": "r", "resourceVersion": "39" } }),
+            observed(6),
+        );
+        assert_eq!(expectations.unobserved_writes(&old).len(), 5);
+        let mut current = snapshot(
+            json!({ "metadata": { "uid": "r", "resourceVersion": "40" } }),
+            observed(7),
+        );
+        current.observed.pods.clear();
+        let claim = current.observed.claims.get_mut("data-a-0").unwrap();
+        let mark = ("mark".to_owned(), "1".to_owned());
+        claim.metadata.annotations = Some([mark].into());
+        assert_eq!(
+            expectations.unobserved_writes(&current),
+            Vec::<String>::new()
+        );
+        assert_eq!(
+            expectations.unobserved_writes(&old),
+            Vec::<String>::new(),
+            "a fulfilled expectation is forgotten"
+        );
+    }
+
+    #[test]
+    fn a_member_status_from_before_a_request_is_stale() {
+        let mut expectations = Expectations::default();
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let request = MemberRequest::new("Do", "do", &());
+        let ask = Action::AdminRequest {
+            pod: "a-0".into(),
+            pod_uid: "p".into(),
+            request,
+        };
+        expectations.before_action(&ask, at(10));
+        let said = |second| {
+            let answer = StatusResponse {
+                pod_uid: "p".into(),
+                at: at(second),
+                status: Err("it does not matter what".into()),
+            };
+            let mut observed = observed(1);
+            observed.members.insert("a-0".into(), answer);
+            snapshot(json!({}), observed)
+        };
+        assert_eq!(expectations.unobserved_writes(&said(10)).len(), 1);
+        assert_eq!(expectations.unobserved_writes(&said(11)).len(), 0);
+    }
+
+    #[test]
+    fn status_is_written_on_state_change_or_when_due() {
+        let mut expectations = Expectations::default();
+        let old = json!({ "status": { "leader": "a", "members": [{ "applied": 1 }] } });
+        let moved = json!({ "leader": "a", "members": [{ "applied": 2 }] });
+        let changed = json!({ "leader": "b", "members": [{ "applied": 1 }] });
+        expectations.status_written("1".into(), Timestamp::UNIX_EPOCH);
+        let at = |second| Timestamp::from_second(second).unwrap();
+        assert!(!expectations.should_write_status(&old, &moved, &["applied"], at(29)));
+        assert!(expectations.should_write_status(&old, &moved, &["applied"], at(30)));
+        assert!(expectations.should_write_status(&old, &changed, &["applied"], at(1)));
+        assert!(!expectations.should_write_status(&old, &old["status"], &["applied"], at(60)));
+    }
+
+    #[test]
+    fn an_ongoing_event_is_emitted_once() {
+        let mut expectations = Expectations::default();
+        let refused = Event {
+            warning: true,
+            reason: "NoLeader",
+            message: "nobody leads".into(),
+        };
+        assert!(expectations.is_new_event(&refused));
+        expectations.set_ongoing_events(vec![refused.clone()]);
+        assert!(!expectations.is_new_event(&refused));
+        expectations.set_ongoing_events(Vec::new());
+        assert!(expectations.is_new_event(&refused), "it begins again");
+    }
+}

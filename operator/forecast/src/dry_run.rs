@@ -1,0 +1,393 @@
+//! The dry run: reconciles a fake cluster until it reaches a steady state.
+
+use jiff::Timestamp;
+use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
+use quorate_plan::{AnyKind, Env, ROLLOUT, Rejected, RolloutVerb, StoredObjects};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::changes::{ObjectDiff, diff_objects};
+use crate::host::FakeHost;
+use crate::planned_action::{ActionKind, PlannedAction};
+use crate::pods::block_on;
+use crate::world::{InitialState, World};
+
+/// Reconciles without a change that count as steady. After `QUICK_ROUNDS`, time advances faster to cover long waits.
+const IDLE_ROUNDS: u32 = 30;
+const QUICK_ROUNDS: u32 = 10;
+
+/// An upper bound that no resource reaches.
+const MAX_ROUNDS: u32 = 5000;
+
+/// The predicted result of applying a resource.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DryRunResult {
+    /// The objects that are created or changed, in apply order.
+    pub objects: Vec<ObjectDiff>,
+    /// The actions, in order.
+    #[serde(rename = "acts")]
+    pub actions: Vec<PlannedAction>,
+    /// The steady state at the end.
+    #[serde(rename = "ending")]
+    pub final_state: FinalState,
+}
+
+/// The state of the resource at the end of a dry run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FinalState {
+    /// Whether it is Ready, and neither progressing nor degraded.
+    pub is_ready: bool,
+    /// The message of the most relevant condition.
+    pub message: String,
+}
+
+/// Predicts what the operator will do for this resource, assuming no new failures.
+///
+/// # Errors
+/// If the resource is invalid.
+pub fn dry_run(
+    kind: &'static dyn AnyKind,
+    mut resource: Value,
+    before: InitialState,
+    env: Env,
+    now: Timestamp,
+) -> Result<DryRunResult, Rejected> {
+    let stored = StoredObjects {
+        stateful_sets: &before.observed.stateful_sets,
+        claims: &before.observed.claims,
+    };
+    kind.migrate(&mut resource, stored);
+    let desired = kind.validate(&resource, &env)?;
+    let mut world = World::new(kind, &*desired, resource, before, env, now);
+    let old = world.objects();
+    let ending = match run(&mut world, kind) {
+        Ok(()) => final_state(&world),
+        Err(message) => FinalState {
+            is_ready: false,
+            message,
+        },
+    };
+    Ok(DryRunResult {
+        objects: diff_objects(&old, &world.objects()),
+        actions: world.actions,
+        final_state: ending,
+    })
+}
+
+fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
+    let text = |field: &str| world.api.resource["metadata"][field].as_str();
+    let key = Key {
+        namespace: text("namespace").unwrap_or_default().to_owned(),
+        name: text("name").unwrap_or_default().to_owned(),
+    };
+    let (mut expectations, mut idle_rounds) = (Expectations::default(), 0);
+    let mut standing = Vec::new();
+    for _ in 0..MAX_ROUNDS {
+        let moves = world.changes;
+        let mut host = FakeHost::new(world);
+        let round = block_on(reconcile(&mut host, kind, &key, &mut expectations));
+        if let Ok(ReconcileOutcome::Done { refusals, .. }) = round {
+            standing = refusals;
+        }
+        world.fill_reasons();
+        if let ("Adopting", message) = world.progress() {
+            return Err(format!(
+                "{message}. The next steps depend on that data and cannot be predicted"
+            ));
+        }
+        promote(world);
+        world.advance(if idle_rounds < QUICK_ROUNDS { 1 } else { 30 })?;
+        idle_rounds = if world.changes > moves {
+            0
+        } else {
+            idle_rounds + 1
+        };
+        let phase = &world.api.resource["status"]["rollout"]["progress"]["phase"];
+        if idle_rounds >= IDLE_ROUNDS && phase != "Analysing"
+            || idle_rounds > 3 && final_state(world).is_ready
+        {
+            break;
+        }
+    }
+    // Report only the last refusals. Earlier ones were transient.
+    for refused in standing {
+        let doing = ActionKind::Refuse(refused.refusal.name().to_owned());
+        world.record(doing, None, &refused.message);
+    }
+    Ok(())
+}
+
+/// Promotes a paused rollout, as the user would.
+fn promote(world: &mut World) {
+    let progress = &world.api.resource["status"]["rollout"]["progress"];
+    let Some(since) = progress["since"]
+        .as_str()
+        .filter(|_| progress["phase"] == "Paused")
+    else {
+        return;
+    };
+    let command = format!("{} {since}", RolloutVerb::Promote.name());
+    if world.api.resource["metadata"]["annotations"][ROLLOUT] != json!(command) {
+        let why = progress["message"].as_str().unwrap_or_default().to_owned();
+        world.api.annotate(ROLLOUT, &command);
+        world.record(ActionKind::AwaitApproval, None, &why);
+    }
+}
+
+fn final_state(world: &World) -> FinalState {
+    let resource = &world.api.resource;
+    let conditions = resource["status"]["conditions"].as_array();
+    let condition = |type_: &str| {
+        let mut conditions = conditions.into_iter().flatten();
+        let found = conditions.find(|result| result["type"] == type_);
+        let holds = found.is_some_and(|result| result["status"] == "True");
+        let words = found.and_then(|result| result["message"].as_str());
+        (holds, words.unwrap_or_default().to_owned())
+    };
+    let (progresses, ready, degraded) = (
+        condition("Progressing"),
+        condition("Ready"),
+        condition("Degraded"),
+    );
+    let message = match (progresses.0, degraded.0) {
+        (_, true) => degraded.1,
+        (true, false) => progresses.1,
+        (false, false) => ready.1,
+    };
+    FinalState {
+        is_ready: ready.0 && !progresses.0 && !degraded.0,
+        message,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_plan::testing::all;
+    use quorate_plan::{ErrorBudget, Observed};
+
+    use super::*;
+
+    fn env() -> Env {
+        Env {
+            cluster_domain: "cluster.local".into(),
+            default_image: "member:1".into(),
+            operator_namespace: None,
+            platform: quorate_plan::Platform::Kubernetes,
+        }
+    }
+
+    fn resource(kind: &dyn AnyKind, members: &[i32], generation: i64) -> Value {
+        let names = kind.names();
+        json!({
+            "apiVersion": names.api_version, "kind": names.kind,
+            "metadata": {
+                "name": "a", "namespace": "default", "uid": "resource",
+                "generation": generation, "resourceVersion": "1",
+            },
+            "spec": kind.example().sized(members),
+        })
+    }
+
+    /// The smallest size of each pool that tolerates a failure.
+    fn sizes(kind: &dyn AnyKind) -> Vec<i32> {
+        let pools = kind.example().pools.iter();
+        let few = |members: &[i32]| members.iter().copied().find(|members| *members >= 3);
+        pools.map(|pool| few(pool.members).unwrap_or(1)).collect()
+    }
+
+    /// The status and the objects of a newly created resource.
+    fn running(kind: &'static dyn AnyKind, members: &[i32]) -> (Value, InitialState) {
+        settled(kind, resource(kind, members, 1), InitialState::default())
+    }
+
+    /// The status and the objects once a resource has converged.
+    fn settled(
+        kind: &'static dyn AnyKind,
+        resource: Value,
+        before: InitialState,
+    ) -> (Value, InitialState) {
+        let desired = kind
+            .validate(&resource, &env())
+            .unwrap_or_else(|e| panic!("{e}"));
+        let now = Timestamp::UNIX_EPOCH;
+        let mut world = World::new(kind, &*desired, resource, before, env(), now);
+        run(&mut world, kind).unwrap();
+        let before = InitialState {
+            observed: FakeHost::new(&mut world).observed(),
+            revisions: world.api.revisions,
+        };
+        (world.api.resource["status"].clone(), before)
+    }
+
+    /// A running resource whose spec names a new image.
+    fn upgraded(kind: &'static dyn AnyKind, members: &[i32]) -> (Value, InitialState) {
+        let (status, before) = running(kind, members);
+        let mut next = resource(kind, members, 2);
+        next["status"] = status;
+        next["spec"]["image"] = json!("member:2");
+        (next, before)
+    }
+
+    fn of(kind: &'static dyn AnyKind, resource: Value, before: InitialState) -> DryRunResult {
+        let now = Timestamp::from_second(1_000_000).unwrap();
+        let result = dry_run(kind, resource, before, env(), now);
+        result.unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    fn targets(forecast: &DryRunResult, doing: &ActionKind) -> Vec<String> {
+        let acts = forecast.actions.iter().filter(|act| act.kind == *doing);
+        acts.filter_map(|act| act.target.clone()).collect()
+    }
+
+    #[test]
+    fn every_kind_is_created_and_then_needs_no_changes() {
+        for kind in all() {
+            let members = sizes(kind);
+            let result = of(kind, resource(kind, &members, 1), InitialState::default());
+            let name = &kind.names().kind;
+            assert!(result.final_state.is_ready, "{name}: {result:#?}");
+            let wanted: i32 = members.iter().sum();
+            assert_eq!(
+                targets(&result, &ActionKind::Start).len(),
+                usize::try_from(wanted).unwrap()
+            );
+            assert!(result.objects.iter().all(|changed| changed.is_new));
+            let refuses = |act: &PlannedAction| matches!(act.kind, ActionKind::Refuse(_));
+            assert!(!result.actions.iter().any(refuses), "{name}: {result:#?}");
+            let sets = result.objects.iter();
+            let sets = sets.filter(|changed| changed.object.starts_with("StatefulSet "));
+            assert_eq!(sets.count(), members.len(), "{name}");
+
+            let (status, before) = running(kind, &members);
+            let mut same = resource(kind, &members, 1);
+            same["status"] = status;
+            let result = of(kind, same, before);
+            assert_eq!((result.objects, result.actions), (vec![], vec![]), "{name}");
+        }
+    }
+
+    #[test]
+    fn an_upgrade_restarts_every_member_once_and_says_what_it_waits_for() {
+        for kind in all() {
+            let members = sizes(kind);
+            let (next, before) = upgraded(kind, &members);
+            let result = of(kind, next, before);
+            let name = &kind.names().kind;
+            assert!(result.final_state.is_ready, "{name}: {result:#?}");
+            let mut restarted = targets(&result, &ActionKind::Restart);
+            let order = restarted.clone();
+            restarted.sort();
+            restarted.dedup();
+            let wanted: i32 = members.iter().sum();
+            assert_eq!(restarted.len(), usize::try_from(wanted).unwrap(), "{name}");
+            assert_eq!(order.len(), restarted.len(), "{name}: {order:?}");
+            let set = &kind.set_names("a")[0];
+            let first = order.iter().find(|pod| pod.starts_with(set.as_str()));
+            assert_eq!(first, Some(&format!("{set}-{}", members[0] - 1)), "{name}");
+            let changed = result.objects.iter();
+            let mut changed = changed.filter(|changed| changed.lines.contains("member:2"));
+            assert!(changed.any(|changed| changed.lines.contains("-") && !changed.is_new));
+        }
+    }
+
+    #[test]
+    fn refusals_are_reported_by_name() {
+        for kind in all() {
+            let members = sizes(kind);
+            let (next, before) = upgraded(kind, &members);
+            let mut paused = next.clone();
+            paused["spec"]["paused"] = json!(true);
+            let result = of(kind, paused, before.clone());
+            let is_paused = |act: &PlannedAction| act.kind == ActionKind::Refuse("Paused".into());
+            assert!(result.actions.iter().all(is_paused) && result.actions.len() == 1);
+            assert_eq!(result.objects, vec![], "{}", kind.names().kind);
+
+            // One member of each pool is down, so no other may restart.
+            let Observed {
+                members: mut answers,
+                ..
+            } = before.observed.clone();
+            for set in kind.set_names("a") {
+                let pod = format!("{set}-0");
+                answers.get_mut(&pod).unwrap().status = Err("it is away".into());
+            }
+            let mut before = before;
+            before.observed.members = answers;
+            let result = of(kind, next, before);
+            let refuses = |act: &&PlannedAction| matches!(act.kind, ActionKind::Refuse(_));
+            assert!(
+                result.actions.iter().any(|act| refuses(&act)),
+                "{result:#?}"
+            );
+            assert!(
+                !result.final_state.is_ready,
+                "{}: {result:#?}",
+                kind.names().kind
+            );
+        }
+    }
+
+    #[test]
+    fn a_burning_budget_blocks_an_upgrade_but_not_a_revert() {
+        for kind in all() {
+            let (members, name) = (sizes(kind), &kind.names().kind);
+            let (bad, before) = upgraded(kind, &members);
+            let (status, mut before) = settled(kind, bad, before);
+            before.observed.budget = Some(ErrorBudget {
+                remaining: Some(0.5),
+                is_burning: Some(true),
+            });
+            let mut back = resource(kind, &members, 3);
+            back["status"] = status;
+            back["spec"]["rollout"] = json!({ "steps": [{ "members": 1, "pause": true }] });
+            let mut on = back.clone();
+            on["spec"]["image"] = json!("member:3");
+
+            let result = of(kind, on, before.clone());
+            let burns = |act: &PlannedAction| act.kind == ActionKind::Refuse("BudgetBurns".into());
+            assert!(result.actions.iter().any(burns), "{name}: {result:#?}");
+            assert!(
+                targets(&result, &ActionKind::Restart).is_empty(),
+                "{name}: {result:#?}"
+            );
+
+            let result = of(kind, back, before);
+            assert!(result.final_state.is_ready, "{name}: {result:#?}");
+            let asks = result
+                .actions
+                .iter()
+                .any(|act| act.kind == ActionKind::AwaitApproval);
+            assert!(!asks, "{name}: {result:#?}");
+        }
+    }
+
+    #[test]
+    fn canary_steps_are_analysed_and_await_approval() {
+        for kind in all() {
+            let members = sizes(kind);
+            let (mut next, before) = upgraded(kind, &members);
+            let steps = json!([{ "members": 1, "analyseSeconds": 60, "pause": true }]);
+            next["spec"]["rollout"] = json!({ "steps": steps });
+            let result = of(kind, next, before);
+            let name = &kind.names().kind;
+            assert!(result.final_state.is_ready, "{name}: {result:#?}");
+            let is_explained = result.actions.iter().all(|act| !act.reason.is_empty());
+            assert!(is_explained, "{name}: {result:#?}");
+            let asked = result
+                .actions
+                .iter()
+                .position(|act| act.kind == ActionKind::AwaitApproval);
+            let restarts = |acts: &[PlannedAction]| {
+                let restarts = acts.iter().filter(|act| act.kind == ActionKind::Restart);
+                restarts.count()
+            };
+            let (early, late) = result.actions.split_at(asked.unwrap());
+            assert!(
+                restarts(early) >= 1 && restarts(late) >= 1,
+                "{name}: {result:#?}"
+            );
+        }
+    }
+}

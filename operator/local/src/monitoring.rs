@@ -1,0 +1,108 @@
+//! Prometheus integration: scrape targets, rules and dashboards for local resources, and queries for budgets and alerts.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_client::Prometheus;
+use quorate_plan::slo::{BUDGETS, Slo};
+use serde_json::{Value, json};
+
+use crate::host::env;
+use crate::node::Node;
+
+/// How often error budgets are polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A resource with its objectives.
+#[derive(Debug)]
+pub struct MonitoredResource {
+    /// As `RaftCluster`.
+    pub kind: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    slo: Slo,
+}
+
+impl MonitoredResource {
+    /// Its Prometheus recording and alerting rules.
+    #[must_use]
+    pub fn rules(&self) -> Value {
+        serde_json::to_value(self.slo.rules()).unwrap_or_default()
+    }
+
+    /// Its Grafana dashboard.
+    #[must_use]
+    pub fn dashboard(&self) -> Value {
+        serde_json::to_value(self.slo.dashboard("")).unwrap_or_default()
+    }
+}
+
+/// All resources with a valid spec. An invalid one keeps running unchanged and reports the error in its status.
+#[must_use]
+pub fn monitored_resources(node: &Node) -> Vec<MonitoredResource> {
+    let resources = node.resources().into_iter();
+    let valid = resources.filter_map(|(sort, resource)| {
+        let desired = sort.custom?.validate(&resource, &env()).ok()?;
+        let text = |field: &str| resource["metadata"][field].as_str().map(str::to_owned);
+        Some(MonitoredResource {
+            kind: sort.kind.clone(),
+            namespace: text("namespace")?,
+            name: text("name")?,
+            slo: desired.slo(),
+        })
+    });
+    valid.collect()
+}
+
+/// Polls the Prometheus at this address for error budgets, for ever. They appear in the status, and gate upgrades.
+pub async fn poll_error_budgets(node: &Node, prometheus: SocketAddr) {
+    let prometheus = Prometheus::new(format!("http://{prometheus}"));
+    let report = |problem: &str| node.detail_once(format!("cannot read error budgets: {problem}"));
+    node.objectives.enable();
+    node.objectives
+        .refresh_forever(&prometheus, &BUDGETS, POLL_INTERVAL, report)
+        .await;
+}
+
+/// The resource's alerts that fired within `within`, each with the time since it first fired.
+///
+/// # Errors
+/// If Prometheus does not respond.
+pub async fn fired_alerts(
+    prometheus: SocketAddr,
+    kind: &str,
+    namespace: &str,
+    name: &str,
+    within: Duration,
+) -> anyhow::Result<BTreeMap<String, Duration>> {
+    let prometheus = Prometheus::new(format!("http://{prometheus}"));
+    let labels = format!("kind=\"{kind}\",namespace=\"{namespace}\",name=\"{name}\"");
+    let firing = format!("timestamp(ALERTS{{alertstate=\"firing\",{labels}}})");
+    let seconds = within.as_secs() + 1;
+    let ago = format!("time() - min by (alertname) (min_over_time({firing}[{seconds}s:1s]))");
+    let told = prometheus.query(&ago).await?.samples.into_iter();
+    let told = told.filter_map(|(mut labels, seconds)| {
+        let ago = Duration::try_from_secs_f64(seconds).ok()?;
+        Some((labels.remove("alertname")?, ago))
+    });
+    Ok(told.collect())
+}
+
+/// The members' metrics endpoints in `file_sd_configs` format, with the labels that Kubernetes discovery would add.
+#[must_use]
+pub fn scrape_targets(node: &Node) -> Value {
+    let pods = node.store.list("pods", None);
+    let targets = pods.iter().filter_map(|pod| {
+        let port = pod["metadata"]["annotations"]["prometheus.io/port"].as_str()?;
+        let address = pod["status"]["podIP"].as_str()?;
+        let [namespace, name] = ["namespace", "name"].map(|field| &pod["metadata"][field]);
+        Some(json!({
+            "targets": [format!("{address}:{port}")],
+            "labels": { "namespace": namespace, "pod": name },
+        }))
+    });
+    Value::Array(targets.collect())
+}

@@ -1,0 +1,130 @@
+//! Predicts what the operator would do if a document were applied.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use quorate_engine::{Host, Key};
+use quorate_forecast::{DryRunResult, FinalState, InitialState, ObjectDiff};
+use quorate_plan::AnyKind;
+use serde_json::{Value, json};
+
+use crate::admission::desired_object;
+use crate::difference::Difference;
+use crate::host::{LocalHost, env};
+use crate::node::{Node, is_owned_by};
+use crate::resources::{ResourceTypes, resource_types};
+use crate::store::{ObjectKey, StoreError};
+
+/// Predicts the creation of this resource on an empty host.
+///
+/// # Errors
+/// If the document is invalid. The error names the field.
+pub fn predict_creation(document: &Value) -> Result<DryRunResult, StoreError> {
+    let sort = resource_types().writable_type(document)?;
+    let at = ObjectKey::of(&sort.plural, document)?;
+    let Some(kind) = sort.custom else {
+        return predict_data_object(resource_types(), &at, document, None);
+    };
+    let resource = desired_object(resource_types(), document, None)?;
+    predict(
+        kind,
+        with_server_fields(resource, None),
+        InitialState::default(),
+    )
+}
+
+/// Predicts the effect on this node's current state.
+///
+/// # Errors
+/// If the document is invalid.
+pub(crate) async fn predict_on_node(
+    node: &Arc<Node>,
+    document: &Value,
+) -> Result<DryRunResult, StoreError> {
+    let sorts = node.store.types;
+    let sort = sorts.writable_type(document)?;
+    let at = ObjectKey::of(&sort.plural, document)?;
+    let Some(kind) = sort.custom else {
+        return predict_data_object(sorts, &at, document, node.store.get(&at).as_ref());
+    };
+    let key = Key {
+        namespace: at.namespace.clone(),
+        name: at.name.clone(),
+    };
+    let seen = LocalHost::new(node).observe(kind, &key).await;
+    let seen = seen.map_err(|failure| StoreError::Invalid(failure.to_string()))?;
+    let (old, observed) = match seen {
+        Some(seen) => (Some(seen.resource), seen.observed),
+        None => (None, LocalHost::new(node).leftovers(kind, &key)),
+    };
+    let revisions = observed.stateful_sets.iter().map(|(name, set)| {
+        let uid = set.metadata.uid.as_deref().unwrap_or_default();
+        let all = node.store.list("controllerrevisions", Some(&at.namespace));
+        let own = all.into_iter().filter(|object| is_owned_by(object, uid));
+        let own = own.filter_map(|object| serde_json::from_value(object).ok());
+        (name.clone(), own.collect::<Vec<ControllerRevision>>())
+    });
+    let before = InitialState {
+        revisions: revisions.collect::<BTreeMap<_, _>>(),
+        observed,
+    };
+    let resource = with_server_fields(desired_object(sorts, document, old.as_ref())?, old.as_ref());
+    // This takes as long as hundreds of reconciles, and must not block the operator.
+    let told = tokio::task::spawn_blocking(move || predict(kind, resource, before));
+    told.await
+        .map_err(|error| StoreError::Invalid(format!("the dry run failed: {error}")))?
+}
+
+fn predict(
+    kind: &'static dyn AnyKind,
+    resource: Value,
+    before: InitialState,
+) -> Result<DryRunResult, StoreError> {
+    let told = quorate_forecast::dry_run(kind, resource, before, env(), Timestamp::now());
+    told.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
+}
+
+/// The prediction for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
+fn predict_data_object(
+    sorts: &ResourceTypes,
+    at: &ObjectKey,
+    document: &Value,
+    old: Option<&Value>,
+) -> Result<DryRunResult, StoreError> {
+    let sort = sorts.writable_type(document)?;
+    let new = desired_object(sorts, document, old)?;
+    let difference = Difference::between(sort, old.unwrap_or(&Value::Null), &new);
+    let changed = (old.is_none() || !difference.is_empty()).then(|| ObjectDiff {
+        object: format!("{} {}", sort.kind, at.name),
+        is_new: old.is_none(),
+        lines: difference.fields.join("\n"),
+    });
+    Ok(DryRunResult {
+        objects: changed.into_iter().collect(),
+        actions: Vec::new(),
+        final_state: FinalState {
+            is_ready: true,
+            message: "it is stored".to_owned(),
+        },
+    })
+}
+
+/// Adds the metadata and status that an API server would set.
+fn with_server_fields(mut resource: Value, old: Option<&Value>) -> Value {
+    let metadata = old.map(|old| old["metadata"].clone()).unwrap_or_default();
+    let generation = metadata["generation"].as_i64().unwrap_or(0);
+    let is_same = old.is_some_and(|old| old["spec"] == resource["spec"]);
+    let uid = metadata["uid"].as_str().unwrap_or("new");
+    resource["metadata"]["uid"] = json!(uid);
+    resource["metadata"]["generation"] = json!(generation + i64::from(!is_same));
+    resource["metadata"]["resourceVersion"] = match &metadata["resourceVersion"] {
+        Value::Null => json!("1"),
+        version => version.clone(),
+    };
+    if let Some(old) = old {
+        resource["status"] = old["status"].clone();
+    }
+    resource
+}

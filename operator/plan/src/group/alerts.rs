@@ -1,0 +1,68 @@
+//! Prometheus alerts for Raft groups.
+
+use crate::slo::{AlertSpec, Series, Severity, When};
+
+/// Fires when the group has no leader. `impact` describes the effect on clients.
+pub(crate) fn no_leader(impact: &str) -> AlertSpec {
+    AlertSpec {
+        name: "QuorateNoLeader",
+        severity: Severity::Page,
+        series: Series::of("quorate_group_groups_led"),
+        by: &[],
+        when: When::Below(1),
+        minutes: 1,
+        summary: format!("the Raft group has no leader. {impact}"),
+    }
+}
+
+/// Fires when the free bytes are predicted to fall below the minimum that a member needs.
+pub(crate) fn disk_fills(free: Series, min_free_bytes: i64) -> AlertSpec {
+    AlertSpec {
+        name: "QuorateDiskFills",
+        severity: Severity::Ticket,
+        series: free,
+        by: &["pod"],
+        when: When::WillBeBelow(min_free_bytes),
+        minutes: 60,
+        summary: "the volume of {{ $labels.pod }} is predicted to fill up within four days".into(),
+    }
+}
+
+/// The alerts of a group with this lag bound (entries) and free space reserve (bytes).
+pub(crate) fn alerts(lag_bound: i64, free_space_reserve: i64) -> Vec<AlertSpec> {
+    let free = || Series::of("quorate_group_free_bytes");
+    vec![
+        no_leader("Writes fail, and only stale reads are served"),
+        AlertSpec {
+            name: "QuorateMemberLags",
+            severity: Severity::Ticket,
+            series: Series::of("quorate_group_peer_lag_entries"),
+            by: &["peer"],
+            when: When::Above(lag_bound),
+            minutes: 10,
+            summary: format!("{{{{ $labels.peer }}}} has been more than {lag_bound} entries behind the leader for 10 minutes"),
+        },
+        AlertSpec {
+            name: "QuorateDiskFull",
+            severity: Severity::Page,
+            series: free(),
+            by: &["pod"],
+            when: When::Below(free_space_reserve),
+            minutes: 1,
+            summary: format!(
+                "{{{{ $labels.pod }}}} has less than {free_space_reserve} bytes of free disk space. Writes are rejected \
+                 unless a quorum has more"
+            ),
+        },
+        disk_fills(free(), free_space_reserve),
+        AlertSpec {
+            name: "QuorateDiskAils",
+            severity: Severity::Ticket,
+            series: Series::of("quorate_group_ailing").with("ailment", &["slow", "still"]),
+            by: &["pod", "ailment"],
+            when: When::Above(0),
+            minutes: 5,
+            summary: "the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one".into(),
+        },
+    ]
+}

@@ -1,0 +1,107 @@
+//! Condition messages for a Raft group.
+
+use quorate_wire::MemberState;
+
+use super::{Group, marks};
+use crate::pool::{Member, Outage, Reason, ReasonMessage};
+
+pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
+    let formed = group.is_formed();
+    if group.leader_view.is_some() {
+        return None;
+    }
+    if let Some(pod) = terminating_leader(group) {
+        let message = format!("the leader {pod} is shutting down, and hands leadership over first");
+        return Some(Outage {
+            reason: Reason::MEMBER_UNAVAILABLE,
+            summary: message.clone(),
+            degraded_message: Some(message),
+        });
+    }
+    Some(Outage {
+        reason: if formed {
+            Reason::NO_LEADER
+        } else {
+            Reason::FORMING
+        },
+        summary: "the group has no leader".to_owned(),
+        degraded_message: formed.then(|| without_leader(group)),
+    })
+}
+
+/// A deleted pod that ready members still follow. It leads until its `preStop` hook ends, but its own status is no longer used.
+fn terminating_leader(group: &Group<'_>) -> Option<String> {
+    let members = || group.view.members.values();
+    let is_followed = |id: &str| {
+        let ready = members().filter(|member| member.status.is_some_and(|status| status.ready));
+        let mut statuses = ready.filter_map(|member| member.group(group.spec.number));
+        statuses.any(|status| status.leader.as_deref() == Some(id))
+    };
+    let mut terminating = members().filter(|member| member.is_terminating());
+    let leader = terminating.find(|member| marks::incarnation(member).is_some_and(is_followed))?;
+    Some(group.view.pod_name(leader.ordinal))
+}
+
+/// The message for a group without a leader, with recovery steps if disks were lost.
+fn without_leader(group: &Group<'_>) -> String {
+    let view = &group.view;
+    // One that has not joined yet has lost nothing.
+    let lost = view.members.values().filter(|member| {
+        member.state() == Some(MemberState::Empty)
+            && marks::incarnation(member).is_some_and(|id| member.id() != Some(id))
+    });
+    let names: Vec<_> = lost.map(|member| view.pod_name(member.ordinal)).collect();
+    let left = view.members.values().filter(|member| {
+        member.state() == Some(MemberState::Running) && member.group(group.spec.number).is_some()
+    });
+    let left: Vec<_> = left.map(|member| view.pod_name(member.ordinal)).collect();
+    let mut text = "the group has no leader with a quorum".to_owned();
+    if view.set.is_none() && view.pool.paused {
+        text += ", and no pod comes back without its StatefulSet while spec.paused is true";
+    }
+    if names.is_empty() {
+        return text;
+    }
+    text = format!(
+        "{text}, and the disk of {} is empty. Lost members cannot be replaced without a quorum: restore the \
+         volumes of enough members, or delete the resource and its claims and start again",
+        names.join(", ")
+    );
+    if !left.is_empty() {
+        let (left, salvage) = (left.join(", "), group.spec.salvage_hint);
+        text = format!("{text}. Before that, save what {left} still holds: {salvage}");
+    }
+    text
+}
+
+pub(super) fn unhealthy_members(group: &Group<'_>) -> Option<String> {
+    let lead = group.leader_view.as_ref()?;
+    let voters = lead.voters();
+    let unhealthy = voters.filter(|voter| !lead.healthy.contains(voter.id.as_str()));
+    let names: Vec<_> = unhealthy.map(|voter| voter.name.as_str()).collect();
+    (!names.is_empty()).then(|| format!("not healthy, or not caught up: {}", names.join(", ")))
+}
+
+pub(super) fn incomplete(group: &Group<'_>) -> Option<ReasonMessage> {
+    let lead = group.leader_view.as_ref()?;
+    let (voters, healthy) = (lead.voters().count(), lead.healthy.len());
+    let wanted = usize::try_from(group.voters()).unwrap_or(0);
+    if voters != wanted || lead.configuration.members.len() != wanted || healthy != wanted {
+        let text = format!("{healthy} of {wanted} members are healthy voters; {voters} vote");
+        return Some((Reason::MEMBER_UNAVAILABLE, text));
+    }
+    lead.is_changing()
+        .then(|| (Reason::WAITING, "a change is in progress".to_owned()))
+}
+
+/// Why a member that responds is not healthy.
+pub(super) fn unhealthy_reason(group: &Group<'_>, member: &Member<'_>) -> &'static str {
+    let reported = member.group(group.spec.number);
+    if reported.is_some_and(|reported| reported.leader.is_none()) {
+        "it finds no leader among its peers"
+    } else if reported.is_some_and(|reported| reported.caught_up) {
+        "it follows its leader, but does not become ready"
+    } else {
+        "it does not catch up"
+    }
+}

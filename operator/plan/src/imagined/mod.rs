@@ -1,7 +1,0 @@
-//! Fake members: processes on disks, some of which form an abstract Raft group. They report the status that real members
-//! would, for dry runs, the simulator and tests.
-
-pub mod group;
-mod members;
-
-pub use members::{Members, sound_group, sound_member, sound_voter};

@@ -1,0 +1,42 @@
+//! The constants of the Cache kind: names, pool, Raft group and ports.
+
+use quorate_wire::cache::VOTERS;
+
+use crate::group::{GroupSpec, Voters};
+use crate::pool::{Audience, KindNames, PoolName, Port};
+
+/// The kind.
+#[derive(Clone, Copy, Debug)]
+pub struct Caches;
+
+/// Its label, name tag and ports.
+pub(super) const NAMES: KindNames = KindNames {
+    app: "cache",
+    tag: "che",
+    ports: &PORTS,
+};
+
+/// The only pool.
+pub const POOL: PoolName = PoolName {
+    name: "member",
+    tag: "",
+};
+
+/// A cluster's metadata group, which stores the slot assignment.
+pub(super) const GROUP: GroupSpec = GroupSpec {
+    number: 1,
+    voters: Voters::First(VOTERS as i32),
+    salvage_hint: "it holds no keys; create a new cache and fill it",
+    other_data: None,
+};
+
+/// The standalone ports first, then those that only a cluster needs.
+pub(super) const PORTS: [Port; 6] = [
+    Port::new("client", 6379, Audience::Clients),
+    Port::new("http", 7070, Audience::Clients),
+    Port::new("health", 7073, Audience::Kubelet),
+    Port::new("peer", 7071, Audience::Members),
+    Port::new("admin", 7072, Audience::Operator),
+    Port::new("bus", 7074, Audience::Members),
+];
+pub(super) const STANDALONE_PORT_COUNT: usize = 3;

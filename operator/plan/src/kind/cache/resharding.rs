@@ -1,0 +1,121 @@
+//! Resharding. New members are created first. The cluster then gets the new shard count and migrates slots by itself while
+//! serving. A member is removed only once it holds nothing. Each request carries the spec version, so a delayed one is ignored
+//! and an old acknowledgement is recognized.
+
+use quorate_api::Cache;
+use quorate_wire::cache::{CacheLayout, CacheMemberStatus, Reshard};
+use serde_json::Value;
+
+use super::constants::GROUP;
+use crate::Action;
+use crate::common::owner::spec_version;
+use crate::group::{Group, LeaderView};
+use crate::pool::{MemberSet, ObservedMembers, Pool, Reason, Step, View};
+
+/// The resharding request for the spec.
+fn wanted(resource: &Cache) -> Reshard {
+    let count = |number: i32| u32::try_from(number).unwrap_or(0);
+    let status = resource.status.as_ref().map(|status| &status.common);
+    Reshard {
+        generation: spec_version(&resource.metadata, status),
+        shards: count(resource.spec.shards),
+        replicas: count(resource.spec.replicas),
+    }
+}
+
+/// The resharding progress, as the metadata group's leader reports it.
+fn layout(
+    observed_members: &ObservedMembers<'_>,
+    lead: Option<&LeaderView<'_>>,
+) -> Option<CacheLayout> {
+    let own = observed_members
+        .member(lead?.ordinal)
+        .status?
+        .kind_status
+        .clone()?;
+    serde_json::from_value::<CacheMemberStatus>(own)
+        .ok()?
+        .layout
+}
+
+/// The pool with the members needed now. All stay until the cluster has acknowledged the spec, and then those that hold slots.
+pub(super) fn pool(resource: &Cache, pool: &Pool, view: &View<'_>) -> Pool {
+    let current = view.replicas().unwrap_or(0);
+    let lead = LeaderView::of(&view.observed_members, GROUP.number);
+    let layout = layout(&view.observed_members, lead.as_ref());
+    let acknowledged = layout.filter(|layout| layout.generation == wanted(resource).generation);
+    let needed = acknowledged.map_or(current, |layout| {
+        i32::try_from(layout.needed).map_or(current, |needed| needed.min(current))
+    });
+    Pool {
+        members: pool.members.max(needed),
+        ..pool.clone()
+    }
+}
+
+/// Sends the desired layout, and waits until the cluster reaches it.
+pub(super) fn reshard(resource: &Cache, group: &Group<'_>, before: &Step) -> Step {
+    let (view, wanted) = (group.view(), wanted(resource));
+    let Some((lead, layout)) = group.leader_view().and_then(|lead| {
+        let layout = layout(&view.observed_members, Some(lead))?;
+        Some((lead, layout))
+    }) else {
+        return Step::default();
+    };
+    let is_new = layout.shards == 0;
+    let reason = if is_new {
+        Reason::FORMING
+    } else {
+        Reason::SCALING
+    };
+    if layout.generation == wanted.generation {
+        return match layout.settled {
+            true => Step::default(),
+            false => Step::waits(reason, progress_message(&layout)),
+        };
+    }
+    // The first layout need not wait until all voters have joined.
+    let members = i32::try_from(wanted.shards * (1 + wanted.replicas)).unwrap_or(i32::MAX);
+    let all_answer = (0..members).all(|ordinal| view.member(ordinal).status.is_some());
+    if !all_answer || before.is_busy() && !is_new {
+        return Step::default();
+    }
+    let pod = view.pod_name(lead.ordinal);
+    let ask = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
+    if layout.shards == wanted.shards && layout.settled {
+        // Usually another part of the spec changed.
+        return Step::with_actions(ask);
+    }
+    let message = format!("assigning the slots to {} shards", wanted.shards);
+    Step::attempt(reason, Ok(()), message, ask)
+}
+
+fn progress_message(layout: &CacheLayout) -> String {
+    match layout.misplaced_slots {
+        0 => "members are taking over shards from others".to_owned(),
+        slots => format!("{slots} of 16384 slots are migrating to other shards"),
+    }
+}
+
+/// The status of a fake member. Its cluster is empty, so resharding finishes at once.
+pub(super) fn fake_status(asked: Option<(&str, &Value)>) -> Option<Value> {
+    let layout = match asked {
+        None => CacheLayout::default(),
+        Some(("layout", body)) => {
+            let asked: Reshard = serde_json::from_value(body.clone()).ok()?;
+            CacheLayout {
+                generation: asked.generation,
+                shards: asked.shards,
+                misplaced_slots: 0,
+                needed: asked.shards * (1 + asked.replicas),
+                settled: true,
+            }
+        }
+        Some(_) => return None,
+    };
+    let status = CacheMemberStatus {
+        layout: Some(layout),
+        ..CacheMemberStatus::default()
+    };
+    serde_json::to_value(status).ok()
+}

@@ -1,0 +1,37 @@
+//! The constants of the RaftCluster kind: names, pool, Raft group and ports.
+
+use crate::group::{GroupSpec, Voters};
+use crate::pool::{Audience, KindNames, PoolName, Port};
+
+/// The kind.
+#[derive(Clone, Copy, Debug)]
+pub struct RaftClusters;
+
+/// Its label, name tag and ports.
+pub(super) const NAMES: KindNames = KindNames {
+    app: "raft-cluster",
+    tag: "rcl",
+    ports: &PORTS,
+};
+
+/// The only pool.
+pub const POOL: PoolName = PoolName {
+    name: "member",
+    tag: "",
+};
+
+/// The only group.
+pub(super) const GROUP: GroupSpec = GroupSpec {
+    number: 1,
+    voters: Voters::All,
+    salvage_hint: "GET /kv?consistency=stale lists it without a leader, at the addresses in status.endpoints, and \
+              docs/http-api.md#what-is-left shows how to copy it to another cluster",
+    other_data: None,
+};
+
+pub(super) const PORTS: [Port; 4] = [
+    Port::new("client", 7070, Audience::Clients),
+    Port::new("peer", 7071, Audience::Members),
+    Port::new("admin", 7072, Audience::Operator),
+    Port::new("health", 7073, Audience::Kubelet),
+];

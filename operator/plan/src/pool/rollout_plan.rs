@@ -1,0 +1,150 @@
+//! The rollout plan, derived from the spec, the status and the user's commands.
+//!
+//! A rolled-back revision does not run again until the spec changes or the user retries. Until then, all decisions use the
+//! stable pools, as if the user had reverted the spec.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use quorate_api::{Progress, Release, RolloutPhase, RolloutSpec, RolloutStep, Status};
+use serde_json::Value;
+
+use crate::planted::planted;
+use crate::slo::Objective;
+
+/// Annotation of a resource: the user's rollout command, such as `promote TIME`. TIME is `status.rollout.progress.since`,
+/// so that a command does not apply to a later pause.
+pub const ROLLOUT: &str = "quorate.dev/rollout";
+
+/// A user's command to a rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RolloutVerb {
+    /// Continue with the next step.
+    Promote,
+    /// Roll back to the stable revision.
+    Abort,
+    /// Retry a rolled-back revision, or repeat an inconclusive analysis.
+    Retry,
+}
+
+impl RolloutVerb {
+    /// All of them.
+    pub const ALL: [RolloutVerb; 3] =
+        [RolloutVerb::Promote, RolloutVerb::Abort, RolloutVerb::Retry];
+
+    /// The verb as written in the annotation.
+    pub const fn name(self) -> &'static str {
+        match self {
+            RolloutVerb::Promote => "promote",
+            RolloutVerb::Abort => "abort",
+            RolloutVerb::Retry => "retry",
+        }
+    }
+}
+
+/// Whether a canary analysis is running. The host then scrapes the members' metrics.
+pub fn is_analysed(resource: &Value) -> bool {
+    resource["status"]["rollout"]["progress"]["phase"] == "Analysing"
+}
+
+/// How the members reach the specified revision.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RolloutPlan {
+    /// `spec.rollout`.
+    pub spec: Option<RolloutSpec>,
+    /// The SLOs of every request class.
+    pub objectives: Vec<Objective>,
+    /// The template digest that identifies the specified revision.
+    pub template: String,
+    pub generation: Option<i64>,
+    command: Option<(RolloutVerb, Timestamp)>,
+    /// The specified revision was rolled back, so the pools are the stable ones.
+    pub is_rolled_back: bool,
+}
+
+impl RolloutPlan {
+    /// The plan for this release, or `None` if neither spec nor status has a rollout. `asked` computes the template digest
+    /// and the objectives.
+    pub fn of(
+        spec: Option<&RolloutSpec>,
+        release: &Release,
+        asked: impl FnOnce() -> (String, Vec<Objective>),
+        meta: &ObjectMeta,
+        status: Option<&Status>,
+    ) -> Option<Self> {
+        let rollout = status.and_then(|status| status.rollout.as_ref());
+        let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
+        if spec.is_none() && progress.is_none() {
+            return None;
+        }
+        let (template, objectives) = asked();
+        let annotations = meta.annotations.as_ref();
+        let command = annotations.and_then(|annotations| annotations.get(ROLLOUT));
+        let mut plan = RolloutPlan {
+            spec: spec.cloned(),
+            objectives,
+            template,
+            generation: meta.generation,
+            command: command.and_then(|command| parse_command(command)),
+            is_rolled_back: false,
+        };
+        let rolled_back = progress.filter(|progress| progress.phase == RolloutPhase::RolledBack);
+        plan.is_rolled_back = rolled_back.is_some_and(|progress| {
+            // Another operator version may build other templates from the same spec.
+            let same_spec = progress.generation == meta.generation
+                && rollout.is_some_and(|rollout| rollout.target == *release);
+            let is_same = progress.template == plan.template || same_spec;
+            is_same
+                && !plan.was_requested(RolloutVerb::Retry, progress)
+                && !planted!(ForgetsRollback)
+        });
+        Some(plan)
+    }
+
+    /// The recorded progress of the specified revision. `None` if its rollout has not begun.
+    pub fn progress<'s>(&self, status: Option<&'s Status>) -> Option<&'s Progress> {
+        let progress = status?.rollout.as_ref()?.progress.as_ref()?;
+        let was_rolled_back = progress.phase == RolloutPhase::RolledBack;
+        (progress.template == self.template && !was_rolled_back).then_some(progress)
+    }
+
+    /// Whether the user gave this command for the current phase. An abort is valid for the whole rollout.
+    pub fn was_requested(&self, verb: RolloutVerb, progress: &Progress) -> bool {
+        let asked = match verb {
+            RolloutVerb::Abort => &progress.begun,
+            RolloutVerb::Promote | RolloutVerb::Retry => &progress.since,
+        };
+        self.command
+            .is_some_and(|(command, at)| command == verb && at >= asked.0)
+    }
+
+    /// The current step. `None` after the last one.
+    pub fn step(&self, progress: &Progress) -> Option<&RolloutStep> {
+        let steps = &self.spec.as_ref()?.steps;
+        steps.get(usize::try_from(progress.step).ok()?)
+    }
+}
+
+fn parse_command(command: &str) -> Option<(RolloutVerb, Timestamp)> {
+    let (name, at) = command.trim().split_once(' ')?;
+    let verb = RolloutVerb::ALL
+        .into_iter()
+        .find(|verb| verb.name() == name)?;
+    Some((verb, at.trim().parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_needs_a_verb_and_a_timestamp() {
+        let at: Timestamp = "2026-12-21T13:00:00Z".parse().unwrap();
+        assert_eq!(
+            parse_command("promote 2026-12-21T13:00:00Z"),
+            Some((RolloutVerb::Promote, at))
+        );
+        for other in ["promote", "promote now", "go 2026-12-21T13:00:00Z", ""] {
+            assert_eq!(parse_command(other), None, "{other}");
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Threshold alerts, which complement the SLO burn-rate alerts.
+
+use super::burn_rate::prom_duration;
+use super::rules::{Alert, Severity, annotations};
+use super::series::{MetricTarget, Series};
+
+const DAY: u32 = 24 * 60 * 60;
+
+/// How far ahead [`When::WillBeBelow`] predicts.
+pub(super) const PREDICTION_SECONDS: u32 = 4 * DAY;
+
+/// The specification of a threshold alert on a member metric.
+#[derive(Clone, Debug)]
+pub struct AlertSpec {
+    /// The alert name. Its runbook is `docs/runbooks/NAME.md`.
+    pub name: &'static str,
+    /// Page or ticket.
+    pub severity: Severity,
+    /// The series to evaluate.
+    pub series: Series,
+    /// The labels to group by. Without any, the sum is evaluated.
+    pub by: &'static [&'static str],
+    /// The firing condition.
+    pub when: When,
+    /// The rule's `for` duration.
+    pub minutes: u32,
+    /// The summary annotation, which may contain `{{ $labels.LABEL }}`.
+    pub summary: String,
+}
+
+/// The condition under which an alert fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// The series is absent.
+    Absent,
+    /// No series is above this value, or none exists.
+    NoneAbove(i64),
+    /// The value is below this threshold.
+    Below(i64),
+    /// The value is above this threshold.
+    Above(i64),
+    /// The trend of the last six hours falls below this threshold within four days.
+    WillBeBelow(i64),
+    /// The value is below a quarter of its two-week maximum.
+    BelowQuarterOfPeak,
+    /// The counter increases.
+    Increases,
+    /// This label has more than one value.
+    MultipleValues(&'static str),
+}
+
+impl AlertSpec {
+    /// The alerts common to all kinds. `members` is the total over all pools.
+    pub(super) fn common(members: i32, has_certificates: bool) -> Vec<Self> {
+        let there = || Series::of("quorate_build_info");
+        let mut alerts = vec![
+            Self {
+                name: "QuorateUnseen",
+                severity: Severity::Page,
+                series: there(),
+                by: &[],
+                when: When::Absent,
+                minutes: 5,
+                summary: "Prometheus scrapes none of its members, so its other alerts cannot fire"
+                    .into(),
+            },
+            Self {
+                name: "QuorateMembersMissing",
+                severity: Severity::Ticket,
+                series: there(),
+                by: &[],
+                when: When::Below(members.into()),
+                minutes: 15,
+                summary: format!("fewer than {members} members are up"),
+            },
+            Self {
+                name: "QuorateUpgradeWaits",
+                severity: Severity::Ticket,
+                series: there(),
+                by: &[],
+                when: When::MultipleValues("version"),
+                minutes: 6 * 60,
+                summary: "members have run different versions for 6 hours. The rollout is stuck or awaits approval"
+                    .into(),
+            },
+        ];
+        if has_certificates {
+            alerts.push(Self {
+                name: "QuorateCertificateEnds",
+                severity: Severity::Ticket,
+                series: Series::of("quorate_certificate_remaining_seconds"),
+                by: &["pod"],
+                when: When::BelowQuarterOfPeak,
+                minutes: 15,
+                summary:
+                    "the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
+                        .into(),
+            });
+        }
+        alerts
+    }
+
+    /// The Prometheus alerting rule.
+    pub(super) fn alert(&self, target: &MetricTarget) -> Alert {
+        let series = self.series.selector(target);
+        let each = |function: &str, of: &str| match self.by {
+            [] => format!("sum({of})"),
+            by => format!("{function} by ({}) ({of})", by.join(", ")),
+        };
+        let expr = match self.when {
+            When::Absent => format!("absent({series})"),
+            When::NoneAbove(max) => format!("absent({series} > {max})"),
+            When::Below(min) => format!("{} < {min}", each("min", &series)),
+            When::Above(max) => format!("{} > {max}", each("max", &series)),
+            When::WillBeBelow(min) => {
+                let then = format!("predict_linear({series}[6h], {PREDICTION_SECONDS})");
+                format!("{} < {min}", each("min", &then))
+            }
+            When::BelowQuarterOfPeak => {
+                let before = format!("max_over_time({series}[{}])", prom_duration(14 * DAY));
+                let (now, before) = (each("min", &series), each("max", &before));
+                format!("{now} < 0.25 * {before}")
+            }
+            When::Increases => format!("{} > 0", each("max", &format!("increase({series}[5m])"))),
+            When::MultipleValues(label) => format!("count(count by ({label}) ({series})) > 1"),
+        };
+        let mut labels = target.labels();
+        labels.extend([self.severity.label()]);
+        let summary = format!("{}: {}", target.display_name(), self.summary);
+        Alert {
+            alert: self.name,
+            expr,
+            lasting: Some(prom_duration(self.minutes * 60)),
+            labels,
+            annotations: annotations(self.name, summary),
+        }
+    }
+}

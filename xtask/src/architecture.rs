@@ -1,0 +1,316 @@
+//! `cargo xtask arrows`: checks the architecture rules of DESIGN section 1. They cover dependencies between crates, what the
+//! simulator and the shipped binaries link, kind names in shared code, and module cycles.
+//!
+//! A crate's layer follows from its folder, so a new kind needs no entry here.
+
+mod cycles;
+mod entry_points;
+mod layer;
+mod links;
+mod names;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use cargo_metadata::{MetadataCommand, Package};
+
+use layer::Layer;
+
+use crate::say::say;
+
+/// A workspace crate and its dependencies, including dev-dependencies.
+#[derive(Clone, Debug)]
+pub struct Crate {
+    /// The package.
+    pub name: String,
+    /// Its folder.
+    pub folder: PathBuf,
+    /// Its architectural layer.
+    pub layer: Layer,
+    /// Workspace crates that it depends on.
+    pub uses: BTreeSet<String>,
+    /// External crates that it depends on.
+    pub external: BTreeSet<String>,
+}
+
+/// Checks the whole workspace and reports every violation.
+pub fn run(root: &Path) -> Result<()> {
+    let crates = crates(root)?;
+    let mut faults = forbidden(&crates);
+    faults.extend(links::check(root, &crates)?);
+    faults.extend(entry_points::check(root, &crates)?);
+    faults.extend(names::check(root, quorate_plan::kinds())?);
+    // Exempt: the modules of a simulated world, and a kind's state and commands, refer to each other by design.
+    let is_layered = |ours: &&Crate| !matches!(ours.layer, Layer::Sim | Layer::Core(_));
+    for ours in crates.iter().filter(is_layered) {
+        let src = ours.folder.join("src");
+        faults.extend(cycles::check(&src, ours.layer.has_strict_module_order())?);
+    }
+    if faults.is_empty() {
+        let arrows: usize = crates.iter().map(|ours| ours.uses.len()).sum();
+        return say(format!(
+            "{} crates, {arrows} dependencies, all allowed by DESIGN section 1",
+            crates.len()
+        ));
+    }
+    for fault in &faults {
+        eprintln!("error: {fault}");
+    }
+    bail!("{} violations of DESIGN section 1", faults.len());
+}
+
+/// Our crates, from their manifests.
+fn crates(root: &Path) -> Result<Vec<Crate>> {
+    let metadata = MetadataCommand::new()
+        .current_dir(root)
+        .no_deps()
+        .exec()
+        .context("cargo metadata failed")?;
+    let mut crates = Vec::new();
+    for package in metadata.packages {
+        let place = place(&package, root)?;
+        let folder = package
+            .manifest_path
+            .parent()
+            .context("a manifest lies in a folder")?;
+        let folder = folder.to_owned().into_std_path_buf();
+        let (own, foreign): (Vec<_>, Vec<_>) = package
+            .dependencies
+            .into_iter()
+            .partition(|dependency| dependency.path.is_some());
+        crates.push(Crate {
+            name: package.name.to_string(),
+            folder,
+            layer: place,
+            uses: own.into_iter().map(|dependency| dependency.name).collect(),
+            external: foreign
+                .into_iter()
+                .map(|dependency| dependency.name)
+                .collect(),
+        });
+    }
+    Ok(crates)
+}
+
+/// The layer of a workspace package.
+fn place(package: &Package, root: &Path) -> Result<Layer> {
+    let folder = package
+        .manifest_path
+        .parent()
+        .and_then(|folder| folder.strip_prefix(root).ok());
+    let folder = folder.with_context(|| format!("{} lies outside the workspace", package.name))?;
+    Layer::of(folder.as_str()).with_context(|| {
+        format!(
+            "{folder}: DESIGN section 1 has no such folder; add it to xtask/src/architecture/layer.rs"
+        )
+    })
+}
+
+/// One message per forbidden dependency.
+fn forbidden(crates: &[Crate]) -> Vec<String> {
+    let mut faults = Vec::new();
+    for ours in crates {
+        for used in crates
+            .iter()
+            // A crate may depend on itself to enable features for its tests.
+            .filter(|used| ours.uses.contains(&used.name) && used.name != ours.name)
+        {
+            if !ours.layer.may_use(&used.layer) {
+                faults.push(format!(
+                    "{} ({}) uses {} ({}): DESIGN section 1 forbids this dependency",
+                    ours.name, ours.layer, used.name, used.layer
+                ));
+            }
+        }
+        let rocks = ours.external.iter().any(|name| name.contains("rocksdb"));
+        if rocks && ours.layer != Layer::Shell("rocks".into()) {
+            faults.push(format!("{} uses rocksdb itself: workloads/common/rocks alone does, behind the state-store trait", ours.name));
+        }
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn workspace(arrows: &[(&str, &[&str])]) -> Vec<Crate> {
+        let ours = |(folder, uses): &(&str, &[&str])| Crate {
+            name: (*folder).to_owned(),
+            folder: folder.into(),
+            layer: Layer::of(folder).unwrap(),
+            uses: uses.iter().map(|name| (*name).to_owned()).collect(),
+            external: uses
+                .iter()
+                .filter(|name| name.contains("rocksdb"))
+                .map(|name| (*name).to_owned())
+                .collect(),
+        };
+        arrows.iter().map(ours).collect()
+    }
+
+    const VALID_WORKSPACE: &[(&str, &[&str])] = &[
+        ("operator/wire", &[]),
+        ("operator/api", &["operator/wire"]),
+        ("operator/plan", &["operator/api", "operator/wire"]),
+        ("operator/model", &[]),
+        (
+            "operator/engine",
+            &["operator/plan", "operator/api", "operator/wire"],
+        ),
+        ("operator/certificates", &["operator/wire"]),
+        (
+            "operator/client",
+            &["operator/wire", "operator/certificates"],
+        ),
+        (
+            "operator/local",
+            &[
+                "operator/engine",
+                "operator/model",
+                "operator/client",
+                "operator/plan",
+            ],
+        ),
+        (
+            "operator/manager",
+            &["operator/engine", "operator/client", "operator/api"],
+        ),
+        ("workloads/common/store", &[]),
+        ("workloads/common/raft", &[]),
+        (
+            "workloads/common/group-core",
+            &["workloads/common/raft", "workloads/common/store"],
+        ),
+        (
+            "workloads/common/rocks",
+            &["workloads/common/store", "rocksdb"],
+        ),
+        (
+            "workloads/common/node",
+            &["operator/wire", "operator/certificates"],
+        ),
+        (
+            "workloads/common/group",
+            &["workloads/common/group-core", "workloads/common/node"],
+        ),
+        ("workloads/kv/core", &["workloads/common/group-core"]),
+        (
+            "workloads/kv/server",
+            &[
+                "workloads/kv/core",
+                "workloads/common/group",
+                "workloads/common/rocks",
+                "operator/wire",
+            ],
+        ),
+        ("workloads/queue/core", &["workloads/common/store"]),
+        ("workloads/queue/server", &["workloads/queue/core"]),
+        ("lab/history", &[]),
+        ("lab/check", &["lab/history"]),
+        (
+            "lab/sim",
+            &[
+                "operator/engine",
+                "operator/model",
+                "operator/plan",
+                "workloads/kv/core",
+                "workloads/common/raft",
+                "lab/history",
+                "lab/check",
+            ],
+        ),
+        (
+            "lab/world",
+            &[
+                "lab/sim",
+                "operator/local",
+                "lab/history",
+                "operator/client",
+            ],
+        ),
+        (
+            "cli",
+            &[
+                "operator/local",
+                "operator/manager",
+                "operator/plan",
+                "workloads/kv/server",
+                "lab/world",
+                "lab/check",
+            ],
+        ),
+        (
+            "xtask",
+            &["operator/plan", "lab/world", "workloads/kv/server"],
+        ),
+    ];
+
+    #[test]
+    fn the_intended_dependencies_are_allowed() {
+        assert_eq!(forbidden(&workspace(VALID_WORKSPACE)), Vec::<String>::new());
+    }
+
+    #[test]
+    fn each_forbidden_dependency_is_found() {
+        let wrong = [
+            ("operator/wire", "operator/api"),
+            ("operator/api", "operator/plan"),
+            ("operator/plan", "operator/engine"),
+            ("operator/plan", "operator/client"),
+            ("operator/engine", "operator/client"),
+            ("operator/plan", "operator/certificates"),
+            ("workloads/common/raft", "operator/certificates"),
+            ("operator/engine", "operator/model"),
+            ("operator/model", "operator/plan"),
+            ("operator/client", "operator/api"),
+            ("operator/manager", "operator/local"),
+            ("operator/manager", "operator/model"),
+            ("operator/local", "lab/world"),
+            ("workloads/common/raft", "workloads/common/group"),
+            ("workloads/common/raft", "workloads/kv/core"),
+            ("workloads/common/group", "workloads/kv/core"),
+            ("workloads/common/node", "operator/client"),
+            ("workloads/kv/core", "workloads/common/node"),
+            ("workloads/kv/core", "workloads/queue/core"),
+            ("workloads/kv/server", "workloads/queue/core"),
+            ("workloads/kv/server", "workloads/queue/server"),
+            ("workloads/kv/server", "operator/api"),
+            ("lab/sim", "operator/local"),
+            ("lab/sim", "operator/client"),
+            ("lab/sim", "workloads/common/group"),
+            ("lab/sim", "workloads/kv/server"),
+            ("lab/check", "lab/sim"),
+            ("lab/world", "workloads/kv/server"),
+            ("cli", "xtask"),
+            ("cli", "rocksdb"),
+            ("operator/api", "xtask"),
+            ("workloads/kv/server", "rocksdb"),
+            ("lab/sim", "librocksdb-sys"),
+        ];
+        for (from, to) in wrong {
+            let mut house = workspace(VALID_WORKSPACE);
+            let ours = house.iter_mut().find(|ours| ours.name == from).unwrap();
+            if to.contains("rocksdb") {
+                ours.external.insert(to.into());
+            } else {
+                ours.uses.insert(to.into());
+            }
+            let faults = forbidden(&house);
+            assert_eq!(faults.len(), 1, "{from} -> {to}: {faults:?}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_folder_is_rejected() {
+        for folder in [
+            "operator/webhook",
+            "workloads/kv/extra",
+            "tools/x",
+            "workloads",
+        ] {
+            assert!(Layer::of(folder).is_none(), "{folder}");
+        }
+    }
+}

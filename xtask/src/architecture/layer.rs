@@ -1,0 +1,180 @@
+//! The architectural layers and their allowed dependencies.
+
+use std::fmt;
+
+use Layer::{
+    Api, Certificates, Check, Cli, Client, Core, Engine, Forecast, History, Lab, Local, Manager,
+    Model, Plan, Planted, Sans, Server, Shell, Sim, Wire, Xtask,
+};
+
+/// A crate's layer, derived from its folder as in DESIGN section 1.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Layer {
+    /// `operator/wire`
+    Wire,
+    /// `operator/certificates`
+    Certificates,
+    /// `operator/api`
+    Api,
+    /// `operator/plan`
+    Plan,
+    /// `operator/model`
+    Model,
+    /// `operator/engine`
+    Engine,
+    /// `operator/forecast`
+    Forecast,
+    /// `operator/client`
+    Client,
+    /// `operator/local`
+    Local,
+    /// `operator/manager`
+    Manager,
+    /// `workloads/common/planted`: whatever the simulator runs may have bugs.
+    Planted,
+    /// `workloads/common/*`, sans-io.
+    Sans(String),
+    /// `workloads/common/*`, with a runtime, sockets or RocksDB.
+    Shell(String),
+    /// `workloads/KIND/core`
+    Core(String),
+    /// `workloads/KIND/server`
+    Server(String),
+    /// `lab/history`
+    History,
+    /// `lab/check`
+    Check,
+    /// `lab/sim`
+    Sim,
+    /// The rest of `lab`.
+    Lab(String),
+    /// `cli`
+    Cli,
+    /// `xtask`
+    Xtask,
+}
+
+/// The sans-io crates of `workloads/common`, which the simulator runs.
+const SANS_IO: [&str; 7] = [
+    "store",
+    "raft",
+    "group-core",
+    "ring",
+    "resp",
+    "kafka",
+    "gossip",
+];
+const SHELLS: [&str; 3] = ["node", "rocks", "group"];
+
+impl Layer {
+    /// The layer of a folder; `None` if the folder is unknown.
+    pub fn of(folder: &str) -> Option<Self> {
+        let place = match folder.split('/').collect::<Vec<_>>()[..] {
+            ["operator", "wire"] => Wire,
+            ["operator", "certificates"] => Certificates,
+            ["operator", "api"] => Api,
+            ["operator", "plan"] => Plan,
+            ["operator", "model"] => Model,
+            ["operator", "engine"] => Engine,
+            ["operator", "forecast"] => Forecast,
+            ["operator", "client"] => Client,
+            ["operator", "local"] => Local,
+            ["operator", "manager"] => Manager,
+            ["workloads", "common", "planted"] => Planted,
+            ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
+            ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
+            ["workloads", "common", _] => return None,
+            ["workloads", kind, "core"] => Core(kind.into()),
+            ["workloads", kind, "server"] => Server(kind.into()),
+            ["lab", "history"] => History,
+            ["lab", "check"] => Check,
+            ["lab", "sim"] => Sim,
+            ["lab", name] => Lab(name.into()),
+            ["cli"] => Cli,
+            ["xtask"] => Xtask,
+            _ => return None,
+        };
+        Some(place)
+    }
+
+    /// Whether this layer may depend on `used`. The permission is transitive.
+    pub fn may_use(&self, used: &Layer) -> bool {
+        match self {
+            Xtask => true,
+            _ if *used == Planted => self.is_simulated(),
+            Planted | Wire | Model | History => false,
+            Api | Certificates => matches!(used, Wire),
+            Client => matches!(used, Wire | Certificates),
+            Plan => matches!(used, Api | Wire),
+            Engine => matches!(used, Plan | Api | Wire),
+            Forecast => matches!(used, Model) || reaches(&Engine, used),
+            Manager => matches!(used, Client) || reaches(&Engine, used),
+            Local => matches!(used, Client) || reaches(&Forecast, used),
+            Sans(_) => matches!(used, Sans(_) | Wire),
+            Shell(_) => matches!(used, Shell(_) | Sans(_) | Wire | Certificates),
+            Core(_) => matches!(used, Sans(_)),
+            // One workload uses another by its protocol only.
+            Server(kind) => {
+                matches!(used, Core(other) if other == kind) || reaches(&Shell(String::new()), used)
+            }
+            Check => matches!(used, History),
+            Sim => matches!(used, Core(_) | Sans(_) | History | Check) || reaches(&Forecast, used),
+            Lab(_) => {
+                matches!(used, Lab(_) | Manager) || reaches(&Sim, used) || reaches(&Local, used)
+            }
+            Cli => {
+                used.is_entry_points_only()
+                    || matches!(used, Lab(_))
+                    || reaches(&Sim, used)
+                    || reaches(&Local, used)
+            }
+        }
+    }
+
+    /// Whether the simulator runs it: then it links neither runtime nor sockets nor RocksDB.
+    pub fn is_simulated(&self) -> bool {
+        matches!(
+            self,
+            Sim | Planted | Wire | Api | Plan | Model | Engine | Forecast | Sans(_) | Core(_)
+        )
+    }
+
+    /// Whether cycles between a parent module and its children are forbidden too, so that each file can be read on its own.
+    pub fn has_strict_module_order(&self) -> bool {
+        matches!(self, Plan | Engine | Local | Manager)
+    }
+
+    /// Whether the `cli` package may use this crate only in `src/bin` and in tests, not in the `quorate` command.
+    pub fn is_entry_points_only(&self) -> bool {
+        matches!(self, Manager | Server(_) | Shell(_))
+    }
+
+    /// Whether this is the package that holds the shipped binaries.
+    pub fn is_shipped(&self) -> bool {
+        matches!(self, Cli)
+    }
+}
+
+fn reaches(from: &Layer, to: &Layer) -> bool {
+    from == to || from.may_use(to)
+}
+
+impl fmt::Display for Layer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Wire | Certificates | Api | Plan | Model | Engine | Forecast | Client | Local
+            | Manager => {
+                write!(f, "operator/{}", format!("{self:?}").to_lowercase())
+            }
+            Planted => f.write_str("workloads/common/planted"),
+            Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
+            Shell(name) => write!(f, "workloads/common/{name}"),
+            Core(kind) => write!(f, "workloads/{kind}/core"),
+            Server(kind) => write!(f, "workloads/{kind}/server"),
+            History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
+            Lab(name) => write!(f, "lab/{name}"),
+            Cli => f.write_str("cli"),
+            Xtask => f.write_str("xtask"),
+        }
+    }
+}

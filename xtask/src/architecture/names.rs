@@ -1,0 +1,172 @@
+//! Checks that shared code names no kind, so that adding a kind needs no special cases.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use quorate_plan::{AnyKind, Names};
+
+/// The folders with shared code, excluding each kind's own subfolders.
+const SHARED: [&str; 5] = [
+    "operator",
+    "workloads/common",
+    "cli/src",
+    "lab",
+    "xtask/src",
+];
+
+/// The files that register the kinds, and may name them.
+const REGISTRIES: [&str; 7] = [
+    "lab/world/src/release/cases.rs",
+    "operator/api/src/lib.rs",
+    "cli/src/demo/mod.rs",
+    "operator/plan/src/registry.rs",
+    "xtask/src/bench/mod.rs",
+    "xtask/src/soak/parts.rs",
+    "xtask/src/soak/told.rs",
+];
+
+/// Items with this attribute are skipped, because tests need a concrete kind.
+const TESTS: &str = "#[cfg(test)]";
+
+/// One message per line of shared code that names a kind.
+pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
+    let mut faults = Vec::new();
+    for kind in kinds {
+        let app = kind.kind_names().app;
+        let (folder, names) = (app.replace('-', "_"), spellings(kind.names(), app));
+        for shared in SHARED {
+            for file in sources(&root.join(shared), &folder)? {
+                if file.ends_with(format!("cli/src/bin/quorate-{app}.rs"))
+                    || REGISTRIES.iter().any(|registry| file.ends_with(registry))
+                {
+                    continue;
+                }
+                let text = std::fs::read_to_string(&file)
+                    .with_context(|| format!("cannot read {}", file.display()))?;
+                let place = file.strip_prefix(root).unwrap_or(&file).display();
+                let found = named(&text, &folder, &kind.names().kind, &names);
+                faults.extend(found.map(|line| format!("{place}:{line} names the kind {app}")));
+            }
+        }
+    }
+    Ok(faults)
+}
+
+/// The spellings of a kind's name in code. A one-word name such as `cache` is also an ordinary word, so it counts only as a
+/// string literal or a module path. For type names see [`has_type_of`].
+fn spellings(names: &Names, app: &str) -> Vec<String> {
+    let snake = app.replace('-', "_");
+    if snake == app {
+        let texts = [&names.kind, &names.singular, &names.plural];
+        let texts = texts.map(|name| format!("\"{name}\""));
+        let paths = [format!("{app}::"), format!("quorate-{app}")];
+        return texts.into_iter().chain(paths).collect();
+    }
+    vec![
+        names.kind.clone(),
+        names.singular.clone(),
+        snake.to_ascii_uppercase(),
+        snake,
+        app.to_owned(),
+    ]
+}
+
+/// The lines that name the kind. Comments, help texts and its module declaration are exempt.
+fn named<'t>(
+    text: &'t str,
+    folder: &'t str,
+    kind: &'t str,
+    names: &'t [String],
+) -> impl Iterator<Item = usize> + use<'t> {
+    let hung = ["mod ", "use "].map(|hung| format!("{hung}{folder}"));
+    let lines = shipped(text);
+    let named = lines.filter(move |(_, line)| {
+        let is_spared = line.trim_start().starts_with("//")
+            || line.contains("examples/")
+            || hung.iter().any(|hung| line.contains(hung.as_str()));
+        let is_named = || names.iter().any(|name| line.contains(name.as_str()));
+        !is_spared && (is_named() || has_type_of(line, kind))
+    });
+    named.map(|(number, _)| number)
+}
+
+/// Whether a line speaks of a type whose name begins with the kind's, as `CacheSpec`.
+fn has_type_of(line: &str, kind: &str) -> bool {
+    line.match_indices(kind).any(|(at, _)| {
+        let before = line[..at].chars().next_back();
+        let after = line[at + kind.len()..].chars().next();
+        !before.is_some_and(char::is_alphanumeric) && after.is_some_and(char::is_uppercase)
+    })
+}
+
+/// The numbered lines of a formatted source, without items marked [`TESTS`]. An item ends at its own indentation.
+fn shipped(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut passed_over = None;
+    (1..).zip(text.lines()).filter(move |(_, line)| {
+        let indentation = line.len() - line.trim_start().len();
+        if line.trim() == TESTS {
+            passed_over = Some(indentation);
+        }
+        let Some(of_item) = passed_over else {
+            return true;
+        };
+        if indentation == of_item && line.ends_with([';', ',', '}']) {
+            passed_over = None;
+        }
+        false
+    })
+}
+
+/// The Rust files below a folder, except tests, vendored sources and the kind's own modules.
+pub(super) fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    let entries =
+        std::fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))?;
+    for entry in entries {
+        let path = entry?.path();
+        let name = path.file_stem().and_then(|name| name.to_str());
+        let name = name.unwrap_or_default();
+        if name == own || ["tests", "testing"].contains(&name) {
+            continue;
+        }
+        if path.is_dir() {
+            found.extend(sources(&path, own)?);
+        } else if path.extension().is_some_and(|end| end == "rs") {
+            found.push(path);
+        }
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(kind: &str, app: &str, text: &str) -> Vec<usize> {
+        let names = Names {
+            kind: kind.to_owned(),
+            api_version: String::new(),
+            plural: format!("{}s", kind.to_ascii_lowercase()),
+            singular: kind.to_ascii_lowercase(),
+            short: Vec::new(),
+        };
+        let names = spellings(&names, app);
+        named(text, &app.replace('-', "_"), kind, &names).collect()
+    }
+
+    #[test]
+    fn kind_names_are_found_in_code_but_not_in_comments() {
+        let text = "mod raft_cluster;\n// as RaftCluster\nlet kind = \"RaftCluster\";\nRAFT_CLUSTERS.get();\n";
+        assert_eq!(found("RaftCluster", "raft-cluster", text), [3, 4]);
+        let text = "let cache = Cache::new(caches::A);\nlet kind = \"Cache\";\ncrate::cache::B;\nCacheSpec\nuse super::cache::C;\n";
+        assert_eq!(found("Cache", "cache", text), [2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn only_tests_are_skipped() {
+        let text = "a\n#[cfg(test)]\nmod tests;\nb\n    #[cfg(test)]\n    fn c(\n        d: D,\n    ) {\n        e;\n    }\n\
+                    f\n#[cfg(test)]\n#[allow(x)]\nmod tests {\n    g\n}\nh\n";
+        let found: Vec<_> = shipped(text).map(|(_, line)| line).collect();
+        assert_eq!(found, ["a", "b", "f", "h"]);
+    }
+}

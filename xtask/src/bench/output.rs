@@ -1,0 +1,28 @@
+//! A report that is printed as it is written.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+
+use crate::say::say;
+
+/// The report so far.
+#[derive(Debug, Default)]
+pub struct Output(String);
+
+impl Output {
+    /// Prints and records a line.
+    pub fn line(&mut self, line: &str) -> Result<()> {
+        self.0 += line;
+        self.0.push('\n');
+        say(line)
+    }
+
+    /// Writes all of it to a file, if one is given.
+    pub fn save(&self, path: Option<&Path>) -> Result<()> {
+        path.map_or(Ok(()), |path| {
+            std::fs::write(path, &self.0)
+                .with_context(|| format!("cannot write {}", path.display()))
+        })
+    }
+}

@@ -1,0 +1,160 @@
+//! Node faults: a node is partitioned, killed and drained. Each fault is injected once, and affects all targets together.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::cluster::{Cluster, cluster as cluster_command, run, wait};
+use crate::drain::drain_with_lagging_members;
+use crate::install::Tier;
+use crate::pods::Member;
+use crate::stages::stage;
+
+/// Injects a fault while the clients are measured.
+pub type Inject<'a> = &'a mut dyn FnMut() -> Result<()>;
+
+/// A workload, with its clients, that goes through the node faults.
+pub trait FaultTarget: Sync {
+    /// kubectl in its namespace.
+    fn cluster(&self) -> &Cluster;
+
+    /// Its pods, by name.
+    fn pods(&self) -> Result<BTreeMap<String, Member>>;
+
+    /// The on-disk identity of each pod, by name. It must survive a restart.
+    fn identities(&self) -> Result<BTreeMap<String, String>>;
+
+    /// The leader's pod, or `None` if all pods are alike.
+    fn leader_pod(&self) -> Result<Option<String>>;
+
+    fn wait_ready(&self) -> Result<()>;
+
+    /// Measures, prints and bounds what the clients see from the fault until recovery. Returns the longest time without writes.
+    fn window(&self, fault: &str, inject: Inject<'_>) -> Result<Duration>;
+
+    /// The member binary, if a disruption budget protects the pods.
+    fn program(&self) -> Option<&'static str>;
+
+    /// Whether the leader's log shows a graceful shutdown.
+    fn stopped_gracefully(&self, log: &str) -> bool;
+
+    /// Injects the faults that are specific to this workload.
+    fn run_own_faults(&self, tier: Tier) -> Result<()>;
+
+    /// Checks the clients' history, and deletes the workload.
+    fn finish(self: Box<Self>) -> Result<()>;
+}
+
+/// The targets of one node fault.
+pub type FaultTargets<'a> = &'a [&'a dyn FaultTarget];
+
+pub fn run_node_faults(targets: FaultTargets<'_>) -> Result<()> {
+    stage("a node is cut off", || partition_node(targets))?;
+    stage("a node is killed", || kill_node(targets).map(drop))?;
+    stage("a node is drained", || drain_with_lagging_members(targets))
+}
+
+/// A network partition: the containers keep running.
+fn partition_node(targets: FaultTargets<'_>) -> Result<()> {
+    let outage = NodeOutage {
+        fault: "a node cut off and healed",
+        inject_command: "cut",
+        shows: "CUT off",
+        repair_command: "heal",
+        keeps_containers: true,
+    };
+    outage.run(targets).map(drop)
+}
+
+/// A power loss: the pods get new containers. Returns the longest time without writes.
+pub fn kill_node(targets: FaultTargets<'_>) -> Result<Duration> {
+    let outage = NodeOutage {
+        fault: "a node killed and restored",
+        inject_command: "kill",
+        shows: "kubelet is DEAD",
+        repair_command: "restore",
+        keeps_containers: false,
+    };
+    outage.run(targets)
+}
+
+/// Injects one fault inside the measurement windows of all targets.
+pub fn in_windows(targets: FaultTargets<'_>, fault: &str, inject: Inject<'_>) -> Result<Duration> {
+    let Some((first, rest)) = targets.split_first() else {
+        return inject().map(|()| Duration::ZERO);
+    };
+    let mut of_rest = Duration::ZERO;
+    let without = first.window(fault, &mut || {
+        of_rest = in_windows(rest, fault, inject)?;
+        Ok(())
+    })?;
+    Ok(without.max(of_rest))
+}
+
+/// The node with the most leaders.
+pub fn leader_node(targets: FaultTargets<'_>) -> Result<String> {
+    let mut votes = BTreeMap::<String, usize>::new();
+    for target in targets {
+        if let Some(pod) = target.leader_pod()? {
+            let pods = target.pods()?;
+            let node = &pods.get(&pod).context("the leader's pod")?.node;
+            *votes.entry(node.clone()).or_default() += 1;
+        }
+    }
+    let most = votes.into_iter().max_by_key(|(_, votes)| *votes);
+    Ok(most.context("all nodes are alike")?.0)
+}
+
+/// A node outage and its repair.
+struct NodeOutage {
+    fault: &'static str,
+    inject_command: &'static str,
+    /// What `cluster status` prints during the fault.
+    shows: &'static str,
+    repair_command: &'static str,
+    keeps_containers: bool,
+}
+
+impl NodeOutage {
+    fn run(&self, targets: FaultTargets<'_>) -> Result<Duration> {
+        let node = leader_node(targets)?;
+        let before: Result<Vec<_>> = targets.iter().map(|target| target.pods()).collect();
+        let before = before?;
+        let cluster = targets.first().context("a tenant")?.cluster();
+        let without = in_windows(targets, self.fault, &mut || {
+            run(cluster_command(&[self.inject_command, &node]))?;
+            let status = run(cluster_command(&["status"]))?;
+            ensure!(status.contains(self.shows), "{status}");
+            cluster.wait_node(&node, "Unknown")?;
+            run(cluster_command(&[self.repair_command, &node]))?;
+            cluster.wait_node(&node, "True")
+        })?;
+        for (target, before) in targets.iter().zip(&before) {
+            target.wait_ready()?;
+            wait("exactly the expected containers were replaced", || {
+                let now = target.pods()?;
+                ensure!(
+                    self.has_expected_containers(&node, before, &now),
+                    "{before:?} {now:?}"
+                );
+                Ok(Some(()))
+            })?;
+        }
+        Ok(without)
+    }
+
+    /// Whether the pods are the same, and containers were replaced only on a killed node.
+    fn has_expected_containers(
+        &self,
+        node: &str,
+        before: &BTreeMap<String, Member>,
+        now: &BTreeMap<String, Member>,
+    ) -> bool {
+        let is_same = |(old, new): (&Member, &Member)| {
+            let runs_on = self.keeps_containers || new.node != node;
+            new.uid == old.uid && (new.container == old.container) == runs_on
+        };
+        before.keys().eq(now.keys()) && before.values().zip(now.values()).all(is_same)
+    }
+}
