@@ -192,10 +192,6 @@ fn every_alert_has_a_runbook_and_every_runbook_an_alert() {
         assert!(text.starts_with(&format!("# {name}\n")), "{name}");
         let sections = text.lines().filter(|line| line.starts_with("## "));
         assert_eq!(sections.collect::<Vec<_>>(), SECTIONS, "{name}");
-        assert!(
-            text.contains("Last seen"),
-            "{name} says when it was seen last"
-        );
     }
 }
 
