@@ -4,6 +4,7 @@
 mod charts;
 mod page;
 pub mod slo;
+mod supported;
 mod surface;
 
 use std::collections::BTreeMap;
@@ -41,12 +42,20 @@ impl Gen {
         let mut wanted = generated(root)?;
         let surface = surface::text(&crate::workspace()?, &wanted, MARK)?;
         wanted.insert(surface::FILE.into(), surface);
+        wanted.extend(supported::pages(root)?);
         self.apply(root, &wanted)
     }
 
     /// Makes the generated files on disk equal `wanted`, or checks that they do.
     fn apply(&self, root: &Path, wanted: &Files) -> Result<()> {
-        let changes = changes(wanted, &existing(root)?);
+        let mut found = existing(root)?;
+        // A page with a generated region has no mark in its first lines.
+        for path in wanted.keys() {
+            if let Ok(text) = fs::read_to_string(root.join(path)) {
+                found.insert(path.clone(), text);
+            }
+        }
+        let changes = changes(wanted, &found);
         if self.check {
             for (path, diff) in &changes {
                 eprintln!("{}:\n{diff}", path.display());

@@ -20,7 +20,7 @@ mod topic_configs;
 
 pub use broker::{
     BadRequest, Broker, ConsumerPosition, Flushes, GroupOverview, IsrStats, PageEnd, PartitionId,
-    ProduceOutcome, RecordPage,
+    ProduceOutcome, RecordPage, supported_apis,
 };
 pub use clients::{ClientId, Frame};
 pub use log::{CleanJob, Flush, Scrub};

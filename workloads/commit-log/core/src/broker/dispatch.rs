@@ -53,6 +53,7 @@ pub fn dedup_by_key<T, K: Ord>(mut requested: Vec<T>, name: impl Fn(&T) -> K) ->
 
 struct ApiHandler {
     api: i16,
+    type_name: fn() -> &'static str,
     versions: RangeInclusive<i16>,
     serve: fn(&mut Broker, &mut Reader, &RequestContext, Millis) -> Result<(), DecodeError>,
 }
@@ -60,6 +61,7 @@ struct ApiHandler {
 const fn api_handler<R: Serve>() -> ApiHandler {
     ApiHandler {
         api: R::KEY,
+        type_name: std::any::type_name::<R>,
         versions: R::VERSIONS,
         serve: serve::<R>,
     }
@@ -95,6 +97,16 @@ static HANDLERS: [ApiHandler; 28] = [
     api_handler::<DescribeClusterRequest>(),
     api_handler::<DescribeLogDirsRequest>(),
 ];
+
+/// The key, name and accepted versions of each supported API. `cargo xtask gen` lists them in the docs.
+pub fn supported_apis() -> impl Iterator<Item = (i16, &'static str, RangeInclusive<i16>)> {
+    HANDLERS.iter().map(|handler| {
+        let path = (handler.type_name)();
+        let request = path.rsplit_once("::").map_or(path, |(_, name)| name);
+        let name = request.trim_end_matches("Request");
+        (handler.api, name, handler.versions.clone())
+    })
+}
 
 fn serve<R: Serve>(
     broker: &mut Broker,

@@ -50,7 +50,7 @@ use crate::partition::{Partition, ResponseSlot};
 use crate::settings::Settings;
 
 pub use browse::{ConsumerPosition, GroupOverview, PageEnd, RecordPage};
-pub use dispatch::BadRequest;
+pub use dispatch::{BadRequest, supported_apis};
 pub use produce::ProduceOutcome;
 pub use stats::IsrStats;
 
