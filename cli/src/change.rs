@@ -9,8 +9,8 @@ use quorate_local::{
 use serde_json::Value;
 
 use crate::args::{ApplyArgs, DeleteArgs, DryRun, ScaleArgs};
-use crate::get::named_target;
 use crate::manifest::{self, label};
+use crate::selection::named_target;
 use crate::selection::queries;
 
 /// How long a deletion may take before a notice is printed.

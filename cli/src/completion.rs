@@ -1,10 +1,9 @@
 //! `quorate completion`: shell completion scripts.
 
-use clap::{Args, CommandFactory};
+use clap::Args;
 use clap_complete::{Shell, generate};
 
-use crate::args::Quorate;
-use crate::get::print;
+use crate::output::print;
 
 #[derive(Debug, Args)]
 pub(crate) struct CompletionArgs {
@@ -12,9 +11,8 @@ pub(crate) struct CompletionArgs {
     shell: Shell,
 }
 
-pub(crate) fn completion(args: &CompletionArgs) -> anyhow::Result<()> {
+pub(crate) fn completion(args: &CompletionArgs, all: &clap::Command) -> anyhow::Result<()> {
     // The generator includes hidden subcommands, and its bash script takes the `__` of `__launch` for a separator.
-    let all = Quorate::command();
     let visible = all
         .get_subcommands()
         .filter(|command| !command.is_hide_set());

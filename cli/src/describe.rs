@@ -4,7 +4,8 @@ use quorate_local::{Control, resource_types};
 use serde_json::{Value, json};
 
 use crate::args::ObjectArgs;
-use crate::get::{lines, named_target, print, rows, yaml};
+use crate::output::{lines, print, rows, yaml};
+use crate::selection::named_target;
 
 pub(crate) async fn describe(control: &Control, args: ObjectArgs) -> anyhow::Result<()> {
     let (resource, name) = named_target(&args.kind, args.name.as_deref())?;

@@ -4,7 +4,7 @@ use anyhow::Context;
 use quorate_local::{ResourceType, resource_types};
 
 use crate::args::ExampleArgs;
-use crate::get::{lines, print};
+use crate::output::{lines, print};
 
 const EXAMPLES: [&str; 4] = [
     include_str!("../../examples/raft-cluster.yaml"),

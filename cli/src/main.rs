@@ -17,9 +17,11 @@ mod label_selector;
 mod live;
 mod manifest;
 mod observe;
+mod output;
 mod plan;
 mod rollout;
 mod selection;
+mod serialize;
 mod table;
 mod tally;
 mod template;
@@ -32,7 +34,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use quorate_local::{Control, StateDir, default_state_dir, exec_member};
 
 use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
@@ -89,7 +91,7 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
             Command::Chaos(args) => chaos::chaos(&control(&state)?, args).await,
             Command::Demo(args) => demo::demo(args).await,
             Command::Version(args) => version::version(|| optional_control(&state), &args).await,
-            Command::Completion(args) => completion::completion(&args),
+            Command::Completion(args) => completion::completion(&args, &Quorate::command()),
             Command::Launch { .. } => Ok(()),
         }
     })

@@ -10,7 +10,7 @@ use quorate_local::{Control, ROLLOUT, ResourceType, RolloutVerb};
 use serde_json::Value;
 
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
-use crate::get::named_target;
+use crate::selection::named_target;
 
 /// Longer than one reconcile takes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,10 +1,11 @@
 //! The objects that a command line selects: `KIND[,KIND] [NAME...]` or `KIND/NAME...`, and a label selector.
 
-use anyhow::{Result, ensure};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
 use quorate_local::{Control, ControlError, ResourceType, resource_types};
 use serde_json::Value;
 
-use crate::get::target;
 use crate::label_selector::LabelSelector;
 
 /// The built-in kinds that `all` includes, as on Kubernetes.
@@ -125,4 +126,71 @@ pub(crate) fn kind_named(name: &str) -> Option<&'static ResourceType> {
     };
     let found = resource_types().named(kind)?;
     (found.api_version.split_once('/')?.0 == group).then_some(found)
+}
+
+/// How often `get --watch` and `wait` repeat their queries.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// `KIND NAME` or `KIND/NAME`.
+pub(crate) fn target<'a>(
+    kind: &'a str,
+    name: Option<&'a str>,
+) -> anyhow::Result<(&'static ResourceType, Option<&'a str>)> {
+    let (kind, name) = match (kind.split_once('/'), name) {
+        (Some((kind, name)), None) => (kind, Some(name)),
+        (Some(_), Some(_)) => bail!("write KIND NAME or KIND/NAME, not both"),
+        (None, name) => (kind, name),
+    };
+    if name.is_some_and(|name| name.contains('/')) {
+        bail!("a name cannot contain `/`: write KIND/NAME, and set the namespace with -n");
+    }
+    ensure!(
+        name != Some(""),
+        "the name is empty; write KIND NAME or KIND/NAME"
+    );
+    let known = || {
+        resource_types()
+            .iter()
+            .map(|resource| resource.plural.as_str())
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    let resource = kind_named(kind)
+        .with_context(|| format!("there is no kind `{kind}` here; choose one of {}", known()))?;
+    Ok((resource, name))
+}
+
+/// Like [`target`], but the name is required.
+pub(crate) fn named_target<'a>(
+    kind: &'a str,
+    name: Option<&'a str>,
+) -> anyhow::Result<(&'static ResourceType, &'a str)> {
+    let (resource, name) = target(kind, name)?;
+    Ok((
+        resource,
+        name.with_context(|| format!("specify a name: {} NAME", resource.singular))?,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_object_is_named_in_either_way() {
+        assert_eq!(named_target("po/a", None).unwrap().1, "a");
+        assert_eq!(named_target("pods", Some("a")).unwrap().0.kind, "Pod");
+        assert!(named_target("po/a", Some("b")).is_err());
+        assert!(
+            named_target("pods", None)
+                .unwrap_err()
+                .to_string()
+                .contains("pod NAME")
+        );
+        let unknown = named_target("nodes", Some("a")).err().unwrap().to_string();
+        assert!(
+            unknown.contains("nodes") && unknown.contains("pods"),
+            "{unknown}"
+        );
+    }
 }

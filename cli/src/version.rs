@@ -5,7 +5,7 @@ use clap::{Args, ValueEnum};
 use quorate_local::{Control, ControlError};
 use serde_json::{Value, json};
 
-use crate::get::{print, yaml};
+use crate::output::{print, yaml};
 
 const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 

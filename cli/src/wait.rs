@@ -9,13 +9,12 @@ use jiff::SignedDuration;
 use quorate_local::{Control, resource_types};
 use serde_json::Value;
 
-use crate::get::print;
 use crate::jsonpath::{JsonPath, plain};
 use crate::label_selector::LabelSelector;
 use crate::manifest;
-use crate::selection::{Query, qualified_name, queries};
+use crate::output::print;
+use crate::selection::{POLL_INTERVAL, Query, qualified_name, queries};
 use crate::template::split_braces;
-use crate::watch::POLL_INTERVAL;
 
 /// What a negative timeout means to kubectl.
 const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);

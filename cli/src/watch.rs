@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write, stdout};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_local::Control;
 use serde_json::Value;
 
 use crate::args::{Format, GetArgs, Output};
-use crate::get::{remove_managed_fields, rows, serialize};
-use crate::selection::Query;
+use crate::output::{remove_managed_fields, rows};
+use crate::selection::{POLL_INTERVAL, Query};
+use crate::serialize::serialize;
 use crate::table::Widths;
-
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Prints the objects, then each one again when it is created, changed or deleted.
 pub(crate) async fn watch(control: &Control, query: &Query<'_>, args: &GetArgs) -> Result<()> {

@@ -15,9 +15,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use crate::args::{ChaosArgs, ChaosCommand};
-use crate::get::{lines, print};
 use crate::manifest;
 use crate::observe;
+use crate::output::{lines, print};
 use crate::tally::{shorten, summary};
 use crate::up::is_ready;
 

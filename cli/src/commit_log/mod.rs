@@ -15,7 +15,7 @@ use anyhow::{Context, Result, bail, ensure};
 use quorate_local::{Control, resource_types};
 use serde_json::Value;
 
-use crate::get::{lines, print};
+use crate::output::{lines, print};
 use client::Client;
 use show::TailOptions;
 use tls::TlsConfig;

@@ -10,7 +10,7 @@ use quorate_local::resource_types;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::DemoArgs;
-use crate::get::{lines, print};
+use crate::output::{lines, print};
 use crate::up::images;
 
 use cache::KIND as CACHES;

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::unpaused;
 use crate::args::ObjectArgs;
-use crate::get::print;
+use crate::output::print;
 
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 

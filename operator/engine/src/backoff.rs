@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_plan::{AnyDesired, AnyStatus, Decision, Observed};
 
-use crate::expectations::without_volatile;
+use crate::volatile::without_volatile;
 
 /// The longest time between two full reconciles of an unchanged resource.
 pub(crate) const RESYNC_INTERVAL: Duration = Duration::from_mins(5);

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::Snapshot;
 use crate::backoff::{Backoff, RESYNC_INTERVAL, Schedule};
+use crate::volatile::without_volatile;
 
 /// The minimum interval between status writes that change only volatile fields.
 const STATUS_INTERVAL: Duration = Duration::from_secs(30);
@@ -247,22 +248,6 @@ impl Expectations {
     /// Remembers the emitted events that still hold: refusals, and actions that have not succeeded yet.
     pub(crate) fn set_ongoing_events(&mut self, events: Vec<Event>) {
         self.emitted = events;
-    }
-}
-
-/// A status without its volatile fields.
-pub(crate) fn without_volatile(status: &Value, volatile: &[&str]) -> Value {
-    match status {
-        Value::Object(fields) => fields
-            .iter()
-            .filter(|(name, _)| !volatile.contains(&name.as_str()))
-            .map(|(name, value)| (name.clone(), without_volatile(value, volatile)))
-            .collect(),
-        Value::Array(items) => items
-            .iter()
-            .map(|item| without_volatile(item, volatile))
-            .collect(),
-        other => other.clone(),
     }
 }
 

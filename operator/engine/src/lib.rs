@@ -6,6 +6,7 @@ mod backoff;
 mod expectations;
 mod host;
 mod reconcile;
+mod volatile;
 
 pub use expectations::Expectations;
 pub use host::*;

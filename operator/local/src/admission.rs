@@ -8,8 +8,8 @@ use quorate_plan::{AnyDesired, Stage};
 use serde_json::{Value, json};
 
 use crate::difference::Difference;
+use crate::env::env;
 use crate::fields::audit;
-use crate::host::env;
 use crate::limits::check;
 use crate::node::Node;
 use crate::ownership::{merge_patch, merged};

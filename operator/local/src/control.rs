@@ -19,7 +19,7 @@ use tokio::net::UnixStream;
 use crate::admission::Applied;
 use crate::api::{MERGE, VERSION_PATH};
 use crate::difference::Difference;
-use crate::node::CLUSTER_DOMAIN;
+use crate::env::CLUSTER_DOMAIN;
 use crate::resources::{ResourceType, resource_types};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, StoreError};

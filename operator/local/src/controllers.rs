@@ -10,7 +10,8 @@ use quorate_model::{Change, FeatureGates};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::node::{CLUSTER_DOMAIN, Node, is_owned_by};
+use crate::env::CLUSTER_DOMAIN;
+use crate::node::{Node, is_owned_by};
 use crate::process_spec::address;
 use crate::state_dir::{Durability, replace_file};
 use crate::store::{ObjectKey, StoreError};

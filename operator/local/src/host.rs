@@ -17,9 +17,10 @@ use quorate_wire::{CertificateFault, MemberRequest};
 use serde_json::{Value, json};
 
 use crate::controllers::{named, orphan_set};
+use crate::env::{CLUSTER_DOMAIN, env};
 use crate::events::emit;
 use crate::fields::audit;
-use crate::node::{CLUSTER_DOMAIN, Node, is_owned_by};
+use crate::node::{Node, is_owned_by};
 use crate::store::{ObjectKey, StoreError};
 
 /// The host of one resource.
@@ -33,17 +34,6 @@ pub(crate) struct LocalHost {
     certificates: Option<String>,
     /// The admin client, and the certificate that it was built with.
     client: Option<(Option<ClientCertificate>, Client)>,
-}
-
-/// The environment that object builders need.
-pub(crate) fn env() -> Env {
-    Env {
-        cluster_domain: CLUSTER_DOMAIN.to_owned(),
-        // There is no registry. The image name includes the version, so a new `quorate` rolls its members as a new operator does.
-        default_image: concat!("quorate:", env!("CARGO_PKG_VERSION")).to_owned(),
-        operator_namespace: None,
-        platform: quorate_plan::Platform::Local,
-    }
 }
 
 impl LocalHost {

@@ -12,6 +12,7 @@ mod control;
 mod controllers;
 mod difference;
 mod dry_run;
+mod env;
 mod events;
 mod fields;
 mod folder_identity;

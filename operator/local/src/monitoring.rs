@@ -8,7 +8,7 @@ use quorate_client::Prometheus;
 use quorate_plan::slo::{BUDGETS, Slo};
 use serde_json::{Value, json};
 
-use crate::host::env;
+use crate::env::env;
 use crate::node::Node;
 
 /// How often error budgets are polled.

@@ -19,9 +19,6 @@ use crate::resources::{ResourceType, ResourceTypes};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, Store};
 
-/// The DNS domain of the names in the hosts file.
-pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
-
 /// Whether `up` is running or shutting down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunMode {

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use crate::admission::desired_object;
 use crate::difference::Difference;
-use crate::host::{LocalHost, env};
+use crate::env::env;
+use crate::host::LocalHost;
 use crate::node::{Node, is_owned_by};
 use crate::resources::{ResourceTypes, resource_types};
 use crate::store::{ObjectKey, StoreError};

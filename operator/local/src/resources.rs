@@ -6,7 +6,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::JSONSche
 use quorate_plan::{AnyKind, Registry, Rejected, kinds};
 use serde_json::Value;
 
-use crate::host::env;
+use crate::env::env;
 
 /// A resource type.
 pub struct ResourceType {

@@ -338,6 +338,18 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "clusters",
+        about: "claim adoption, port forwarding, placement, restarts behind a Service, API server stalls and the operator's cost",
+        steps: &[
+            BINARIES,
+            VARIANTS,
+            Cargo(
+                KUBERNETES,
+                &["--ignored", "--nocapture", "--test-threads=1", "clusters_"],
+            ),
+        ],
+    },
+    Part {
         name: "platform",
         about: "older charts upgraded, pods failed by Chaos Mesh, a budget that burns",
         steps: &[

@@ -1,5 +1,7 @@
 //! [`View`]: the desired and the observed state of one pool.
 
+pub(super) mod spread;
+
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::time::Duration;
@@ -14,7 +16,6 @@ use super::build;
 use super::observed_members::{Member, ObservedMembers, is_ready, requested};
 use super::rollout_plan::RolloutPlan;
 use super::spec::Pool;
-use super::spread;
 use super::step::Reason;
 use crate::planted::planted;
 use crate::{

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use quorate_api::Spread;
 
-use super::step::{Reason, ReasonMessage};
-use super::view::View;
+use super::View;
 use crate::Platform;
 use crate::common::pods::has_anti_affinity;
+use crate::pool::step::{Reason, ReasonMessage};
 
 /// Whether the template must still go without the required anti-affinity. Once the StatefulSet or a pod has it, it stays.
 pub(super) fn defers_anti_affinity(view: &View<'_>) -> bool {
@@ -36,7 +36,7 @@ pub(super) fn defers_anti_affinity(view: &View<'_>) -> bool {
 }
 
 /// Reports the first node that runs several members.
-pub(super) fn violation(view: &View<'_>) -> Option<ReasonMessage> {
+pub(in crate::pool) fn violation(view: &View<'_>) -> Option<ReasonMessage> {
     if !is_required(view) {
         return None;
     }

@@ -1,0 +1,110 @@
+//! Output that several commands share: tables, YAML and standard output.
+
+use std::io::Write;
+
+use anyhow::Context;
+use jiff::Timestamp;
+use quorate_local::ResourceType;
+use serde_json::Value;
+
+use crate::jsonpath;
+use crate::table::{age, align};
+
+/// Removes `managedFields`, as kubectl does.
+pub(crate) fn remove_managed_fields(object: &mut Value) {
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.remove("managedFields");
+    }
+}
+
+/// A table of objects, with its header.
+pub(crate) fn rows(
+    resource: &ResourceType,
+    items: &[Value],
+    wide: bool,
+    namespaces: bool,
+) -> Vec<Vec<String>> {
+    let now = Timestamp::now();
+    let columns: Vec<_> = resource
+        .columns
+        .iter()
+        .filter(|column| wide || !column.wide)
+        .collect();
+    let head = namespaces
+        .then(|| "NAMESPACE".to_owned())
+        .into_iter()
+        .chain(["NAME".to_owned()]);
+    let mut table = vec![
+        head.chain(columns.iter().map(|column| column.name.to_uppercase()))
+            .collect::<Vec<_>>(),
+    ];
+    for item in items {
+        let text = |field: &str| {
+            item["metadata"][field]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned()
+        };
+        let fixed = namespaces
+            .then(|| text("namespace"))
+            .into_iter()
+            .chain([text("name")]);
+        let shown = columns.iter().map(|column| {
+            let value = jsonpath::text(item, &column.path);
+            let ending =
+                column.name == "Status" && !item["metadata"]["deletionTimestamp"].is_null();
+            match (ending, column.age) {
+                (true, _) => "Terminating".to_owned(),
+                (_, true) => age(&value, now),
+                _ => value,
+            }
+        });
+        table.push(fixed.chain(shown).collect());
+    }
+    table
+}
+
+/// A table as text.
+pub(crate) fn lines(rows: &[Vec<String>]) -> String {
+    align(rows).into_iter().map(|line| line + "\n").collect()
+}
+
+pub(crate) fn yaml(value: &Value) -> anyhow::Result<String> {
+    let text = serde_saphyr::to_string(value)
+        .map_err(|error| anyhow::anyhow!("cannot write YAML: {error}"))?;
+    Ok(if text.ends_with('\n') {
+        text
+    } else {
+        text + "\n"
+    })
+}
+
+/// Writes to standard output. A closed pipe (`| head`) is not an error.
+pub(crate) fn print(text: &str) -> anyhow::Result<()> {
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
+        other => other.context("cannot write to standard output"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_local::resource_types;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn wide_tables_have_more_columns() {
+        let pod = json!({
+            "metadata": { "name": "a-0", "annotations": { "quorate.dev/pid": "42" } },
+            "status": { "reason": "Running", "podIP": "127.1.2.3", "containerStatuses": [{ "ready": true, "restartCount": 3 }] },
+        });
+        let pods = resource_types().named("pods").unwrap();
+        let narrow = rows(pods, std::slice::from_ref(&pod), false, false);
+        assert_eq!(narrow[1][..4], ["a-0", "true", "Running", "3"]);
+        let wide = rows(pods, &[pod], true, false);
+        assert!(wide[1].contains(&"127.1.2.3".to_owned()) && wide[1].contains(&"42".to_owned()));
+        assert!(wide[0].len() > narrow[0].len());
+    }
+}
