@@ -33,7 +33,7 @@ pub enum NetworkError {
     State(#[from] StateDirError),
     /// Every subnet is claimed.
     #[error(
-        "all {COUNT} loopback subnets are claimed in {CLAIMS}; remove the claims of folders that you no longer need"
+        "all {SUBNET_COUNT} loopback subnets are claimed in {CLAIMS_DIR}; remove the claims of folders that you no longer need"
     )]
     NoSubnet,
     /// Every address of the subnet is in use.

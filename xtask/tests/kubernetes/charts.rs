@@ -194,7 +194,7 @@ fn without_empty(value: Value) -> Value {
                 .map(|(name, field)| (name, without_empty(field)));
             fields.filter(|(_, field)| !is_empty(field)).collect()
         }
-        Value::Array(items) => items.into_iter().map(meant).collect(),
+        Value::Array(items) => items.into_iter().map(without_empty).collect(),
         _ => value,
     }
 }

@@ -43,7 +43,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let mut claims = Vec::new();
     for (mode, words) in SHARING_MODES {
         scene.say(format!("{mode}: {words}"));
-        let descriptor = [json!({ way: "everybody" })];
+        let descriptor = [json!({ mode: "everybody" })];
         let (mut sums, mut last) = ([0; 3], Instant::now());
         while last.elapsed() < QUIET {
             let [one, two, three] = [0, 1, 2].map(|at| allowed(&members[at], &descriptor, AT_ONCE));

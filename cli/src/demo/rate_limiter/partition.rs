@@ -29,7 +29,7 @@ pub(super) fn resource() -> Value {
 }
 
 fn users(policy: &str) -> Vec<Value> {
-    let users = (0..USERS).map(|user| json!({ answer: format!("u{user}") }));
+    let users = (0..USERS).map(|user| json!({ policy: format!("u{user}") }));
     users.collect()
 }
 
