@@ -48,16 +48,16 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          An in-memory cache that speaks Redis' protocol and never takes more memory than
-          it is given.
+          An in-memory cache that speaks the Redis protocol and stays within its memory
+          limit.
         properties:
           spec:
             description: An in-memory cache that speaks Redis' protocol.
             properties:
               auth:
                 description: >-
-                  A password that clients must give (`AUTH`). Without one anybody who reaches a
-                  member may use it.
+                  The password that clients must send with `AUTH`. Without it, any client that
+                  can reach a member has full access.
                 nullable: true
                 properties:
                   secretName:
@@ -75,7 +75,7 @@ spec:
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               eviction:
                 default: S3Fifo
-                description: Which keys go when room is needed.
+                description: The eviction policy.
                 enum:
                 - S3Fifo
                 - Lru
@@ -85,25 +85,25 @@ spec:
                 type: string
               hotKeyRequests:
                 default: 1000
-                description: |-
-                  From how many requests a second on a key counts as a hot one, in the metric `quorate_cache_hot_keys`. Members take a change
-                  over while they run.
+                description: >-
+                  Requests per second from which a key counts as hot in the metric
+                  `quorate_cache_hot_keys`. A change needs no restart.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: "hotKeyRequests must be at least 1: so many requests a second for one key"
+                - message: "hotKeyRequests must be at least 1: it is the requests per second that make a key hot"
                   rule: self >= 1
               image:
                 description: >-
-                  The image of the members; the operator's own when absent. Name one to decide
-                  yourself when to upgrade.
+                  Container image of the members. Defaults to the operator's image. Set it to
+                  control when members are upgraded.
                 maxLength: 512
                 nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: >-
-                    image must be an image reference without spaces, as
-                    registry.example.com/quorate:1.2.3; leave it out for the operator's own
+                    image must be an image reference without spaces, such as
+                    registry.example.com/quorate:1.2.3; omit it to use the operator's image
                   rule: self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')
               limits:
                 default:
@@ -112,11 +112,13 @@ spec:
                   maxOutputBytes: 67108864
                   maxRequestBytes: 16777216
                   maxValueBytes: 8388608
-                description: What a member takes on at most.
+                description: Per-member limits.
                 properties:
                   maxClients:
                     default: 10000
-                    description: The open client connections; those beyond are told so, and closed.
+                    description: >-
+                      Maximum number of client connections. Further clients get an error and are
+                      disconnected.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -133,8 +135,8 @@ spec:
                   maxOutputBytes:
                     default: 67108864
                     description: >-
-                      What may wait to be taken by a client, in bytes; beyond it the connection is
-                      closed.
+                      Maximum size of a client's output buffer, in bytes. A client that exceeds it is
+                      disconnected.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -145,8 +147,8 @@ spec:
                   maxRequestBytes:
                     default: 16777216
                     description: >-
-                      What a client may have sent of a command that is not complete, in bytes; beyond
-                      it the connection is closed.
+                      Maximum size of an incomplete command, in bytes. A client that exceeds it is
+                      disconnected.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -169,40 +171,40 @@ spec:
                 default:
                   filter: info
                   format: Human
-                description: What the members log.
+                description: Log format and filter.
                 properties:
                   filter:
                     default: info
-                    description: "What is logged, in the words of tracing's EnvFilter: a level, and levels by module."
+                    description: "A filter in the syntax of tracing's EnvFilter: a default level and levels per module."
                     maxLength: 256
                     type: string
                   format:
                     default: Human
-                    description: Lines for people, or for machines.
+                    description: "`Human` or `Json`."
                     enum:
                     - Human
                     - Json
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: "logging.filter must be levels by module, as info,quorate_group=debug: off, error, warn, info, debug or trace, each after MODULE= or alone, with commas and no spaces"
+                - message: "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, alone or after MODULE=, separated by commas without spaces"
                   rule: >-
                     self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')
               memory:
                 default: 256Mi
                 description: |-
-                  What each member may take, with every overhead: beyond it keys go, by `eviction`. Its pod asks its node for an eighth
-                  and 64Mi more, for the program itself.
+                  Memory limit of each member, including all overhead. At the limit, keys are evicted according to `eviction`. The pod
+                  requests an eighth more, plus 64Mi, for the process itself.
                 maxLength: 24
                 type: string
                 x-kubernetes-validations:
                 - message: "memory must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 1Gi, not 1gb or 1GB"
                   rule: isQuantity(self)
-                - message: "memory must be a quantity of at least 32Mi, as 1Gi or 512Mi (512m is half a byte): tables and connections use part of it"
+                - message: "memory must be a quantity of at least 32Mi, such as 1Gi or 512Mi (512m is half a byte): tables and connections use part of it"
                   rule: "!isQuantity(self) || quantity(self).compareTo(quantity('32Mi')) >= 0"
               mode:
                 default: Standalone
-                description: How its members work together.
+                description: Whether members run independently or as a Redis Cluster.
                 enum:
                 - Standalone
                 - Cluster
@@ -210,7 +212,7 @@ spec:
               monitoring:
                 default:
                   scrapeAnnotations: true
-                description: How the cache is watched.
+                description: Prometheus scrape settings.
                 properties:
                   scrapeAnnotations:
                     default: true
@@ -221,12 +223,12 @@ spec:
                 type: object
               paused:
                 default: false
-                description: While true the operator changes nothing, and goes on reporting.
+                description: If true, the operator makes no changes but still updates the status.
                 type: boolean
               podOverrides:
                 description: |-
-                  A partial PodTemplateSpec, merged last, for what `pods` does not reach. The member's container is `member`.
-                  What carries identity, addresses or the security profile is refused, in the condition Degraded.
+                  A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+                  identity, addresses or the security profile are rejected and reported in the Degraded condition.
                 nullable: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -234,7 +236,7 @@ spec:
                 default:
                   spread: Preferred
                   terminationGracePeriodSeconds: 30
-                description: Where and how the members' pods run.
+                description: Pod scheduling and lifecycle settings.
                 properties:
                   imagePullSecrets:
                     description: Secrets with which to pull the image.
@@ -246,7 +248,7 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Labels that a node must have.
+                    description: Node labels that a node must have to run the pods.
                     maxProperties: 64
                     type: object
                   priorityClassName:
@@ -257,9 +259,9 @@ spec:
                   spread:
                     default: Preferred
                     description: |-
-                      Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-                      leaves a pod pending rather than let one node take two members down. Members that already share a node keep
-                      running, and the resource reports `SpreadViolated`. Zones are always preferred.
+                      Pod anti-affinity across nodes. `Preferred` lets members share a node when there are too few; `Required` leaves a pod
+                      pending instead. Members that already share a node keep running, and the resource reports `SpreadViolated`. Spreading
+                      across zones is always preferred, never required.
                     enum:
                     - Preferred
                     - Required
@@ -267,16 +269,16 @@ spec:
                   terminationGracePeriodSeconds:
                     default: 30
                     description: |-
-                      How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
-                      which the member keeps serving while its Service endpoint is withdrawn.
+                      Time for a member to transfer leadership and exit, in seconds. On Kubernetes the pod gets 3 s more, in which the member
+                      keeps serving while its Service endpoint is withdrawn.
                     format: int64
                     maximum: 3600.0
                     minimum: 1.0
                     type: integer
                   tolerations:
-                    description: Taints that the pods bear.
+                    description: Tolerations of the pods.
                     items:
-                      description: A taint that the pods bear.
+                      description: A pod toleration.
                       properties:
                         effect:
                           description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`; every effect when absent."
@@ -299,7 +301,7 @@ spec:
                           nullable: true
                           type: string
                         tolerationSeconds:
-                          description: How long a `NoExecute` taint is borne, in seconds; forever when absent.
+                          description: How long a `NoExecute` taint is tolerated, in seconds; forever when absent.
                           format: int64
                           nullable: true
                           type: integer
@@ -320,22 +322,22 @@ spec:
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
               replicas:
                 default: 1
-                description: |-
-                  How many members hold the keys of a shard beside its primary, in mode `Cluster`: one of them takes over when that is
-                  gone.
+                description: >-
+                  Number of replicas per shard, in addition to the primary, in mode `Cluster`.
+                  One is promoted when the primary fails.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: "replicas must be 0 to 5: each holds all keys of its shard once more"
+                - message: "replicas must be 0 to 5: each holds a full copy of its shard"
                   rule: self >= 0 && self <= 5
               replication:
                 default:
                   acknowledge: Primary
-                description: When a write counts, in mode `Cluster`.
+                description: When a write is acknowledged, in mode `Cluster`.
                 properties:
                   acknowledge:
                     default: Primary
-                    description: Who has a write before its client hears of it.
+                    description: Which members must have a write before it is acknowledged.
                     enum:
                     - Primary
                     - Replica
@@ -347,15 +349,13 @@ spec:
                     cpu: 200m
                     memory: 256Mi
                 description: >-
-                  What each member asks of its node, and what it may not exceed. Memory is raised
-                  to what `memory` needs.
+                  Resource requests and limits of each member. Memory is raised to what `memory`
+                  needs.
                 properties:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: |-
-                      What the kernel enforces, by resource. None by default: a CPU limit makes elections slow, and a member's own
-                      limits bound its memory.
+                    description: "Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory."
                     maxProperties: 16
                     type: object
                   requests:
@@ -364,48 +364,47 @@ spec:
                     default:
                       cpu: 200m
                       memory: 256Mi
-                    description: What the scheduler sets aside, by resource (`cpu`, `memory`).
+                    description: Resource requests (`cpu`, `memory`).
                     maxProperties: 16
                     type: object
                 type: object
               rollout:
-                description: >-
-                  How members come to another revision, and whether it is taken back. When absent
-                  they get it one after another.
+                description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
                 properties:
                   rollback:
                     default: Automatic
-                    description: >-
-                      What becomes of a revision with which a member does not come up, or that serves
-                      clients worse than `slo` says.
+                    description: What happens when an updated member does not become ready or violates `slo`.
                     enum:
                     - Automatic
                     - Never
                     type: string
                   steps:
-                    description: Where it stops on its way. After the last step the members that are left get it.
+                    description: Canary steps. After the last step the remaining members are updated.
                     items:
-                      description: A place at which a new revision stops on its way.
+                      description: One canary step.
                       properties:
                         analyseSeconds:
                           description: |-
-                            For how many seconds what they answer is then held against `slo`, and against what the others answer. Where one member
-                            leads, once more with the leader among them. Fewer than 200 requests tell nothing, and a person is asked.
+                            Duration of the analysis, in seconds. It compares the updated members' requests with `slo` and with the other members. If
+                            the cluster has one leader, the analysis is repeated with an updated member as leader. With fewer than 200 requests it is
+                            inconclusive, and the rollout pauses.
                           format: int64
                           maximum: 86400.0
                           minimum: 10.0
                           nullable: true
                           type: integer
                         members:
-                          description: So many members of each pool have it by then, and are caught up.
+                          description: Number of members in each pool that must be updated and caught up.
                           format: int32
                           maximum: 1000.0
                           minimum: 1.0
                           type: integer
                         pause:
                           default: false
-                          description: "Whether a person is then waited for: `quorate rollout promote`, or the annotation `quorate.dev/rollout`."
+                          description: >-
+                            Whether the rollout then pauses until `quorate rollout promote` or the
+                            annotation `quorate.dev/rollout`.
                           type: boolean
                       required:
                       - members
@@ -414,22 +413,22 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "rollout.steps must go up: each gives the new revision to as many members as the one before it, or to more"
+                - message: "rollout.steps must go up: each step must update at least as many members as the previous one"
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
               service:
                 default:
                   type: ClusterIP
-                description: How clients reach the cache.
+                description: The client Service.
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations of the Service, as a cloud's load balancer wants them.
+                    description: Annotations of the Service, for example for a cloud load balancer.
                     maxProperties: 64
                     type: object
                   type:
                     default: ClusterIP
-                    description: How far the Service reaches.
+                    description: The Service type.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -439,13 +438,13 @@ spec:
               shards:
                 default: 1
                 description: |-
-                  How many parts the keys are shared out to. In mode `Standalone` each is a cache by itself: with more than one, clients
-                  that share the keys out among them (a proxy, a ring) name the pods, and the Service for clients is of no use to them. In
-                  mode `Cluster` keys move when this changes, and are served meanwhile.
+                  Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
+                  themselves (a proxy, a hash ring) address the pods directly and cannot use the client Service. In mode `Cluster` a change
+                  migrates slots online.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: "shards must be 1 to 100: each is a member of its own"
+                - message: "shards must be 1 to 100: each shard needs its own member"
                   rule: self >= 1 && self <= 100
               slo:
                 default:
@@ -454,7 +453,7 @@ spec:
                   minFailures: 10
                   windowDays: 30
                   withinMs: 100
-                description: What clients may count on.
+                description: Service level objectives.
                 properties:
                   availability:
                     default: 99.9%
@@ -464,7 +463,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   classes:
                     additionalProperties:
@@ -476,7 +475,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         latency:
                           description: Target share of requests served within `withinMs`.
@@ -484,7 +483,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         withinMs:
                           description: Latency threshold in milliseconds.
@@ -503,7 +502,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   minFailures:
                     default: 10
@@ -548,7 +547,7 @@ spec:
                     default:
                       whenDeleted: Retain
                       whenScaled: Retain
-                    description: What becomes of a volume whose member goes.
+                    description: Whether a volume is kept when its member is removed.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -560,8 +559,8 @@ spec:
                       whenScaled:
                         default: Retain
                         description: |-
-                          When the cluster is scaled in. A kept volume brings no old member back: what was removed from the
-                          group is set aside on it, and its pod joins under a new identity.
+                          When the cluster is scaled in. A retained volume does not restore the removed member: its old data is quarantined, and the
+                          pod joins under a new identity.
                         enum:
                         - Retain
                         - Delete
@@ -569,7 +568,7 @@ spec:
                     type: object
                   size:
                     default: 10Gi
-                    description: How much each member asks for. It can only grow.
+                    description: Size of each member's volume. It can only grow.
                     maxLength: 24
                     type: string
                   storageClassName:
@@ -583,28 +582,28 @@ spec:
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
                   rule: isQuantity(self.size)
-                - message: "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit"
+                - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
                   rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
-                - message: "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data"
+                - message: "storage.size can only grow: to have smaller volumes, create a new cluster and copy the data"
                   rule: "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
                   rule: "!has(self.storageClassName) || self.storageClassName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "storage.storageClassName cannot change on a living cluster: make a new cluster with the other class and copy the data"
+                - message: "storage.storageClassName cannot change on an existing cluster: create a new cluster with the other class and copy the data"
                   rule: >-
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
-                description: "Certificates: with them clients speak TLS."
+                description: TLS certificates. If set, clients must use TLS.
                 nullable: true
                 properties:
                   secretName:
                     description: |-
-                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate serves as server and as client and names
-                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's (`rcl`,
-                      `che`); who opens a member by its address verifies the latter (curl: `--connect-to`). Members notice when its
-                      content changes.
+                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
+                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
+                      `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
+                      when it changes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -619,17 +618,17 @@ spec:
               ttlJitterPercent:
                 default: 0
                 description: |-
-                  By up to so many percent of its time to live a key expires sooner, by chance: what was written together is not missed
-                  together. Not for caches that hold locks. A point in time (`EXAT`, `EXPIREAT`) is kept as it is.
+                  Shortens each TTL by a random amount of up to this percentage, so that keys written together do not expire together. Do
+                  not use it for caches that hold locks. Absolute expiry times (`EXAT`, `EXPIREAT`) are not changed.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: "ttlJitterPercent must be 0 to 50: by so much of its time a key may expire sooner"
+                - message: "ttlJitterPercent must be 0 to 50: it is the most by which a TTL is shortened"
                   rule: self >= 0 && self <= 50
               version:
                 description: |-
-                  The version that the image's binary reports. When it is given, an upgrade stops at the first member that reports
-                  another: the image is not what its name says.
+                  The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+                  version.
                 maxLength: 63
                 nullable: true
                 type: string
@@ -640,22 +639,22 @@ spec:
                   rule: self.matches('^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$')
             type: object
             x-kubernetes-validations:
-            - message: "memory must hold 4 values of limits.maxValueBytes, or one would push out all others: raise the one or lower the other"
+            - message: "memory must hold 4 values of limits.maxValueBytes, or one value could evict all others: raise memory or lower the limit"
               rule: "!isQuantity(self.memory) || quantity(self.memory).compareTo(quantity('32Mi')) < 0 || quantity(self.memory).asApproximateFloat() >= 4.0 * double(self.limits.maxValueBytes)"
-            - message: "shards times (1 + replicas) must be at least 3 in mode Cluster: a majority of the first three decides who takes over"
+            - message: "shards times (1 + replicas) must be at least 3 in mode Cluster: failover needs a majority of the first three members"
               rule: self.mode != 'Cluster' || self.shards * (1 + self.replicas) >= 3
             - message: "replication.acknowledge can be Replica only with replicas: raise replicas, or let the primary acknowledge"
               rule: self.replication.acknowledge != 'Replica' || self.replicas > 0
-            - message: "replicas and replication are for mode Cluster: set mode to Cluster, or leave them out"
+            - message: "replicas and replication are for mode Cluster: set mode to Cluster, or omit them"
               rule: >-
                 self.mode == 'Cluster' || self.replicas <= 1 && self.replication.acknowledge ==
                 'Primary'
-            - message: "mode cannot change on a living cache: make a new one, and fill it"
+            - message: "mode cannot change on an existing cache: create a new cache and fill it"
               rule: self.mode == oldSelf.mode
-            - message: "tls cannot be switched on or off on a living cache in mode Cluster: make a new one, and fill it (tls.secretName may change)"
+            - message: "tls cannot be switched on or off on an existing cache in mode Cluster: create a new cache and fill it (tls.secretName may change)"
               rule: self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)
           status:
-            description: What the operator reports of a Cache.
+            description: Observed state of a Cache.
             nullable: true
             properties:
               adoptedClusterId:
@@ -669,7 +668,7 @@ spec:
                 nullable: true
                 type: string
               chaosRefusedBy:
-                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`."
+                description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
                 type: string
               conditions:
@@ -729,7 +728,9 @@ spec:
                 nullable: true
                 type: string
               earlierTemplates:
-                description: "The same of what ran before that: no budget that burns keeps anybody from going back to it."
+                description: >-
+                  The digests of the revision before that. A burning error budget never blocks a
+                  return to it.
                 items:
                   type: string
                 type: array
@@ -740,7 +741,7 @@ spec:
                 properties:
                   client:
                     default: []
-                    description: "A URL per member that takes client requests, by address. A certificate has names instead: see `tls.secretName`."
+                    description: "The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`."
                     items:
                       type: string
                     type: array
@@ -752,25 +753,29 @@ spec:
                 nullable: true
                 type: string
               group:
-                description: "The group that keeps who holds what, in mode `Cluster`: written before it is formed, and never taken back."
+                description: >-
+                  The metadata Raft group, in mode `Cluster`. Recorded before bootstrap and never
+                  removed.
                 nullable: true
                 properties:
                   asked:
                     default: false
-                    description: "Whether that member may have been asked: written before it is. Until then another may take its place."
+                    description: >-
+                      Whether the bootstrap request may have been sent. Set before sending; until
+                      then another member may be chosen.
                     type: boolean
                   formed:
                     default: false
                     description: >-
-                      Whether it is known to be formed. From then on an empty disk is only ever added
-                      to it.
+                      Whether the group is known to exist. From then on, a member with an empty disk
+                      can only join it.
                     type: boolean
                   id:
-                    description: Its number inside the cluster.
+                    description: The group ID within the cluster.
                     format: int64
                     type: integer
                   incarnation:
-                    description: The identity of the one member that forms it; no other disk may.
+                    description: Disk identity of the only member that may bootstrap the group.
                     type: string
                 required:
                 - id
@@ -778,18 +783,16 @@ spec:
                 type: object
               insecure:
                 default: false
-                description: >-
-                  Whether any member has a listener without the certificates that should protect
-                  it.
+                description: Whether any member has a listener that should use TLS but has no certificates.
                 type: boolean
               members:
                 default: []
-                description: Each member as it reports itself.
+                description: The status that each member reports.
                 items:
                   description: One member.
                   properties:
                     hitPercent:
-                      description: How many of a hundred reads found their key since its process began.
+                      description: Hit ratio since the process started, in percent.
                       format: int64
                       nullable: true
                       type: integer
@@ -799,7 +802,7 @@ spec:
                       nullable: true
                       type: integer
                     name:
-                      description: Its name (the pod's).
+                      description: The pod name.
                       type: string
                     ready:
                       default: false
@@ -810,7 +813,7 @@ spec:
                       nullable: true
                       type: string
                     usedPercent:
-                      description: What it takes of its memory, in percent.
+                      description: Memory used, as a percentage of `spec.memory`.
                       format: int64
                       nullable: true
                       type: integer
@@ -826,7 +829,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that this status speaks of.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
@@ -849,7 +852,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Where it stands, if `spec.rollout` says how it goes.
+                    description: Canary progress, if `spec.rollout` is set.
                     nullable: true
                     properties:
                       ails:
@@ -858,19 +861,19 @@ spec:
                         nullable: true
                         type: string
                       analysisRun:
-                        description: The AnalysisRun that judges it, where Argo Rollouts does.
+                        description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -887,13 +890,13 @@ spec:
                       counted:
                         description: Older name of `baseline`, with the same value.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -904,18 +907,18 @@ spec:
                           type: object
                         type: array
                       generation:
-                        description: The generation of the spec that asks for it.
+                        description: The generation of the spec that requested the revision.
                         format: int64
                         nullable: true
                         type: integer
                       leads:
-                        description: Whether one of those that have it is to lead while it is analysed.
+                        description: Whether an updated member must be the leader during the analysis.
                         type: boolean
                       message:
-                        description: Why, in words.
+                        description: Human-readable explanation of the phase.
                         type: string
                       phase:
-                        description: What is waited for.
+                        description: The current phase.
                         enum:
                         - Updating
                         - Analysing
@@ -923,7 +926,7 @@ spec:
                         - RolledBack
                         type: string
                       since:
-                        description: "Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`."
+                        description: "When the phase began. A decision quotes this time: `quorate.dev/rollout: promote TIME`."
                         format: date-time
                         type: string
                       startedAt:
@@ -933,11 +936,11 @@ spec:
                         type: string
                       step:
                         default: 0
-                        description: How many steps are over.
+                        description: Number of completed steps.
                         format: int32
                         type: integer
                       template:
-                        description: "What tells the revision from others: a digest of the pods' templates."
+                        description: Digest of the pod templates, which identifies the revision.
                         type: string
                       unhealthySince:
                         description: Since when a member with the new revision has been unhealthy.
@@ -951,7 +954,7 @@ spec:
                     - template
                     type: object
                   target:
-                    description: What every member shall run.
+                    description: The release being rolled out.
                     properties:
                       image:
                         description: The image.
@@ -989,7 +992,9 @@ spec:
                 format: int32
                 type: integer
               stable:
-                description: "What every member ran when the cluster was last as specified: what an aborted upgrade goes back to."
+                description: >-
+                  The release that all members ran when the cluster last matched its spec. An
+                  aborted upgrade returns to it.
                 nullable: true
                 properties:
                   image:
@@ -1003,11 +1008,13 @@ spec:
                 - image
                 type: object
               stableSpec:
-                description: "The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it."
+                description: >-
+                  The spec of the stable revision, as JSON, so that a rollback also reverts the
+                  changes that came with the upgrade.
                 nullable: true
                 type: string
               stableTemplates:
-                description: "What tells the pods of that time from others: a digest of each pool's template."
+                description: Digest of each pool's pod template at the stable revision.
                 items:
                   type: string
                 type: array

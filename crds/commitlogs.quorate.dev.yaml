@@ -42,35 +42,35 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Topics of records, for clients who speak Kafka's protocol. What is acknowledged
-          is on the disks of all in-sync replicas.
+          A partitioned log that speaks the Kafka protocol. An acknowledged record is on
+          the disks of all in-sync replicas.
         properties:
           spec:
-            description: Topics of records, for clients who speak Kafka's protocol.
+            description: A partitioned log that speaks the Kafka protocol.
             properties:
               brokers:
                 default: 1
                 description: |-
-                  How many brokers there are. One survives its restarts with every acknowledged record, and not the loss of its volume. Of 3
-                  and more, three keep each topic, unless it says otherwise itself: any of them may be lost with its volume, and clients go on.
-                  More can be added: to the first one, which then shares what it has, and to several, which then keep new topics together. There
-                  can be fewer, down to 3: those with the highest numbers go when others have all that they kept.
+                  Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
+                  or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
+                  from one broker replicates its topics; scaling up from several spreads new topics over all brokers. Scaling down, to no
+                  fewer than 3, removes the highest ordinals after their partitions have been reassigned.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: "brokers must be 1, or 3 to 100: of two, none could be away while anything is written"
+                - message: "brokers must be 1, or 3 to 100: two brokers cannot accept writes while either is down"
                   rule: self == 1 || self >= 3 && self <= 100
               image:
                 description: >-
-                  The image of the brokers; the operator's own when absent. Name one to decide
-                  yourself when to upgrade.
+                  Container image of the brokers. Defaults to the operator's image. Set it to
+                  control when brokers are upgraded.
                 maxLength: 512
                 nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: >-
-                    image must be an image reference without spaces, as
-                    registry.example.com/quorate:1.2.3; leave it out for the operator's own
+                    image must be an image reference without spaces, such as
+                    registry.example.com/quorate:1.2.3; omit it to use the operator's image
                   rule: self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')
               limits:
                 default:
@@ -78,11 +78,11 @@ spec:
                   maxFetchBytes: 16777216
                   maxRequestBytes: 16777216
                   partitionsPerBroker: 1000
-                description: What a broker takes on at most.
+                description: Per-broker limits.
                 properties:
                   maxClients:
                     default: 10000
-                    description: The open client connections; those beyond are closed.
+                    description: Maximum number of client connections. Further connections are closed.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -90,7 +90,9 @@ spec:
                       rule: self >= 1 && self <= 1048576
                   maxFetchBytes:
                     default: 16777216
-                    description: The records in an answer, in bytes; a larger batch is sent alone.
+                    description: >-
+                      Maximum size of the records in a fetch response, in bytes. A larger batch is
+                      sent alone.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -100,7 +102,7 @@ spec:
                       rule: self >= 65536 && self <= 1073741824
                   maxRequestBytes:
                     default: 16777216
-                    description: The longest request, in bytes; a longer one ends its connection.
+                    description: Maximum request size, in bytes. A larger request closes its connection.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -111,8 +113,8 @@ spec:
                   partitionsPerBroker:
                     default: 1000
                     description: >-
-                      The partitions of all topics; a topic for which there is no room is refused.
-                      Consumer groups take 8.
+                      Maximum number of partitions on a broker. A topic that would exceed it is
+                      refused. Consumer groups use 8.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -123,29 +125,29 @@ spec:
                 default:
                   filter: info
                   format: Human
-                description: What the brokers log.
+                description: Log format and filter.
                 properties:
                   filter:
                     default: info
-                    description: "What is logged, in the words of tracing's EnvFilter: a level, and levels by module."
+                    description: "A filter in the syntax of tracing's EnvFilter: a default level and levels per module."
                     maxLength: 256
                     type: string
                   format:
                     default: Human
-                    description: Lines for people, or for machines.
+                    description: "`Human` or `Json`."
                     enum:
                     - Human
                     - Json
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: "logging.filter must be levels by module, as info,quorate_group=debug: off, error, warn, info, debug or trace, each after MODULE= or alone, with commas and no spaces"
+                - message: "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, alone or after MODULE=, separated by commas without spaces"
                   rule: >-
                     self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')
               monitoring:
                 default:
                   scrapeAnnotations: true
-                description: How the brokers are watched.
+                description: Prometheus scrape settings.
                 properties:
                   scrapeAnnotations:
                     default: true
@@ -156,12 +158,12 @@ spec:
                 type: object
               paused:
                 default: false
-                description: While true the operator changes nothing, and goes on reporting.
+                description: If true, the operator makes no changes but still updates the status.
                 type: boolean
               podOverrides:
                 description: |-
-                  A partial PodTemplateSpec, merged last, for what `pods` does not reach. The broker's container is `member`.
-                  What carries identity, addresses or the security profile is refused, in the condition Degraded.
+                  A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+                  identity, addresses or the security profile are rejected and reported in the Degraded condition.
                 nullable: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -169,7 +171,7 @@ spec:
                 default:
                   spread: Preferred
                   terminationGracePeriodSeconds: 30
-                description: Where and how the brokers' pods run.
+                description: Pod scheduling and lifecycle settings.
                 properties:
                   imagePullSecrets:
                     description: Secrets with which to pull the image.
@@ -181,7 +183,7 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Labels that a node must have.
+                    description: Node labels that a node must have to run the pods.
                     maxProperties: 64
                     type: object
                   priorityClassName:
@@ -192,9 +194,9 @@ spec:
                   spread:
                     default: Preferred
                     description: |-
-                      Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-                      leaves a pod pending rather than let one node take two members down. Members that already share a node keep
-                      running, and the resource reports `SpreadViolated`. Zones are always preferred.
+                      Pod anti-affinity across nodes. `Preferred` lets members share a node when there are too few; `Required` leaves a pod
+                      pending instead. Members that already share a node keep running, and the resource reports `SpreadViolated`. Spreading
+                      across zones is always preferred, never required.
                     enum:
                     - Preferred
                     - Required
@@ -202,16 +204,16 @@ spec:
                   terminationGracePeriodSeconds:
                     default: 30
                     description: |-
-                      How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
-                      which the member keeps serving while its Service endpoint is withdrawn.
+                      Time for a member to transfer leadership and exit, in seconds. On Kubernetes the pod gets 3 s more, in which the member
+                      keeps serving while its Service endpoint is withdrawn.
                     format: int64
                     maximum: 3600.0
                     minimum: 1.0
                     type: integer
                   tolerations:
-                    description: Taints that the pods bear.
+                    description: Tolerations of the pods.
                     items:
-                      description: A taint that the pods bear.
+                      description: A pod toleration.
                       properties:
                         effect:
                           description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`; every effect when absent."
@@ -234,7 +236,7 @@ spec:
                           nullable: true
                           type: string
                         tolerationSeconds:
-                          description: How long a `NoExecute` taint is borne, in seconds; forever when absent.
+                          description: How long a `NoExecute` taint is tolerated, in seconds; forever when absent.
                           format: int64
                           nullable: true
                           type: integer
@@ -258,14 +260,12 @@ spec:
                   requests:
                     cpu: 200m
                     memory: 256Mi
-                description: What each broker asks of its node, and what it may not exceed.
+                description: Resource requests and limits of each broker.
                 properties:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: |-
-                      What the kernel enforces, by resource. None by default: a CPU limit makes elections slow, and a member's own
-                      limits bound its memory.
+                    description: "Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory."
                     maxProperties: 16
                     type: object
                   requests:
@@ -274,48 +274,47 @@ spec:
                     default:
                       cpu: 200m
                       memory: 256Mi
-                    description: What the scheduler sets aside, by resource (`cpu`, `memory`).
+                    description: Resource requests (`cpu`, `memory`).
                     maxProperties: 16
                     type: object
                 type: object
               rollout:
-                description: >-
-                  How members come to another revision, and whether it is taken back. When absent
-                  they get it one after another.
+                description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
                 properties:
                   rollback:
                     default: Automatic
-                    description: >-
-                      What becomes of a revision with which a member does not come up, or that serves
-                      clients worse than `slo` says.
+                    description: What happens when an updated member does not become ready or violates `slo`.
                     enum:
                     - Automatic
                     - Never
                     type: string
                   steps:
-                    description: Where it stops on its way. After the last step the members that are left get it.
+                    description: Canary steps. After the last step the remaining members are updated.
                     items:
-                      description: A place at which a new revision stops on its way.
+                      description: One canary step.
                       properties:
                         analyseSeconds:
                           description: |-
-                            For how many seconds what they answer is then held against `slo`, and against what the others answer. Where one member
-                            leads, once more with the leader among them. Fewer than 200 requests tell nothing, and a person is asked.
+                            Duration of the analysis, in seconds. It compares the updated members' requests with `slo` and with the other members. If
+                            the cluster has one leader, the analysis is repeated with an updated member as leader. With fewer than 200 requests it is
+                            inconclusive, and the rollout pauses.
                           format: int64
                           maximum: 86400.0
                           minimum: 10.0
                           nullable: true
                           type: integer
                         members:
-                          description: So many members of each pool have it by then, and are caught up.
+                          description: Number of members in each pool that must be updated and caught up.
                           format: int32
                           maximum: 1000.0
                           minimum: 1.0
                           type: integer
                         pause:
                           default: false
-                          description: "Whether a person is then waited for: `quorate rollout promote`, or the annotation `quorate.dev/rollout`."
+                          description: >-
+                            Whether the rollout then pauses until `quorate rollout promote` or the
+                            annotation `quorate.dev/rollout`.
                           type: boolean
                       required:
                       - members
@@ -324,24 +323,22 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "rollout.steps must go up: each gives the new revision to as many members as the one before it, or to more"
+                - message: "rollout.steps must go up: each step must update at least as many members as the previous one"
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
               service:
                 default:
                   type: ClusterIP
-                description: >-
-                  How clients find the first broker that they ask. They are sent on to brokers by
-                  the names of their pods.
+                description: The bootstrap Service. Brokers advertise the DNS names of their pods.
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations of the Service, as a cloud's load balancer wants them.
+                    description: Annotations of the Service, for example for a cloud load balancer.
                     maxProperties: 64
                     type: object
                   type:
                     default: ClusterIP
-                    description: How far the Service reaches.
+                    description: The Service type.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -355,7 +352,7 @@ spec:
                   minFailures: 10
                   windowDays: 30
                   withinMs: 100
-                description: What clients may count on.
+                description: Service level objectives.
                 properties:
                   availability:
                     default: 99.9%
@@ -365,7 +362,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   classes:
                     additionalProperties:
@@ -377,7 +374,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         latency:
                           description: Target share of requests served within `withinMs`.
@@ -385,7 +382,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         withinMs:
                           description: Latency threshold in milliseconds.
@@ -404,7 +401,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   minFailures:
                     default: 10
@@ -433,7 +430,7 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "slo.classes must be produce: those who consume mostly wait for records"
+                - message: "slo.classes must be produce: fetch requests mostly wait for records"
                   rule: "!has(self.classes) || self.classes.all(name, name == 'produce')"
               storage:
                 default:
@@ -447,7 +444,7 @@ spec:
                     default:
                       whenDeleted: Retain
                       whenScaled: Retain
-                    description: What becomes of a volume whose member goes.
+                    description: Whether a volume is kept when its member is removed.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -459,8 +456,8 @@ spec:
                       whenScaled:
                         default: Retain
                         description: |-
-                          When the cluster is scaled in. A kept volume brings no old member back: what was removed from the
-                          group is set aside on it, and its pod joins under a new identity.
+                          When the cluster is scaled in. A retained volume does not restore the removed member: its old data is quarantined, and the
+                          pod joins under a new identity.
                         enum:
                         - Retain
                         - Delete
@@ -468,7 +465,7 @@ spec:
                     type: object
                   size:
                     default: 10Gi
-                    description: How much each member asks for. It can only grow.
+                    description: Size of each member's volume. It can only grow.
                     maxLength: 24
                     type: string
                   storageClassName:
@@ -482,28 +479,28 @@ spec:
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
                   rule: isQuantity(self.size)
-                - message: "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit"
+                - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
                   rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
-                - message: "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data"
+                - message: "storage.size can only grow: to have smaller volumes, create a new cluster and copy the data"
                   rule: "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
                   rule: "!has(self.storageClassName) || self.storageClassName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "storage.storageClassName cannot change on a living cluster: make a new cluster with the other class and copy the data"
+                - message: "storage.storageClassName cannot change on an existing cluster: create a new cluster with the other class and copy the data"
                   rule: >-
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
-                description: "Certificates: with them clients speak TLS, and brokers to each other."
+                description: TLS certificates. If set, client and inter-broker connections use TLS.
                 nullable: true
                 properties:
                   secretName:
                     description: |-
-                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate serves as server and as client and names
-                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's (`rcl`,
-                      `che`); who opens a member by its address verifies the latter (curl: `--connect-to`). Members notice when its
-                      content changes.
+                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
+                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
+                      `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
+                      when it changes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -519,7 +516,7 @@ spec:
                 default:
                   partitions: 4
                   retentionMs: 604800000
-                description: What holds for topics that do not say otherwise themselves.
+                description: Defaults for topics.
                 properties:
                   autoCreate:
                     description: >-
@@ -530,8 +527,8 @@ spec:
                   partitions:
                     default: 4
                     description: >-
-                      How many partitions a topic has that is made without a number, or by its first
-                      use.
+                      Default number of partitions, also for auto-created topics (Kafka's
+                      `num.partitions`).
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -550,8 +547,8 @@ spec:
                 type: object
               version:
                 description: |-
-                  The version that the image's binary reports. When it is given, an upgrade stops at the first broker that reports
-                  another: the image is not what its name says.
+                  The version that the image's binary must report. If set, an upgrade stops at the first broker that reports another
+                  version.
                 maxLength: 63
                 nullable: true
                 type: string
@@ -562,12 +559,12 @@ spec:
                   rule: self.matches('^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$')
             type: object
             x-kubernetes-validations:
-            - message: "brokers cannot become 1 again: three are the fewest that take over what others keep. Make a smaller commit log, and copy the topics"
+            - message: "brokers cannot become 1 again: a cluster scales down to 3 at the least. Create a smaller commit log and copy the topics"
               rule: self.brokers > 1 || oldSelf.brokers == 1
-            - message: "tls cannot be switched on or off on a living commit log of several brokers: make a new one (tls.secretName may change)"
+            - message: "tls cannot be switched on or off on an existing commit log with several brokers: create a new one (tls.secretName may change)"
               rule: oldSelf.brokers == 1 || has(self.tls) == has(oldSelf.tls)
           status:
-            description: What the operator reports of a CommitLog.
+            description: Observed state of a CommitLog.
             nullable: true
             properties:
               adoptedClusterId:
@@ -578,7 +575,7 @@ spec:
                 type: string
               brokers:
                 default: []
-                description: Each broker as it reports itself.
+                description: The status that each broker reports.
                 items:
                   description: One broker.
                   properties:
@@ -587,15 +584,15 @@ spec:
                       nullable: true
                       type: string
                     laggingPartitions:
-                      description: How many of them lack records that others have.
+                      description: Number of its partitions that lag behind other replicas.
                       format: int64
                       nullable: true
                       type: integer
                     name:
-                      description: Its name (the pod's).
+                      description: The pod name.
                       type: string
                     offlinePartitions:
-                      description: How many of them cannot be used.
+                      description: Number of its partitions that are offline.
                       format: int64
                       nullable: true
                       type: integer
@@ -624,7 +621,7 @@ spec:
                 nullable: true
                 type: string
               chaosRefusedBy:
-                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`."
+                description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
                 type: string
               conditions:
@@ -684,7 +681,9 @@ spec:
                 nullable: true
                 type: string
               earlierTemplates:
-                description: "The same of what ran before that: no budget that burns keeps anybody from going back to it."
+                description: >-
+                  The digests of the revision before that. A burning error budget never blocks a
+                  return to it.
                 items:
                   type: string
                 type: array
@@ -695,7 +694,7 @@ spec:
                 properties:
                   client:
                     default: []
-                    description: "A URL per member that takes client requests, by address. A certificate has names instead: see `tls.secretName`."
+                    description: "The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`."
                     items:
                       type: string
                     type: array
@@ -707,25 +706,29 @@ spec:
                 nullable: true
                 type: string
               group:
-                description: "The group of several brokers that keeps who has what: written before it is formed, and never taken back."
+                description: >-
+                  The metadata Raft group, if there are several brokers. Recorded before
+                  bootstrap and never removed.
                 nullable: true
                 properties:
                   asked:
                     default: false
-                    description: "Whether that member may have been asked: written before it is. Until then another may take its place."
+                    description: >-
+                      Whether the bootstrap request may have been sent. Set before sending; until
+                      then another member may be chosen.
                     type: boolean
                   formed:
                     default: false
                     description: >-
-                      Whether it is known to be formed. From then on an empty disk is only ever added
-                      to it.
+                      Whether the group is known to exist. From then on, a member with an empty disk
+                      can only join it.
                     type: boolean
                   id:
-                    description: Its number inside the cluster.
+                    description: The group ID within the cluster.
                     format: int64
                     type: integer
                   incarnation:
-                    description: The identity of the one member that forms it; no other disk may.
+                    description: Disk identity of the only member that may bootstrap the group.
                     type: string
                 required:
                 - id
@@ -733,12 +736,10 @@ spec:
                 type: object
               insecure:
                 default: false
-                description: >-
-                  Whether any member has a listener without the certificates that should protect
-                  it.
+                description: Whether any member has a listener that should use TLS but has no certificates.
                 type: boolean
               observedGeneration:
-                description: The generation that this status speaks of.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
@@ -761,7 +762,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Where it stands, if `spec.rollout` says how it goes.
+                    description: Canary progress, if `spec.rollout` is set.
                     nullable: true
                     properties:
                       ails:
@@ -770,19 +771,19 @@ spec:
                         nullable: true
                         type: string
                       analysisRun:
-                        description: The AnalysisRun that judges it, where Argo Rollouts does.
+                        description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -799,13 +800,13 @@ spec:
                       counted:
                         description: Older name of `baseline`, with the same value.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -816,18 +817,18 @@ spec:
                           type: object
                         type: array
                       generation:
-                        description: The generation of the spec that asks for it.
+                        description: The generation of the spec that requested the revision.
                         format: int64
                         nullable: true
                         type: integer
                       leads:
-                        description: Whether one of those that have it is to lead while it is analysed.
+                        description: Whether an updated member must be the leader during the analysis.
                         type: boolean
                       message:
-                        description: Why, in words.
+                        description: Human-readable explanation of the phase.
                         type: string
                       phase:
-                        description: What is waited for.
+                        description: The current phase.
                         enum:
                         - Updating
                         - Analysing
@@ -835,7 +836,7 @@ spec:
                         - RolledBack
                         type: string
                       since:
-                        description: "Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`."
+                        description: "When the phase began. A decision quotes this time: `quorate.dev/rollout: promote TIME`."
                         format: date-time
                         type: string
                       startedAt:
@@ -845,11 +846,11 @@ spec:
                         type: string
                       step:
                         default: 0
-                        description: How many steps are over.
+                        description: Number of completed steps.
                         format: int32
                         type: integer
                       template:
-                        description: "What tells the revision from others: a digest of the pods' templates."
+                        description: Digest of the pod templates, which identifies the revision.
                         type: string
                       unhealthySince:
                         description: Since when a member with the new revision has been unhealthy.
@@ -863,7 +864,7 @@ spec:
                     - template
                     type: object
                   target:
-                    description: What every member shall run.
+                    description: The release being rolled out.
                     properties:
                       image:
                         description: The image.
@@ -888,7 +889,9 @@ spec:
                 nullable: true
                 type: string
               stable:
-                description: "What every member ran when the cluster was last as specified: what an aborted upgrade goes back to."
+                description: >-
+                  The release that all members ran when the cluster last matched its spec. An
+                  aborted upgrade returns to it.
                 nullable: true
                 properties:
                   image:
@@ -902,11 +905,13 @@ spec:
                 - image
                 type: object
               stableSpec:
-                description: "The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it."
+                description: >-
+                  The spec of the stable revision, as JSON, so that a rollback also reverts the
+                  changes that came with the upgrade.
                 nullable: true
                 type: string
               stableTemplates:
-                description: "What tells the pods of that time from others: a digest of each pool's template."
+                description: Digest of each pool's pod template at the stable revision.
                 items:
                   type: string
                 type: array

@@ -44,15 +44,15 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Says whether requests may go on, by rules: to Envoy in its own protocol, by HTTP, and to Redis' clients."
+        description: A rule-based rate limit service for Envoy (gRPC), HTTP and Redis clients.
         properties:
           spec:
-            description: Says whether requests may go on.
+            description: A rate limit service.
             properties:
               auth:
                 description: |-
-                  A password that clients must give: by `AUTH` as a Redis, and as `Authorization: Bearer` by HTTP and gRPC. Without one
-                  anybody who reaches a member may use limits up, and give them back.
+                  The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
+                  Without it, any client that can reach a member can consume and refund quota.
                 nullable: true
                 properties:
                   secretName:
@@ -70,15 +70,15 @@ spec:
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               image:
                 description: >-
-                  The image of the members; the operator's own when absent. Name one to decide
-                  yourself when to upgrade.
+                  Container image of the members. Defaults to the operator's image. Set it to
+                  control when members are upgraded.
                 maxLength: 512
                 nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: >-
-                    image must be an image reference without spaces, as
-                    registry.example.com/quorate:1.2.3; leave it out for the operator's own
+                    image must be an image reference without spaces, such as
+                    registry.example.com/quorate:1.2.3; omit it to use the operator's image
                   rule: self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')
               limits:
                 default:
@@ -87,11 +87,11 @@ spec:
                   maxPendingBytes: 67108864
                   maxPendingRequests: 10000
                   maxRequestBytes: 65536
-                description: What a member takes on at most.
+                description: Per-member limits.
                 properties:
                   maxConnections:
                     default: 4096
-                    description: The open client connections, of each protocol.
+                    description: Maximum number of client connections per protocol.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -100,8 +100,8 @@ spec:
                   maxCounters:
                     default: 1000000
                     description: |-
-                      The counters: one for each rule and combination of values that is in use. While all are, requests that need another are
-                      refused.
+                      Maximum number of counters, one per rule and combination of values in use. At the limit, requests that need a new counter
+                      are refused.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -109,7 +109,7 @@ spec:
                       rule: self >= 1000 && self <= 100000000
                   maxPendingBytes:
                     default: 67108864
-                    description: The bytes of requests by HTTP that are under way.
+                    description: Maximum bytes of HTTP requests in flight.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -119,7 +119,7 @@ spec:
                       rule: self >= 1 && self <= 4294967295
                   maxPendingRequests:
                     default: 10000
-                    description: The requests by HTTP that are under way.
+                    description: Maximum number of HTTP requests in flight.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -140,30 +140,30 @@ spec:
                 default:
                   filter: info
                   format: Human
-                description: What the members log.
+                description: Log format and filter.
                 properties:
                   filter:
                     default: info
-                    description: "What is logged, in the words of tracing's EnvFilter: a level, and levels by module."
+                    description: "A filter in the syntax of tracing's EnvFilter: a default level and levels per module."
                     maxLength: 256
                     type: string
                   format:
                     default: Human
-                    description: Lines for people, or for machines.
+                    description: "`Human` or `Json`."
                     enum:
                     - Human
                     - Json
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: "logging.filter must be levels by module, as info,quorate_group=debug: off, error, warn, info, debug or trace, each after MODULE= or alone, with commas and no spaces"
+                - message: "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, alone or after MODULE=, separated by commas without spaces"
                   rule: >-
                     self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')
               mode:
                 default: Standalone
                 description: |-
-                  Whose requests a limit is for: those of all clients, which one member keeps (`Standalone`) or several do together
-                  (`Cluster`), or those that one of several members is asked about (`PerMember`).
+                  The scope of a limit: global on one member (`Standalone`), global across several members (`Cluster`), or separate for each
+                  member (`PerMember`).
                 enum:
                 - Standalone
                 - PerMember
@@ -172,7 +172,7 @@ spec:
               monitoring:
                 default:
                   scrapeAnnotations: true
-                description: How the members are watched.
+                description: Prometheus scrape settings.
                 properties:
                   scrapeAnnotations:
                     default: true
@@ -183,12 +183,12 @@ spec:
                 type: object
               paused:
                 default: false
-                description: While true the operator changes nothing, and goes on reporting.
+                description: If true, the operator makes no changes but still updates the status.
                 type: boolean
               podOverrides:
                 description: |-
-                  A partial PodTemplateSpec, merged last, for what `pods` does not reach. The member's container is `member`.
-                  What carries identity, addresses or the security profile is refused, in the condition Degraded.
+                  A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+                  identity, addresses or the security profile are rejected and reported in the Degraded condition.
                 nullable: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -196,7 +196,7 @@ spec:
                 default:
                   spread: Preferred
                   terminationGracePeriodSeconds: 30
-                description: Where and how the members' pods run.
+                description: Pod scheduling and lifecycle settings.
                 properties:
                   imagePullSecrets:
                     description: Secrets with which to pull the image.
@@ -208,7 +208,7 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Labels that a node must have.
+                    description: Node labels that a node must have to run the pods.
                     maxProperties: 64
                     type: object
                   priorityClassName:
@@ -219,9 +219,9 @@ spec:
                   spread:
                     default: Preferred
                     description: |-
-                      Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-                      leaves a pod pending rather than let one node take two members down. Members that already share a node keep
-                      running, and the resource reports `SpreadViolated`. Zones are always preferred.
+                      Pod anti-affinity across nodes. `Preferred` lets members share a node when there are too few; `Required` leaves a pod
+                      pending instead. Members that already share a node keep running, and the resource reports `SpreadViolated`. Spreading
+                      across zones is always preferred, never required.
                     enum:
                     - Preferred
                     - Required
@@ -229,16 +229,16 @@ spec:
                   terminationGracePeriodSeconds:
                     default: 30
                     description: |-
-                      How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
-                      which the member keeps serving while its Service endpoint is withdrawn.
+                      Time for a member to transfer leadership and exit, in seconds. On Kubernetes the pod gets 3 s more, in which the member
+                      keeps serving while its Service endpoint is withdrawn.
                     format: int64
                     maximum: 3600.0
                     minimum: 1.0
                     type: integer
                   tolerations:
-                    description: Taints that the pods bear.
+                    description: Tolerations of the pods.
                     items:
-                      description: A taint that the pods bear.
+                      description: A pod toleration.
                       properties:
                         effect:
                           description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`; every effect when absent."
@@ -261,7 +261,7 @@ spec:
                           nullable: true
                           type: string
                         tolerationSeconds:
-                          description: How long a `NoExecute` taint is borne, in seconds; forever when absent.
+                          description: How long a `NoExecute` taint is tolerated, in seconds; forever when absent.
                           format: int64
                           nullable: true
                           type: integer
@@ -283,8 +283,8 @@ spec:
               replicas:
                 default: 1
                 description: |-
-                  How many members there are. Only in mode `Cluster` restarts forget nothing; there the first five vote on whose a counter
-                  is.
+                  Number of members. Counters survive restarts only in mode `Cluster`, where the first five members vote on counter
+                  ownership.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -296,15 +296,13 @@ spec:
                     cpu: 200m
                     memory: 256Mi
                 description: >-
-                  What each member asks of its node, and what it may not exceed. Memory is raised
-                  to what `limits.maxCounters` need.
+                  Resource requests and limits of each member. Memory is raised to what
+                  `limits.maxCounters` needs.
                 properties:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: |-
-                      What the kernel enforces, by resource. None by default: a CPU limit makes elections slow, and a member's own
-                      limits bound its memory.
+                    description: "Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory."
                     maxProperties: 16
                     type: object
                   requests:
@@ -313,54 +311,53 @@ spec:
                     default:
                       cpu: 200m
                       memory: 256Mi
-                    description: What the scheduler sets aside, by resource (`cpu`, `memory`).
+                    description: Resource requests (`cpu`, `memory`).
                     maxProperties: 16
                     type: object
                 type: object
               responseHeaders:
                 default: false
                 description: |-
-                  Whether Envoy is told to add the headers `RateLimit` and `RateLimit-Policy` to what it answers, so that clients see how
-                  much they have left.
+                  Whether Envoy adds the headers `RateLimit` and `RateLimit-Policy` to its responses, so that clients see their remaining
+                  quota.
                 type: boolean
               rollout:
-                description: >-
-                  How members come to another revision, and whether it is taken back. When absent
-                  they get it one after another.
+                description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
                 properties:
                   rollback:
                     default: Automatic
-                    description: >-
-                      What becomes of a revision with which a member does not come up, or that serves
-                      clients worse than `slo` says.
+                    description: What happens when an updated member does not become ready or violates `slo`.
                     enum:
                     - Automatic
                     - Never
                     type: string
                   steps:
-                    description: Where it stops on its way. After the last step the members that are left get it.
+                    description: Canary steps. After the last step the remaining members are updated.
                     items:
-                      description: A place at which a new revision stops on its way.
+                      description: One canary step.
                       properties:
                         analyseSeconds:
                           description: |-
-                            For how many seconds what they answer is then held against `slo`, and against what the others answer. Where one member
-                            leads, once more with the leader among them. Fewer than 200 requests tell nothing, and a person is asked.
+                            Duration of the analysis, in seconds. It compares the updated members' requests with `slo` and with the other members. If
+                            the cluster has one leader, the analysis is repeated with an updated member as leader. With fewer than 200 requests it is
+                            inconclusive, and the rollout pauses.
                           format: int64
                           maximum: 86400.0
                           minimum: 10.0
                           nullable: true
                           type: integer
                         members:
-                          description: So many members of each pool have it by then, and are caught up.
+                          description: Number of members in each pool that must be updated and caught up.
                           format: int32
                           maximum: 1000.0
                           minimum: 1.0
                           type: integer
                         pause:
                           default: false
-                          description: "Whether a person is then waited for: `quorate rollout promote`, or the annotation `quorate.dev/rollout`."
+                          description: >-
+                            Whether the rollout then pauses until `quorate rollout promote` or the
+                            annotation `quorate.dev/rollout`.
                           type: boolean
                       required:
                       - members
@@ -369,7 +366,7 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "rollout.steps must go up: each gives the new revision to as many members as the one before it, or to more"
+                - message: "rollout.steps must go up: each step must update at least as many members as the previous one"
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
               rules:
                 default:
@@ -384,16 +381,16 @@ spec:
                   sharing: Owner
                   unit: Second
                 description: |-
-                  Who is limited, and how; without this, each address (`remote_address`) to 100 requests a second. Members take changes in
-                  while they run, all of them or none, and a rule keeps its usage when its `limit` or `burst` changes.
+                  The rate limit rules. The default allows each `remote_address` 100 requests per second. Members reload changes atomically
+                  without a restart, and a rule keeps its usage when its `limit` or `burst` changes.
                 items:
-                  description: >-
-                    Who is limited, and how. All rules that hold for a request must allow it; then
-                    it counts for each of them, else for none.
+                  description: |-
+                    A rate limit rule. A request is allowed only if all matching rules allow it. It is then charged to all of them, otherwise to
+                    none.
                   properties:
                     algorithm:
                       default: TokenBucket
-                      description: How requests are counted.
+                      description: The rate limiting algorithm.
                       enum:
                       - TokenBucket
                       - LeakyBucket
@@ -402,7 +399,7 @@ spec:
                       - SlidingLog
                       type: string
                     burst:
-                      description: So many at once, of a bucket; as many as `limit` when absent.
+                      description: Bucket capacity. Defaults to `limit`.
                       format: int64
                       maximum: 4294967295.0
                       minimum: 1.0
@@ -410,8 +407,8 @@ spec:
                       type: integer
                     by:
                       description: |-
-                        The keys by whose values requests are counted apart, as `[tenant, user]`. Where a request lacks one of them the rule
-                        does not hold. Without any, all requests are counted together.
+                        Descriptor keys whose values select the counter, such as `[tenant, user]`. The rule does not apply to a request that lacks
+                        one. If empty, all requests share one counter.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -419,27 +416,25 @@ spec:
                       maxItems: 8
                       type: array
                     byNetwork:
-                      description: One of these keys has addresses, and those of one network are counted together.
+                      description: Groups the IP addresses in one of the `by` keys by network prefix.
                       nullable: true
                       properties:
                         ipv4:
                           default: 24
-                          description: >-
-                            The length of the prefix, of an address of IPv4; with 32 each is counted by
-                            itself.
+                          description: IPv4 prefix length. With 32, each address has its own counter.
                           format: int32
                           maximum: 32.0
                           minimum: 0.0
                           type: integer
                         ipv6:
                           default: 64
-                          description: The same, of IPv6.
+                          description: IPv6 prefix length.
                           format: int32
                           maximum: 128.0
                           minimum: 0.0
                           type: integer
                         key:
-                          description: Which key of `by`, as `remote_address`.
+                          description: The key in `by`, such as `remote_address`.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -448,21 +443,21 @@ spec:
                       type: object
                     domain:
                       description: >-
-                        The only domain in which it holds. Without one it holds in all, and counts them
-                        together.
+                        The domain that the rule applies to. If absent, it applies to all domains,
+                        which share its counters.
                       maxLength: 253
                       minLength: 1
                       nullable: true
                       type: string
                     every:
                       default: 1
-                      description: So many units, as 10 for every ten seconds.
+                      description: Length of the period in units, such as 10 for ten seconds.
                       format: int32
                       maximum: 1000.0
                       minimum: 1.0
                       type: integer
                     limit:
-                      description: So many requests may go on in a `unit`; 0 refuses all.
+                      description: Requests allowed per period; 0 refuses all.
                       format: int64
                       maximum: 4294967295.0
                       minimum: 0.0
@@ -470,22 +465,22 @@ spec:
                       type: integer
                     mode:
                       default: Enforce
-                      description: What becomes of requests that are too many.
+                      description: What happens to requests over the limit.
                       enum:
                       - Enforce
                       - Shadow
                       - Unlimited
                       type: string
                     name:
-                      description: What headers, answers and metrics call it.
+                      description: The rule's name in headers, responses and metrics.
                       maxLength: 63
                       minLength: 1
                       type: string
                     onPartition:
                       default: Local
-                      description: |-
-                        What is said, in mode `Cluster`, while the member that keeps the limit cannot be asked; and for one window after what
-                        it had counted was lost.
+                      description: >-
+                        The fallback in mode `Cluster` while a counter's owner is unreachable, and for
+                        one window after its counters were lost.
                       enum:
                       - Local
                       - Deny
@@ -508,7 +503,7 @@ spec:
                       type: array
                     sharing:
                       default: Owner
-                      description: How the members keep the limit together, in mode `Cluster`.
+                      description: How members share the limit, in mode `Cluster`.
                       enum:
                       - Owner
                       - Lease
@@ -516,7 +511,7 @@ spec:
                       type: string
                     unit:
                       default: Second
-                      description: The time that the limit is for.
+                      description: The time unit of the period.
                       enum:
                       - Second
                       - Minute
@@ -527,12 +522,14 @@ spec:
                       - Year
                       type: string
                     when:
-                      description: "What must be so of a request for the rule to hold: all of it."
+                      description: Conditions that must all match for the rule to apply.
                       items:
-                        description: "Something about the value of a key: either `value`, `prefix` or `network`."
+                        description: >-
+                          A condition on a descriptor value. Set exactly one of `value`, `prefix` and
+                          `network`.
                         properties:
                           key:
-                            description: Which key, as `path`.
+                            description: The descriptor key, such as `path`.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -542,7 +539,7 @@ spec:
                             nullable: true
                             type: string
                           prefix:
-                            description: Its value begins so.
+                            description: Its value starts with this prefix.
                             maxLength: 1024
                             nullable: true
                             type: string
@@ -564,17 +561,17 @@ spec:
               service:
                 default:
                   type: ClusterIP
-                description: How clients reach the members.
+                description: The client Service.
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations of the Service, as a cloud's load balancer wants them.
+                    description: Annotations of the Service, for example for a cloud load balancer.
                     maxProperties: 64
                     type: object
                   type:
                     default: ClusterIP
-                    description: How far the Service reaches.
+                    description: The Service type.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -588,7 +585,7 @@ spec:
                   minFailures: 10
                   windowDays: 30
                   withinMs: 100
-                description: What clients may count on.
+                description: Service level objectives.
                 properties:
                   availability:
                     default: 99.9%
@@ -598,7 +595,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   classes:
                     additionalProperties:
@@ -610,7 +607,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         latency:
                           description: Target share of requests served within `withinMs`.
@@ -618,7 +615,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         withinMs:
                           description: Latency threshold in milliseconds.
@@ -637,7 +634,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   minFailures:
                     default: 10
@@ -666,7 +663,7 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "slo.classes must be check: members count all questions as one class"
+                - message: "slo.classes must be check: members count all requests as one class"
                   rule: "!has(self.classes) || self.classes.all(name, name == 'check')"
               storage:
                 default:
@@ -682,7 +679,7 @@ spec:
                     default:
                       whenDeleted: Retain
                       whenScaled: Retain
-                    description: What becomes of a volume whose member goes.
+                    description: Whether a volume is kept when its member is removed.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -694,8 +691,8 @@ spec:
                       whenScaled:
                         default: Retain
                         description: |-
-                          When the cluster is scaled in. A kept volume brings no old member back: what was removed from the
-                          group is set aside on it, and its pod joins under a new identity.
+                          When the cluster is scaled in. A retained volume does not restore the removed member: its old data is quarantined, and the
+                          pod joins under a new identity.
                         enum:
                         - Retain
                         - Delete
@@ -703,7 +700,7 @@ spec:
                     type: object
                   size:
                     default: 10Gi
-                    description: How much each member asks for. It can only grow.
+                    description: Size of each member's volume. It can only grow.
                     maxLength: 24
                     type: string
                   storageClassName:
@@ -717,28 +714,28 @@ spec:
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
                   rule: isQuantity(self.size)
-                - message: "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit"
+                - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
                   rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
-                - message: "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data"
+                - message: "storage.size can only grow: to have smaller volumes, create a new cluster and copy the data"
                   rule: "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
                   rule: "!has(self.storageClassName) || self.storageClassName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "storage.storageClassName cannot change on a living cluster: make a new cluster with the other class and copy the data"
+                - message: "storage.storageClassName cannot change on an existing cluster: create a new cluster with the other class and copy the data"
                   rule: >-
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
-                description: "Certificates: with them clients speak TLS."
+                description: TLS certificates. If set, clients must use TLS.
                 nullable: true
                 properties:
                   secretName:
                     description: |-
-                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate serves as server and as client and names
-                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's (`rcl`,
-                      `che`); who opens a member by its address verifies the latter (curl: `--connect-to`). Members notice when its
-                      content changes.
+                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
+                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
+                      `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
+                      when it changes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -752,8 +749,8 @@ spec:
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               version:
                 description: |-
-                  The version that the image's binary reports. When it is given, an upgrade stops at the first member that reports
-                  another: the image is not what its name says.
+                  The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+                  version.
                 maxLength: 63
                 nullable: true
                 type: string
@@ -764,16 +761,16 @@ spec:
                   rule: self.matches('^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$')
             type: object
             x-kubernetes-validations:
-            - message: "replicas must be 1 in mode Standalone: members do not share what they count, and two would let twice the limit through. With mode Cluster they do; with PerMember that is what you ask for"
+            - message: "replicas must be 1 in mode Standalone: members do not share counters, so two would allow twice the limit. Use mode Cluster to share counters, or PerMember for a limit per member"
               rule: self.mode != 'Standalone' || self.replicas <= 1
-            - message: "replicas must be 1, or 3 and more in mode Cluster: a majority decides whose a counter is, and of two none could be away"
+            - message: "replicas must be 1, or 3 and more in mode Cluster: counter ownership needs a majority, and two members tolerate no failure"
               rule: self.mode != 'Cluster' || self.replicas != 2
-            - message: "mode Cluster cannot be taken on or given up by a living rate limiter: make a new one, nothing but counters is lost"
+            - message: "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost"
               rule: (self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')
-            - message: "tls cannot be switched on or off on a living rate limiter in mode Cluster: make a new one (tls.secretName may change)"
+            - message: "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)"
               rule: self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)
           status:
-            description: What the operator reports of a RateLimiter.
+            description: Observed state of a RateLimiter.
             nullable: true
             properties:
               adoptedClusterId:
@@ -787,7 +784,7 @@ spec:
                 nullable: true
                 type: string
               chaosRefusedBy:
-                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`."
+                description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
                 type: string
               conditions:
@@ -847,7 +844,9 @@ spec:
                 nullable: true
                 type: string
               earlierTemplates:
-                description: "The same of what ran before that: no budget that burns keeps anybody from going back to it."
+                description: >-
+                  The digests of the revision before that. A burning error budget never blocks a
+                  return to it.
                 items:
                   type: string
                 type: array
@@ -858,7 +857,7 @@ spec:
                 properties:
                   client:
                     default: []
-                    description: "A URL per member that takes client requests, by address. A certificate has names instead: see `tls.secretName`."
+                    description: "The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`."
                     items:
                       type: string
                     type: array
@@ -870,25 +869,29 @@ spec:
                 nullable: true
                 type: string
               group:
-                description: "The group that keeps whose a counter is, in mode `Cluster`: written before it is formed, and never taken back."
+                description: >-
+                  The Raft group that stores counter ownership, in mode `Cluster`. Recorded
+                  before bootstrap and never removed.
                 nullable: true
                 properties:
                   asked:
                     default: false
-                    description: "Whether that member may have been asked: written before it is. Until then another may take its place."
+                    description: >-
+                      Whether the bootstrap request may have been sent. Set before sending; until
+                      then another member may be chosen.
                     type: boolean
                   formed:
                     default: false
                     description: >-
-                      Whether it is known to be formed. From then on an empty disk is only ever added
-                      to it.
+                      Whether the group is known to exist. From then on, a member with an empty disk
+                      can only join it.
                     type: boolean
                   id:
-                    description: Its number inside the cluster.
+                    description: The group ID within the cluster.
                     format: int64
                     type: integer
                   incarnation:
-                    description: The identity of the one member that forms it; no other disk may.
+                    description: Disk identity of the only member that may bootstrap the group.
                     type: string
                 required:
                 - id
@@ -896,13 +899,11 @@ spec:
                 type: object
               insecure:
                 default: false
-                description: >-
-                  Whether any member has a listener without the certificates that should protect
-                  it.
+                description: Whether any member has a listener that should use TLS but has no certificates.
                 type: boolean
               members:
                 default: []
-                description: Each member as it reports itself.
+                description: The status that each member reports.
                 items:
                   description: One member.
                   properties:
@@ -912,7 +913,7 @@ spec:
                       nullable: true
                       type: integer
                     name:
-                      description: Its name (the pod's).
+                      description: The pod name.
                       type: string
                     ready:
                       default: false
@@ -924,7 +925,7 @@ spec:
                       nullable: true
                       type: integer
                     rulesVersion:
-                      description: "Which rules it goes by: the resource's `metadata.generation` when it had them."
+                      description: "Version of its active rules: the `metadata.generation` that they came from."
                       format: int64
                       nullable: true
                       type: integer
@@ -940,7 +941,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that this status speaks of.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
@@ -963,7 +964,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Where it stands, if `spec.rollout` says how it goes.
+                    description: Canary progress, if `spec.rollout` is set.
                     nullable: true
                     properties:
                       ails:
@@ -972,19 +973,19 @@ spec:
                         nullable: true
                         type: string
                       analysisRun:
-                        description: The AnalysisRun that judges it, where Argo Rollouts does.
+                        description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -1001,13 +1002,13 @@ spec:
                       counted:
                         description: Older name of `baseline`, with the same value.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -1018,18 +1019,18 @@ spec:
                           type: object
                         type: array
                       generation:
-                        description: The generation of the spec that asks for it.
+                        description: The generation of the spec that requested the revision.
                         format: int64
                         nullable: true
                         type: integer
                       leads:
-                        description: Whether one of those that have it is to lead while it is analysed.
+                        description: Whether an updated member must be the leader during the analysis.
                         type: boolean
                       message:
-                        description: Why, in words.
+                        description: Human-readable explanation of the phase.
                         type: string
                       phase:
-                        description: What is waited for.
+                        description: The current phase.
                         enum:
                         - Updating
                         - Analysing
@@ -1037,7 +1038,7 @@ spec:
                         - RolledBack
                         type: string
                       since:
-                        description: "Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`."
+                        description: "When the phase began. A decision quotes this time: `quorate.dev/rollout: promote TIME`."
                         format: date-time
                         type: string
                       startedAt:
@@ -1047,11 +1048,11 @@ spec:
                         type: string
                       step:
                         default: 0
-                        description: How many steps are over.
+                        description: Number of completed steps.
                         format: int32
                         type: integer
                       template:
-                        description: "What tells the revision from others: a digest of the pods' templates."
+                        description: Digest of the pod templates, which identifies the revision.
                         type: string
                       unhealthySince:
                         description: Since when a member with the new revision has been unhealthy.
@@ -1065,7 +1066,7 @@ spec:
                     - template
                     type: object
                   target:
-                    description: What every member shall run.
+                    description: The release being rolled out.
                     properties:
                       image:
                         description: The image.
@@ -1090,7 +1091,9 @@ spec:
                 nullable: true
                 type: string
               stable:
-                description: "What every member ran when the cluster was last as specified: what an aborted upgrade goes back to."
+                description: >-
+                  The release that all members ran when the cluster last matched its spec. An
+                  aborted upgrade returns to it.
                 nullable: true
                 properties:
                   image:
@@ -1104,11 +1107,13 @@ spec:
                 - image
                 type: object
               stableSpec:
-                description: "The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it."
+                description: >-
+                  The spec of the stable revision, as JSON, so that a rollback also reverts the
+                  changes that came with the upgrade.
                 nullable: true
                 type: string
               stableTemplates:
-                description: "What tells the pods of that time from others: a digest of each pool's template."
+                description: Digest of each pool's pod template at the stable revision.
                 items:
                   type: string
                 type: array

@@ -58,9 +58,8 @@ spec:
             properties:
               allowedHosts:
                 description: |-
-                  Names by which clients without TLS may call a member, beside those of its pod and of the clients' Service, addresses
-                  and `localhost`: as store.example.com, or *.example.com for all below it. A request by another name is refused (403),
-                  since a web page may have led a browser there.
+                  Additional `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod and the
+                  client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS rebinding.
                 items:
                   maxLength: 253
                   type: string
@@ -68,13 +67,13 @@ spec:
                 type: array
                 x-kubernetes-validations:
                 - message: >-
-                    allowedHosts must be names in lower case without port, as store.example.com, or
-                    *.example.com for all below it
+                    allowedHosts must be names in lower case without a port, such as
+                    store.example.com or *.example.com
                   rule: self.all(host, host.matches('^([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?$'))
               allowedOrigins:
                 description: >-
-                  Origins whose web pages may write, as https://panel.example.com. The writes of
-                  others are refused (403).
+                  Origins whose web pages may write, such as https://panel.example.com. Writes
+                  from other origins get 403.
                 items:
                   maxLength: 270
                   type: string
@@ -82,22 +81,22 @@ spec:
                 type: array
                 x-kubernetes-validations:
                 - message: >-
-                    allowedOrigins must be scheme, name and port (unless it is the scheme's own),
-                    as https://panel.example.com
+                    allowedOrigins must be scheme, name and port (omit the default port), such as
+                    https://panel.example.com
                   rule: >-
                     self.all(origin,
                     origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
               image:
                 description: >-
-                  The image of the members; the operator's own when absent. Name one to decide
-                  yourself when to upgrade.
+                  Container image of the members. Defaults to the operator's image. Set it to
+                  control when members are upgraded.
                 maxLength: 512
                 nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: >-
-                    image must be an image reference without spaces, as
-                    registry.example.com/quorate:1.2.3; leave it out for the operator's own
+                    image must be an image reference without spaces, such as
+                    registry.example.com/quorate:1.2.3; omit it to use the operator's image
                   rule: self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')
               limits:
                 default:
@@ -115,14 +114,14 @@ spec:
                   requestTimeoutMs: 5000
                   sessionLifetimeMs: 60000
                 description: >-
-                  What a member takes on at most; what goes beyond is refused with an answer that
+                  Per-member limits. A request that exceeds one is refused with an error that
                   names the limit.
                 properties:
                   freeSpaceReserveBytes:
                     default: 67108864
                     description: >-
-                      The free bytes of disk below which client writes are refused, while the cluster
-                      itself goes on.
+                      Free disk space in bytes below which client writes are refused. Internal writes
+                      continue.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -140,7 +139,7 @@ spec:
                       rule: self >= 1
                   maxBatchBytes:
                     default: 4194304
-                    description: The body of one batch, in bytes (413 beyond).
+                    description: Maximum body size of a batch, in bytes (413 beyond).
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -150,7 +149,7 @@ spec:
                       rule: self >= 1 && self <= 8388608
                   maxBatchOperations:
                     default: 128
-                    description: The conditions and the operations of one batch, each (400 beyond).
+                    description: Maximum number of conditions, and of operations, in one batch (400 beyond).
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -158,7 +157,7 @@ spec:
                       rule: self >= 1 && self <= 10000
                   maxConnections:
                     default: 4096
-                    description: The open client connections.
+                    description: Maximum number of client connections.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -174,7 +173,7 @@ spec:
                       rule: self >= 1 && self <= 32768
                   maxPageEntries:
                     default: 1000
-                    description: The entries of one page.
+                    description: Maximum number of entries in one page.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -182,7 +181,7 @@ spec:
                       rule: self >= 1 && self <= 100000
                   maxPendingBytes:
                     default: 67108864
-                    description: The bytes of writes that wait to be committed (429 beyond).
+                    description: Maximum bytes of uncommitted writes (429 beyond).
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -192,7 +191,7 @@ spec:
                       rule: self >= 1 && self <= 4294967295
                   maxPendingRequests:
                     default: 10000
-                    description: The requests that wait (429 beyond).
+                    description: Maximum number of pending requests (429 beyond).
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -200,7 +199,7 @@ spec:
                       rule: self >= 1 && self <= 2147483647
                   maxSessions:
                     default: 10000
-                    description: The client sessions of the group (429 beyond).
+                    description: Maximum number of client sessions in the group (429 beyond).
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -248,43 +247,43 @@ spec:
                 default:
                   filter: info
                   format: Human
-                description: What the members log.
+                description: Log format and filter.
                 properties:
                   filter:
                     default: info
-                    description: "What is logged, in the words of tracing's EnvFilter: a level, and levels by module."
+                    description: "A filter in the syntax of tracing's EnvFilter: a default level and levels per module."
                     maxLength: 256
                     type: string
                   format:
                     default: Human
-                    description: Lines for people, or for machines.
+                    description: "`Human` or `Json`."
                     enum:
                     - Human
                     - Json
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: "logging.filter must be levels by module, as info,quorate_group=debug: off, error, warn, info, debug or trace, each after MODULE= or alone, with commas and no spaces"
+                - message: "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, alone or after MODULE=, separated by commas without spaces"
                   rule: >-
                     self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')
               members:
                 default: 3
-                description: "How many members vote: 3 bear the loss of one, 5 of two, 7 of three; 1 bears none."
+                description: Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: "members must be 1, 3, 5 or 7: an even number bears no more failures than the odd one below it"
+                - message: "members must be 1, 3, 5 or 7: an even number tolerates no more failures than the odd one below it"
                   rule: self < 1 || self > 7 || self % 2 == 1
-                - message: "members must be 1, 3, 5 or 7: more would only slow every write, which most of them must have on disk"
+                - message: "members must be 1, 3, 5 or 7: more would only slow every write, which a majority must have on disk"
                   rule: self <= 7
-                - message: "members must be 1, 3, 5 or 7: 0 would leave nobody to hold the data; to end a cluster delete its resource"
+                - message: "members must be 1, 3, 5 or 7: 0 would leave no member to hold the data; to remove a cluster, delete its resource"
                   rule: self != 0
-                - message: "members must be 1, 3, 5 or 7: there are no fewer than none, look for a minus sign"
+                - message: "members must be 1, 3, 5 or 7: it cannot be negative"
                   rule: self >= 0
               monitoring:
                 default:
                   scrapeAnnotations: true
-                description: How the cluster is watched.
+                description: Prometheus scrape settings.
                 properties:
                   scrapeAnnotations:
                     default: true
@@ -295,12 +294,12 @@ spec:
                 type: object
               paused:
                 default: false
-                description: While true the operator changes nothing, and goes on reporting.
+                description: If true, the operator makes no changes but still updates the status.
                 type: boolean
               podOverrides:
                 description: |-
-                  A partial PodTemplateSpec, merged last, for what `pods` does not reach. The member's container is `member`.
-                  What carries identity, addresses or the security profile is refused, in the condition Degraded.
+                  A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+                  identity, addresses or the security profile are rejected and reported in the Degraded condition.
                 nullable: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -308,7 +307,7 @@ spec:
                 default:
                   spread: Preferred
                   terminationGracePeriodSeconds: 30
-                description: Where and how the members' pods run.
+                description: Pod scheduling and lifecycle settings.
                 properties:
                   imagePullSecrets:
                     description: Secrets with which to pull the image.
@@ -320,7 +319,7 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Labels that a node must have.
+                    description: Node labels that a node must have to run the pods.
                     maxProperties: 64
                     type: object
                   priorityClassName:
@@ -331,9 +330,9 @@ spec:
                   spread:
                     default: Preferred
                     description: |-
-                      Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-                      leaves a pod pending rather than let one node take two members down. Members that already share a node keep
-                      running, and the resource reports `SpreadViolated`. Zones are always preferred.
+                      Pod anti-affinity across nodes. `Preferred` lets members share a node when there are too few; `Required` leaves a pod
+                      pending instead. Members that already share a node keep running, and the resource reports `SpreadViolated`. Spreading
+                      across zones is always preferred, never required.
                     enum:
                     - Preferred
                     - Required
@@ -341,16 +340,16 @@ spec:
                   terminationGracePeriodSeconds:
                     default: 30
                     description: |-
-                      How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
-                      which the member keeps serving while its Service endpoint is withdrawn.
+                      Time for a member to transfer leadership and exit, in seconds. On Kubernetes the pod gets 3 s more, in which the member
+                      keeps serving while its Service endpoint is withdrawn.
                     format: int64
                     maximum: 3600.0
                     minimum: 1.0
                     type: integer
                   tolerations:
-                    description: Taints that the pods bear.
+                    description: Tolerations of the pods.
                     items:
-                      description: A taint that the pods bear.
+                      description: A pod toleration.
                       properties:
                         effect:
                           description: "`NoSchedule`, `PreferNoSchedule` or `NoExecute`; every effect when absent."
@@ -373,7 +372,7 @@ spec:
                           nullable: true
                           type: string
                         tolerationSeconds:
-                          description: How long a `NoExecute` taint is borne, in seconds; forever when absent.
+                          description: How long a `NoExecute` taint is tolerated, in seconds; forever when absent.
                           format: int64
                           nullable: true
                           type: integer
@@ -397,14 +396,12 @@ spec:
                   requests:
                     cpu: 200m
                     memory: 256Mi
-                description: What each member asks of its node, and what it may not exceed.
+                description: Resource requests and limits of each member.
                 properties:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: |-
-                      What the kernel enforces, by resource. None by default: a CPU limit makes elections slow, and a member's own
-                      limits bound its memory.
+                    description: "Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory."
                     maxProperties: 16
                     type: object
                   requests:
@@ -413,48 +410,47 @@ spec:
                     default:
                       cpu: 200m
                       memory: 256Mi
-                    description: What the scheduler sets aside, by resource (`cpu`, `memory`).
+                    description: Resource requests (`cpu`, `memory`).
                     maxProperties: 16
                     type: object
                 type: object
               rollout:
-                description: >-
-                  How members come to another revision, and whether it is taken back. When absent
-                  they get it one after another.
+                description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
                 properties:
                   rollback:
                     default: Automatic
-                    description: >-
-                      What becomes of a revision with which a member does not come up, or that serves
-                      clients worse than `slo` says.
+                    description: What happens when an updated member does not become ready or violates `slo`.
                     enum:
                     - Automatic
                     - Never
                     type: string
                   steps:
-                    description: Where it stops on its way. After the last step the members that are left get it.
+                    description: Canary steps. After the last step the remaining members are updated.
                     items:
-                      description: A place at which a new revision stops on its way.
+                      description: One canary step.
                       properties:
                         analyseSeconds:
                           description: |-
-                            For how many seconds what they answer is then held against `slo`, and against what the others answer. Where one member
-                            leads, once more with the leader among them. Fewer than 200 requests tell nothing, and a person is asked.
+                            Duration of the analysis, in seconds. It compares the updated members' requests with `slo` and with the other members. If
+                            the cluster has one leader, the analysis is repeated with an updated member as leader. With fewer than 200 requests it is
+                            inconclusive, and the rollout pauses.
                           format: int64
                           maximum: 86400.0
                           minimum: 10.0
                           nullable: true
                           type: integer
                         members:
-                          description: So many members of each pool have it by then, and are caught up.
+                          description: Number of members in each pool that must be updated and caught up.
                           format: int32
                           maximum: 1000.0
                           minimum: 1.0
                           type: integer
                         pause:
                           default: false
-                          description: "Whether a person is then waited for: `quorate rollout promote`, or the annotation `quorate.dev/rollout`."
+                          description: >-
+                            Whether the rollout then pauses until `quorate rollout promote` or the
+                            annotation `quorate.dev/rollout`.
                           type: boolean
                       required:
                       - members
@@ -463,22 +459,22 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "rollout.steps must go up: each gives the new revision to as many members as the one before it, or to more"
+                - message: "rollout.steps must go up: each step must update at least as many members as the previous one"
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
               service:
                 default:
                   type: ClusterIP
-                description: How clients reach the cluster.
+                description: The client Service.
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations of the Service, as a cloud's load balancer wants them.
+                    description: Annotations of the Service, for example for a cloud load balancer.
                     maxProperties: 64
                     type: object
                   type:
                     default: ClusterIP
-                    description: How far the Service reaches.
+                    description: The Service type.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -492,7 +488,7 @@ spec:
                   minFailures: 10
                   windowDays: 30
                   withinMs: 100
-                description: What clients may count on.
+                description: Service level objectives.
                 properties:
                   availability:
                     default: 99.9%
@@ -502,7 +498,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   classes:
                     additionalProperties:
@@ -514,7 +510,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         latency:
                           description: Target share of requests served within `withinMs`.
@@ -522,7 +518,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: a share of requests must be 95% to 99.999%, as 99.9%
+                          - message: a share of requests must be 95% to 99.999%, such as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         withinMs:
                           description: Latency threshold in milliseconds.
@@ -541,7 +537,7 @@ spec:
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
-                    - message: a share of requests must be 95% to 99.999%, as 99.9%
+                    - message: a share of requests must be 95% to 99.999%, such as 99.9%
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   minFailures:
                     default: 10
@@ -570,18 +566,18 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "slo.classes must be read or write: GET and HEAD, or what changes something"
+                - message: "slo.classes must be read or write: GET and HEAD are reads, all other requests are writes"
                   rule: "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])"
               snapshots:
                 default:
                   compactAfterBytes: 67108864
                   compactAfterEntries: 10000
                   keepEntries: 5000
-                description: When the log is cut.
+                description: Log compaction thresholds.
                 properties:
                   compactAfterBytes:
                     default: 67108864
-                    description: After how many bytes of log.
+                    description: Log size in bytes that triggers compaction.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -591,7 +587,7 @@ spec:
                       rule: self >= 1048576
                   compactAfterEntries:
                     default: 10000
-                    description: After how many applied entries.
+                    description: Number of applied entries that triggers compaction.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -599,7 +595,9 @@ spec:
                       rule: self >= 100
                   keepEntries:
                     default: 5000
-                    description: How many entries stay, so that a member that lags a little needs no snapshot.
+                    description: >-
+                      Number of entries kept after compaction, so that a slightly lagging member
+                      needs no snapshot.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -607,7 +605,7 @@ spec:
                       rule: self >= 0
                 type: object
                 x-kubernetes-validations:
-                - message: "snapshots.compactAfterEntries must be more than keepEntries: a log cannot be cut to more than it holds"
+                - message: "snapshots.compactAfterEntries must be more than keepEntries: compaction cannot keep more entries than the log holds"
                   rule: self.compactAfterEntries > self.keepEntries
               storage:
                 default:
@@ -621,7 +619,7 @@ spec:
                     default:
                       whenDeleted: Retain
                       whenScaled: Retain
-                    description: What becomes of a volume whose member goes.
+                    description: Whether a volume is kept when its member is removed.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -633,8 +631,8 @@ spec:
                       whenScaled:
                         default: Retain
                         description: |-
-                          When the cluster is scaled in. A kept volume brings no old member back: what was removed from the
-                          group is set aside on it, and its pod joins under a new identity.
+                          When the cluster is scaled in. A retained volume does not restore the removed member: its old data is quarantined, and the
+                          pod joins under a new identity.
                         enum:
                         - Retain
                         - Delete
@@ -642,7 +640,7 @@ spec:
                     type: object
                   size:
                     default: 10Gi
-                    description: How much each member asks for. It can only grow.
+                    description: Size of each member's volume. It can only grow.
                     maxLength: 24
                     type: string
                   storageClassName:
@@ -656,15 +654,15 @@ spec:
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
                   rule: isQuantity(self.size)
-                - message: "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit"
+                - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
                   rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
-                - message: "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data"
+                - message: "storage.size can only grow: to have smaller volumes, create a new cluster and copy the data"
                   rule: "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
                   rule: "!has(self.storageClassName) || self.storageClassName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "storage.storageClassName cannot change on a living cluster: make a new cluster with the other class and copy the data"
+                - message: "storage.storageClassName cannot change on an existing cluster: create a new cluster with the other class and copy the data"
                   rule: >-
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
@@ -672,13 +670,13 @@ spec:
                 default:
                   electionTimeoutMs: 1000
                   heartbeatIntervalMs: 100
-                description: When a leader is given up.
+                description: Raft election and heartbeat timing.
                 properties:
                   electionTimeoutMs:
                     default: 1000
-                    description: |-
-                      After how long without a leader a follower calls an election, in milliseconds; each waits up to twice as long,
-                      at random. Raise it where the network between zones is slow.
+                    description: >-
+                      Election timeout in milliseconds, randomized up to twice this value. Raise it
+                      if the network between zones is slow.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -688,7 +686,7 @@ spec:
                       rule: self >= 50 && self <= 60000
                   heartbeatIntervalMs:
                     default: 100
-                    description: How often a leader says that it is there, in milliseconds.
+                    description: The leader's heartbeat interval, in milliseconds.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -698,20 +696,20 @@ spec:
                       rule: self >= 10 && self <= 10000
                 type: object
                 x-kubernetes-validations:
-                - message: "timing.electionTimeoutMs must be at least 5 times heartbeatIntervalMs: one that is lost or late must start no election"
+                - message: "timing.electionTimeoutMs must be at least 5 times heartbeatIntervalMs: one lost or late heartbeat must not start an election"
                   rule: self.electionTimeoutMs >= 5 * self.heartbeatIntervalMs
               tls:
                 description: |-
-                  Certificates. Without them every listener speaks plain HTTP, and whoever reaches the admin listener may use it:
-                  status says `insecure`.
+                  TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
+                  reports `insecure`.
                 nullable: true
                 properties:
                   secretName:
                     description: |-
-                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate serves as server and as client and names
-                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's (`rcl`,
-                      `che`); who opens a member by its address verifies the latter (curl: `--connect-to`). Members notice when its
-                      content changes.
+                      A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
+                      `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
+                      `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
+                      when it changes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -725,8 +723,8 @@ spec:
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               version:
                 description: |-
-                  The version that the image's binary reports. When it is given, an upgrade stops at the first member that
-                  reports another: the image is not what its name says.
+                  The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+                  version.
                 maxLength: 63
                 nullable: true
                 type: string
@@ -737,12 +735,12 @@ spec:
                   rule: self.matches('^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$')
             type: object
             x-kubernetes-validations:
-            - message: "tls cannot be switched on or off on a living cluster: make a new cluster and copy the data (tls.secretName may change)"
+            - message: "tls cannot be switched on or off on an existing cluster: create a new cluster and copy the data (tls.secretName may change)"
               rule: has(self.tls) == has(oldSelf.tls)
-            - message: "storage.size must hold limits.freeSpaceReserveBytes and twice snapshots.compactAfterBytes (the log and a snapshot), or members would refuse every write: raise the one or lower the others"
+            - message: "storage.size must hold limits.freeSpaceReserveBytes and twice snapshots.compactAfterBytes (the log and a snapshot), or members would refuse every write: raise the size or lower these settings"
               rule: "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 || quantity(self.storage.size).asApproximateFloat() >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)"
           status:
-            description: What the operator reports of a RaftCluster.
+            description: Observed state of a RaftCluster.
             nullable: true
             properties:
               adoptedClusterId:
@@ -756,7 +754,7 @@ spec:
                 nullable: true
                 type: string
               chaosRefusedBy:
-                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`."
+                description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
                 type: string
               conditions:
@@ -816,7 +814,9 @@ spec:
                 nullable: true
                 type: string
               earlierTemplates:
-                description: "The same of what ran before that: no budget that burns keeps anybody from going back to it."
+                description: >-
+                  The digests of the revision before that. A burning error budget never blocks a
+                  return to it.
                 items:
                   type: string
                 type: array
@@ -827,7 +827,7 @@ spec:
                 properties:
                   client:
                     default: []
-                    description: "A URL per member that takes client requests, by address. A certificate has names instead: see `tls.secretName`."
+                    description: "The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`."
                     items:
                       type: string
                     type: array
@@ -839,25 +839,29 @@ spec:
                 nullable: true
                 type: string
               group:
-                description: "The raft group: written before it is formed, and never taken back, since a group is formed once."
+                description: >-
+                  The Raft group. Recorded before bootstrap and never removed, so it is
+                  bootstrapped only once.
                 nullable: true
                 properties:
                   asked:
                     default: false
-                    description: "Whether that member may have been asked: written before it is. Until then another may take its place."
+                    description: >-
+                      Whether the bootstrap request may have been sent. Set before sending; until
+                      then another member may be chosen.
                     type: boolean
                   formed:
                     default: false
                     description: >-
-                      Whether it is known to be formed. From then on an empty disk is only ever added
-                      to it.
+                      Whether the group is known to exist. From then on, a member with an empty disk
+                      can only join it.
                     type: boolean
                   id:
-                    description: Its number inside the cluster.
+                    description: The group ID within the cluster.
                     format: int64
                     type: integer
                   incarnation:
-                    description: The identity of the one member that forms it; no other disk may.
+                    description: Disk identity of the only member that may bootstrap the group.
                     type: string
                 required:
                 - id
@@ -865,12 +869,10 @@ spec:
                 type: object
               insecure:
                 default: false
-                description: >-
-                  Whether any member has a listener without the certificates that should protect
-                  it.
+                description: Whether any member has a listener that should use TLS but has no certificates.
                 type: boolean
               leader:
-                description: The leader's name (the pod's).
+                description: The leader's pod name.
                 nullable: true
                 type: string
               legacyNames:
@@ -880,7 +882,9 @@ spec:
                 type: boolean
               members:
                 default: []
-                description: Each member as it reports itself, with what the leader knows of it.
+                description: >-
+                  The status that each member reports, with its replication progress from the
+                  leader.
                 items:
                   description: One member.
                   properties:
@@ -904,7 +908,7 @@ spec:
                       nullable: true
                       type: integer
                     name:
-                      description: Its name (the pod's).
+                      description: The pod name.
                       type: string
                     ready:
                       default: false
@@ -933,7 +937,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that this status speaks of.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
@@ -956,7 +960,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Where it stands, if `spec.rollout` says how it goes.
+                    description: Canary progress, if `spec.rollout` is set.
                     nullable: true
                     properties:
                       ails:
@@ -965,19 +969,19 @@ spec:
                         nullable: true
                         type: string
                       analysisRun:
-                        description: The AnalysisRun that judges it, where Argo Rollouts does.
+                        description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -994,13 +998,13 @@ spec:
                       counted:
                         description: Older name of `baseline`, with the same value.
                         items:
-                          description: What a member had counted.
+                          description: A snapshot of one member's request counters.
                           properties:
                             member:
-                              description: Its name (the pod's).
+                              description: The pod name.
                               type: string
                             requests:
-                              description: Of each objective the requests, and those among them that missed it.
+                              description: For each objective, the total requests and those that missed it.
                               items:
                                 format: int64
                                 type: integer
@@ -1011,18 +1015,18 @@ spec:
                           type: object
                         type: array
                       generation:
-                        description: The generation of the spec that asks for it.
+                        description: The generation of the spec that requested the revision.
                         format: int64
                         nullable: true
                         type: integer
                       leads:
-                        description: Whether one of those that have it is to lead while it is analysed.
+                        description: Whether an updated member must be the leader during the analysis.
                         type: boolean
                       message:
-                        description: Why, in words.
+                        description: Human-readable explanation of the phase.
                         type: string
                       phase:
-                        description: What is waited for.
+                        description: The current phase.
                         enum:
                         - Updating
                         - Analysing
@@ -1030,7 +1034,7 @@ spec:
                         - RolledBack
                         type: string
                       since:
-                        description: "Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`."
+                        description: "When the phase began. A decision quotes this time: `quorate.dev/rollout: promote TIME`."
                         format: date-time
                         type: string
                       startedAt:
@@ -1040,11 +1044,11 @@ spec:
                         type: string
                       step:
                         default: 0
-                        description: How many steps are over.
+                        description: Number of completed steps.
                         format: int32
                         type: integer
                       template:
-                        description: "What tells the revision from others: a digest of the pods' templates."
+                        description: Digest of the pod templates, which identifies the revision.
                         type: string
                       unhealthySince:
                         description: Since when a member with the new revision has been unhealthy.
@@ -1058,7 +1062,7 @@ spec:
                     - template
                     type: object
                   target:
-                    description: What every member shall run.
+                    description: The release being rolled out.
                     properties:
                       image:
                         description: The image.
@@ -1083,7 +1087,9 @@ spec:
                 nullable: true
                 type: string
               stable:
-                description: "What every member ran when the cluster was last as specified: what an aborted upgrade goes back to."
+                description: >-
+                  The release that all members ran when the cluster last matched its spec. An
+                  aborted upgrade returns to it.
                 nullable: true
                 properties:
                   image:
@@ -1097,11 +1103,13 @@ spec:
                 - image
                 type: object
               stableSpec:
-                description: "The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it."
+                description: >-
+                  The spec of the stable revision, as JSON, so that a rollback also reverts the
+                  changes that came with the upgrade.
                 nullable: true
                 type: string
               stableTemplates:
-                description: "What tells the pods of that time from others: a digest of each pool's template."
+                description: Digest of each pool's pod template at the stable revision.
                 items:
                   type: string
                 type: array

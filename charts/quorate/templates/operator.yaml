@@ -285,7 +285,7 @@ spec:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||
       oldObject.metadata.?annotations[?'quorate.dev/confirm-deletion'].orValue('') == oldObject.metadata.name
-    messageExpression: "'its volumes and all their data go with ' + oldObject.metadata.name + '; if that is meant, say so first: kubectl annotate --overwrite ' + request.resource.resource + ' ' + oldObject.metadata.name + ' -n ' + request.namespace + ' quorate.dev/confirm-deletion=' + oldObject.metadata.name"
+    messageExpression: "'deleting ' + oldObject.metadata.name + ' also deletes its volumes and all their data; to confirm, first run: kubectl annotate --overwrite ' + request.resource.resource + ' ' + oldObject.metadata.name + ' -n ' + request.namespace + ' quorate.dev/confirm-deletion=' + oldObject.metadata.name"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
