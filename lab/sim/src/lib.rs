@@ -19,6 +19,6 @@ mod trace;
 pub use cache::Cache;
 pub use commit_log::Logs;
 pub use counters::Counters;
-pub use rate_limiter::RateLimiterSim;
+pub use rate_limiter::Limiters;
 pub use runs::{Count, Outcome, Report, Simulation, run_seed, run_seeds};
 pub use seeds::{Bug, Failure, for_each_seed};

@@ -5,7 +5,7 @@
 mod cli;
 
 use clap::{Parser, Subcommand};
-use quorate_sim::{Cache, Logs, RateLimiterSim, operator, pools, raft};
+use quorate_sim::{Cache, Limiters, Logs, operator, pools, raft};
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
@@ -60,6 +60,6 @@ fn main() -> anyhow::Result<()> {
         Command::Pools(arguments) => cli::run::<pools::Pools>(&arguments),
         Command::Cache(arguments) => cli::run::<Cache>(&arguments),
         Command::Logs(arguments) => cli::run::<Logs>(&arguments),
-        Command::Limits(arguments) => cli::run::<RateLimiterSim>(&arguments),
+        Command::Limits(arguments) => cli::run::<Limiters>(&arguments),
     }
 }

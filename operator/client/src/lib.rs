@@ -4,16 +4,16 @@
 //! table of loopback addresses on one machine.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod cached_queries;
 mod client;
 mod error;
 mod prometheus;
-mod query_cache;
 mod resolver;
 mod tls;
 
+pub use cached_queries::QueryCache;
 pub use client::{Client, Timeouts};
 pub use error::Error;
 pub use prometheus::{Prometheus, PrometheusError, QueryResult, Sample};
-pub use query_cache::QueryCache;
 pub use resolver::{Lookup, Resolver};
 pub use tls::{ClientCertificate, TlsError};

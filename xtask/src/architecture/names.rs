@@ -15,14 +15,13 @@ const SHARED: [&str; 5] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 7] = [
+const REGISTRIES: [&str; 6] = [
     "lab/world/src/release/cases.rs",
     "operator/api/src/lib.rs",
     "cli/src/demo/mod.rs",
     "operator/plan/src/registry.rs",
     "xtask/src/bench/mod.rs",
     "xtask/src/soak/parts.rs",
-    "xtask/src/soak/told.rs",
 ];
 
 /// Items with this attribute are skipped, because tests need a concrete kind.

@@ -31,4 +31,4 @@ mod world;
 
 /// The RateLimiter [`crate::Simulation`].
 #[derive(Debug)]
-pub struct RateLimiterSim;
+pub struct Limiters;

@@ -1,6 +1,6 @@
 //! Implements [`Simulation`] for the rate limiter.
 
-use super::RateLimiterSim;
+use super::Limiters;
 use super::world::simulate;
 use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
@@ -42,7 +42,7 @@ const REQUIRED_COVERAGE: [&str; 32] = [
     "slow ring reads",
 ];
 
-impl Simulation for RateLimiterSim {
+impl Simulation for Limiters {
     const NAME: &str = "limits";
     const UNIT: &str = "events";
     type Counters = Counters;

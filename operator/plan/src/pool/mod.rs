@@ -21,6 +21,7 @@ pub(crate) mod revision;
 pub(crate) mod rollout;
 pub(crate) mod rollout_plan;
 mod spec;
+mod spread;
 mod step;
 mod stuck;
 mod view;

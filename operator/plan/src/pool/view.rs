@@ -1,7 +1,5 @@
 //! [`View`]: the desired and the observed state of one pool.
 
-pub(super) mod spread;
-
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::time::Duration;
@@ -9,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec, StatefulSetStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use quorate_api::{ConditionType, Status, condition};
+use quorate_api::{ConditionType, Spread, Status, condition};
 use quorate_wire::CertificateFault;
 
 use super::build;
@@ -17,9 +15,11 @@ use super::observed_members::{Member, ObservedMembers, is_ready, requested};
 use super::rollout_plan::RolloutPlan;
 use super::spec::Pool;
 use super::step::Reason;
+use crate::common::pods::has_anti_affinity;
 use crate::planted::planted;
 use crate::{
-    Argo, Env, ErrorBudget, Observed, PoolStage, TEMPLATE_DIGEST, Template, template_digest,
+    Argo, Env, ErrorBudget, Observed, Platform, PoolStage, TEMPLATE_DIGEST, Template,
+    template_digest,
 };
 
 /// The desired and the observed state of one pool.
@@ -277,15 +277,57 @@ impl<'a> View<'a> {
                 .filter(|_| self.lacks_set())
                 .map_or(Template::Target, Template::Stable),
             claim_size: self.template_size().map(|size| size.0.clone()),
-            defers_anti_affinity: spread::defers_anti_affinity(self),
+            defers_anti_affinity: self.defers_anti_affinity(),
         }
+    }
+}
+
+impl<'a> View<'a> {
+    /// Whether the template must still go without the required anti-affinity. Once the StatefulSet or a pod has it, it stays.
+    fn defers_anti_affinity(&self) -> bool {
+        if !self.requires_spread() || self.set.is_none() && self.pods() == 0 {
+            return false;
+        }
+        let selector = self.pool.selector();
+        let template = self.set.and_then(|set| set.spec.as_ref());
+        let template = template.and_then(|set| set.template.spec.as_ref());
+        let pods = self.members.values();
+        let pods = pods.filter_map(|member| member.pod?.spec.as_ref());
+        let mut specs = pods.chain(template);
+        if specs.any(|spec| has_anti_affinity(spec, &selector)) {
+            return false;
+        }
+        // A StatefulSet that is recreated around its pods must get their template, and a rollout must keep its revision.
+        let replicas = self.replicas().filter(|_| !self.is_between_revisions());
+        let replicas = replicas.and_then(|replicas| usize::try_from(replicas).ok());
+        let nodes = self.pods_by_node();
+        let are_apart = nodes.values().all(|pods| pods.len() == 1);
+        !(are_apart && replicas.is_some_and(|replicas| nodes.len() >= replicas))
+    }
+
+    pub(super) fn requires_spread(&self) -> bool {
+        self.pool.pods.spread == Spread::Required && self.env.platform != Platform::Local
+    }
+
+    /// The names of the scheduled pods that are not terminating.
+    pub(super) fn pods_by_node(&self) -> BTreeMap<&'a str, Vec<String>> {
+        let mut nodes = BTreeMap::<_, Vec<_>>::new();
+        for member in self.members.values() {
+            let node = member.pod.and_then(|pod| pod.spec.as_ref());
+            let node = node.and_then(|spec| spec.node_name.as_deref());
+            if let Some(node) = node.filter(|_| !member.is_terminating()) {
+                let pod = self.pod_name(member.ordinal);
+                nodes.entry(node).or_default().push(pod);
+            }
+        }
+        nodes
     }
 }
 
 /// Whether the live StatefulSet was applied with the desired template.
 fn has_desired_template(set: &StatefulSet, view: &View<'_>) -> bool {
     let stage = PoolStage {
-        defers_anti_affinity: spread::defers_anti_affinity(view),
+        defers_anti_affinity: view.defers_anti_affinity(),
         ..view.pool.specified()
     };
     let wanted = build::stateful_set(view.pool, &stage, view.env);
