@@ -203,6 +203,10 @@ fn a_partial_storage_block_keeps_the_stored_size_and_retention() {
         assert_eq!(apply("a", ""), ("1Gi Delete".into(), String::new()));
         let retain = "storage: {retention: {whenDeleted: Retain}}";
         assert_eq!(apply("a", retain).0, "1Gi Retain");
+        assert_eq!(apply("a", "").0, "1Gi Retain");
+        assert_eq!(apply("c", "storage: {size: 1Gi}").0, "1Gi Retain");
+        assert_eq!(apply("c", "").0, "1Gi Retain");
+        assert_eq!(apply("c", retain).0, "1Gi Retain");
         for _ in 0..2 {
             let (values, warning) = apply("b", "storage: {size: 2Gi}");
             assert_eq!(values, "2Gi Retain");

@@ -1,7 +1,7 @@
 //! Field ownership for apply: a three-way merge, like `kubectl apply`.
 //!
 //! Fields in the manifest are set. Fields that the previous manifest had and this one omits are removed and get their defaults.
-//! All other fields are kept, such as a replica count set by `scale`.
+//! All other fields are kept, such as a replica count set by `scale`. Storage is the exception: see [`keep_storage`].
 //!
 //! Only the field paths of the last manifest are recorded, in `managedFields` format, so no value is stored twice and no Secret
 //! is stored in plain text.
@@ -26,10 +26,27 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
         &wanted,
         live.map_or(&Value::Null, last_owned_fields),
     );
+    if let Some(live) = live {
+        keep_storage(&mut object, document, live);
+    }
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.insert("managedFields".to_owned(), stated);
     }
     object
+}
+
+/// Keeps the live `spec.storage`, or its size, if the manifest omits it. A default could grow the volumes irreversibly or drop
+/// their retention.
+fn keep_storage(object: &mut Value, document: &Value, live: &Value) {
+    for path in ["/spec/storage", "/spec/storage/size"] {
+        if document.pointer(path).is_none_or(Value::is_null)
+            && let Some(stored) = live.pointer(path)
+            && let Some((parent, name)) = path.rsplit_once('/')
+            && let Some(Value::Object(parent)) = object.pointer_mut(parent)
+        {
+            parent.insert(name.to_owned(), stored.clone());
+        }
+    }
 }
 
 /// The fields of the previous apply; none if an older release did not record them.

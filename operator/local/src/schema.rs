@@ -69,7 +69,7 @@ impl Schemas {
             .filter(|it| is_stated(&it.block) && !is_stated(&it.field))
             .map(|it| {
                 format!(
-                    "{} defaults to {} instead of {} because {} is set; state it explicitly",
+                    "{} defaults to {} instead of {} for a new resource because {} is set, and an existing one keeps its value; state it explicitly",
                     it.field,
                     text(&it.block_stated),
                     text(&it.block_omitted),
