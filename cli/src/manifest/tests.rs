@@ -176,7 +176,7 @@ fn errors_name_the_cause() {
         ("// note\n{\n\"a\": 1\n}".into(), "line 1 is a `//` comment"),
         (
             spec("RateLimiter", "{rules: [{every: 1h30m}]}"),
-            "not \"1h30m\" (So many units",
+            "not \"1h30m\" (Length of the period",
         ),
         ("- a".into(), "must be a mapping"),
         ("kind: List\nitmes: []".into(), "itmes: unknown field"),

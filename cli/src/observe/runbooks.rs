@@ -69,7 +69,7 @@ fn page(title: &str, body: &str) -> String {
     )
 }
 
-/// Renders headings, fenced code and inline code. Other Markdown stays as it is written.
+/// Renders headings, fenced code, links and inline code. Other Markdown stays as it is written.
 fn render(markdown: &str) -> String {
     let escaped = markdown.replace('&', "&amp;").replace('<', "&lt;");
     let mut html = String::new();
@@ -84,11 +84,30 @@ fn render(markdown: &str) -> String {
                 None if block.is_empty() => continue,
                 Some(("#", title)) => format!("<h1>{title}</h1>"),
                 Some(("##", title)) => format!("<h2>{title}</h2>"),
-                _ => format!("<p>{}</p>", inline_code(block)),
+                _ => format!("<p>{}</p>", inline_code(&plain_links(block))),
             };
         }
     }
     html
+}
+
+/// Links to other runbooks. The rest of the manual is not served, so its pages are named instead.
+fn plain_links(mut text: &str) -> String {
+    let mut html = String::new();
+    while let Some((before, rest)) = text.split_once("](")
+        && let Some((before, label)) = before.rsplit_once('[')
+        && let Some((target, rest)) = rest.split_once(')')
+    {
+        html += &match target.strip_prefix("../") {
+            Some(page) => format!("{before}{label} (docs/{page})"),
+            None => format!(
+                "{before}<a href=\"{}\">{label}</a>",
+                target.replace(".md", ".html")
+            ),
+        };
+        text = rest;
+    }
+    html + text
 }
 
 fn inline_code(text: &str) -> String {
@@ -134,5 +153,7 @@ mod tests {
         let expected =
             "<h2>Diagnosis</h2><p>Run <code>a &lt;b></code>.</p><pre># c\n\nd &amp;&amp; e\n</pre>";
         assert_eq!(html, expected);
+        let links = "<p><a href=\"A.html\">a</a> or b (docs/b.md#c)</p>";
+        assert_eq!(render("[a](A.md) or [b](../b.md#c)"), links);
     }
 }
