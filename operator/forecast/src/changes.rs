@@ -11,7 +11,7 @@ use similar::TextDiff;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectDiff {
-    /// Its kind and name, as `StatefulSet a`.
+    /// Its kind and name, such as `StatefulSet a`.
     pub object: String,
     /// Whether it is created.
     pub is_new: bool,

@@ -14,7 +14,7 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// The delay before the next start, after a process that lived for `lived` (zero when it could not be started).
+    /// The delay before the next start, after a process that ran for `uptime` (zero when it could not be started).
     pub fn after(&mut self, lived: Duration) -> Duration {
         if lived >= RESET_AFTER {
             self.failures = 0;

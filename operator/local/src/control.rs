@@ -119,7 +119,7 @@ impl Control {
         }
     }
 
-    /// The version of the running `up`, as `{"gitVersion": "v1.2.3"}`.
+    /// The version of the running `up`, such as `{"gitVersion": "v1.2.3"}`.
     ///
     /// # Errors
     /// See [`ControlError`]; 404 from a release that does not report it.

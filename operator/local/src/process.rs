@@ -95,7 +95,7 @@ impl Process {
         }))
     }
 
-    /// When it was started, by whatever `up`.
+    /// When the process started, even if an earlier `up` started it.
     pub fn begun(&self) -> Instant {
         self.begun
     }

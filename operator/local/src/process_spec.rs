@@ -239,7 +239,7 @@ impl Mounts {
             .map(|(_, folder)| folder.as_str())
     }
 
-    /// Replaces each mount path where it stands as a whole path or the beginning of one.
+    /// Replaces each mount path where it appears as a whole path or a path prefix.
     fn rewrite(&self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         let mut rest = text;

@@ -15,7 +15,7 @@ pub struct MemberRow {
     pub namespace: String,
     /// Its pod.
     pub pod: String,
-    /// What its process does, as `Running` or `CrashLoopBackOff`.
+    /// What its process does, such as `Running` or `CrashLoopBackOff`.
     pub state: String,
     /// Whether it serves.
     pub ready: bool,

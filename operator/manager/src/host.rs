@@ -288,7 +288,7 @@ impl KubeHost {
         let namespace = resource["metadata"]["namespace"].as_str()?;
         let secrets = Api::<Secret>::namespaced(self.shared.client.clone(), namespace);
         let Ok(content) = client_certificate(&secrets, name).await else {
-            // The previous result stands. The next poll must not be skipped.
+            // The previous result stays valid. The next poll must not be skipped.
             self.inputs = None;
             return self.secret_check.as_ref()?.fault.clone();
         };

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 /// The resource that an object belongs to, by its labels.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Owner {
-    /// The kind, as `raft-cluster`.
+    /// The kind, such as `raft-cluster`.
     pub app: String,
     /// Resources of different kinds may have the same name.
     pub resource: Key,

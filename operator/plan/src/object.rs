@@ -52,7 +52,7 @@ impl Object {
         }
     }
 
-    /// The kind, as `StatefulSet`.
+    /// The kind, such as `StatefulSet`.
     pub fn kind(&self) -> &'static str {
         match self {
             Object::ServiceAccount(_) => "ServiceAccount",

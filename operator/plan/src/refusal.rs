@@ -81,7 +81,7 @@ impl Refusal {
         Refusal::BudgetUnknown,
     ];
 
-    /// The refusals of a kind that has both sorts of pool.
+    /// The refusals of a kind that has both types of pool.
     pub const OF_BOTH: [Refusal; 18] = [
         Refusal::CachesBehind,
         Refusal::Paused,

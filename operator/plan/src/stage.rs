@@ -39,7 +39,7 @@ pub enum Template {
 /// The environment that objects are built for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Env {
-    /// The cluster's DNS domain, as `cluster.local`.
+    /// The cluster's DNS domain, such as `cluster.local`.
     pub cluster_domain: String,
     /// Image of the kind's own binary when the resource names none.
     pub default_image: String,

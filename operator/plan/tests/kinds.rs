@@ -44,7 +44,7 @@ fn objects(kind: &dyn AnyKind, name: &str) -> Vec<Object> {
     built.into_iter().collect()
 }
 
-/// What is built of the smallest resource and of the kind's examples, by the names of their golden files.
+/// The objects built from the smallest resource and from the kind's examples, by golden file name.
 fn examples(kind: &dyn AnyKind) -> Vec<(String, Vec<Object>)> {
     let singular = &kind.names().singular;
     let examples = kind.example().golden.iter().map(|(name, yaml)| {

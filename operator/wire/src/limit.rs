@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 /// One row of a kind's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// The field of the spec: a block and a name, as `limits.maxKeyBytes`.
+    /// The field of the spec: a block and a name, such as `limits.maxKeyBytes`.
     pub field: &'static str,
     /// The default value.
     pub default: i64,
@@ -30,19 +30,19 @@ pub enum Unit {
 }
 
 impl Limit {
-    /// The block of the spec that has the field, as `limits`.
+    /// The block of the spec that has the field, such as `limits`.
     pub fn block(&self) -> &'static str {
         self.field.split_once('.').map_or("", |(block, _)| block)
     }
 
-    /// The field in its block, which is also the key of the configuration file, as `maxKeyBytes`.
+    /// The field in its block, which is also the key of the configuration file, such as `maxKeyBytes`.
     pub fn key(&self) -> &'static str {
         self.field
             .split_once('.')
             .map_or(self.field, |(_, key)| key)
     }
 
-    /// The field of a program's settings, as `max_key_bytes`.
+    /// The field of a program's settings, such as `max_key_bytes`.
     pub fn id(&self) -> String {
         let mut id = String::new();
         for letter in self.key().chars() {

@@ -14,7 +14,7 @@ pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
 pub struct MemberStatus {
     /// Always [`STATUS_VERSION`].
     pub schema: String,
-    /// The kind of resource that this member belongs to, as `RaftCluster`.
+    /// The kind of resource that this member belongs to, such as `RaftCluster`.
     pub kind: String,
     /// The member's name, which is its pod's name.
     pub name: String,
@@ -111,7 +111,7 @@ pub const EXPIRED_CERTIFICATES: &str = "ExpiredCertificates";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestartBlocker {
-    /// A stable name, as `Leader`, `CatchingUp`, `SendingSnapshot`, `JointConfiguration`.
+    /// A stable name, such as `Leader`, `CatchingUp`, `SendingSnapshot`, `JointConfiguration`.
     pub code: String,
     /// Human-readable description.
     pub message: String,

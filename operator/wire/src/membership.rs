@@ -45,7 +45,7 @@ pub struct ChangeMember {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TransferLeader {
-    /// To whom; the most caught-up voter when absent.
+    /// The transfer target; the most caught-up voter when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }

@@ -29,7 +29,7 @@ impl MemberRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
-    /// A stable name, as `https://quorate.dev/problems/outcome-unknown`.
+    /// A stable name, such as `https://quorate.dev/problems/outcome-unknown`.
     #[serde(rename = "type")]
     pub kind: String,
     /// A short summary.

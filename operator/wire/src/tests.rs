@@ -113,7 +113,7 @@ fn add_unknown_fields(value: &mut Value) {
     }
 }
 
-/// Takes a field away wherever it stands.
+/// Removes a field at every depth.
 fn without(value: &mut Value, name: &str) {
     match value {
         Value::Array(values) => values.iter_mut().for_each(|value| without(value, name)),

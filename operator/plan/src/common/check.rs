@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {message}")]
 pub struct Invalid {
-    /// The field's path, as `spec.storage.size`.
+    /// The field's path, such as `spec.storage.size`.
     pub field: String,
     /// What is wrong and what to write instead.
     pub message: String,

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::check::ValidationErrors;
 use super::names::{KindNames, PoolName, set_name};
 
-/// Label of claims and pods: the UID of their resource. It tells them from those of an earlier resource with the same name.
+/// Label of claims and pods: the UID of their resource. It separates them from those of an earlier resource with the same name.
 pub const OWNER_UID: &str = "quorate.dev/owner-uid";
 
 /// Annotation of pods: a digest of the members' configuration file, so that a change of it is a new revision.
@@ -21,7 +21,7 @@ pub const CONFIG_HASH: &str = "quorate.dev/config-hash";
 /// Annotation of pods: the image that they were asked to run.
 pub const IMAGE: &str = "quorate.dev/image";
 
-/// Label of objects: the kind of the resource, as `raft-cluster`.
+/// Label of objects: the kind of the resource, such as `raft-cluster`.
 pub const APP: &str = "app.kubernetes.io/name";
 
 /// Label of objects: the resource's name. Two resources of different kinds may have the same.
@@ -71,7 +71,7 @@ impl Owner {
         set_name(&self.name, self.names, pool)
     }
 
-    /// Its kind, as `RaftCluster`.
+    /// Its kind, such as `RaftCluster`.
     pub fn kind(&self) -> &str {
         &self.kind
     }

@@ -1,4 +1,4 @@
-//! The founder: the member that bootstraps the group, as recorded in status and on its claim.
+//! The founder: the member that bootstraps the Raft group, as recorded in status and on its claim.
 
 use quorate_api::GroupBootstrap;
 

@@ -1,4 +1,4 @@
-//! Adds members one at a time, lowest ordinal first: an empty member becomes a learner, and a caught-up learner a voter.
+//! Adds Raft members one at a time, lowest ordinal first: an empty member becomes a learner, and a caught-up learner a voter.
 
 use quorate_wire::{AddLearner, ChangeMember, GroupRequest, MemberState, Suffrage};
 

@@ -1,4 +1,4 @@
-//! The group's leader and the quorum checks based on its configuration.
+//! The Raft group's leader and the quorum checks based on its configuration.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Records group membership in the annotations of the members' claims.
+//! Records Raft group membership in the annotations of the members' claims.
 
 use std::collections::BTreeMap;
 

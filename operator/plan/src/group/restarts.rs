@@ -1,4 +1,4 @@
-//! Restart rules for data that the group's log does not replicate: keys, partitions and counters.
+//! Restart rules for data that the Raft log does not replicate: keys, partitions and counters.
 
 use std::collections::BTreeMap;
 

@@ -34,7 +34,7 @@ const START_FAILURE_REASONS: [&str; 8] = [
 /// The claim template's name.
 pub(crate) const VOLUME: &str = "data";
 
-/// What is known of an ordinal.
+/// The observed state of the member at one ordinal.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Member<'a> {
     /// The number at the end of its name.

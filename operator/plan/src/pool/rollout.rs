@@ -78,7 +78,7 @@ fn updated(view: &View<'_>, outdated: i32) -> i32 {
     view.replicas().unwrap_or(0) - 1 - outdated
 }
 
-/// Whether so many members run the newest revision, or all, and are back.
+/// Whether at least `members` members, or all, run the newest revision, and the last one restarted has recovered.
 pub fn has_reached(member_set: &dyn MemberSet<'_>, members: i32) -> bool {
     let view = member_set.view();
     match highest_outdated(view) {

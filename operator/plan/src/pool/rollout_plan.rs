@@ -62,7 +62,7 @@ pub(crate) struct RolloutPlan {
 }
 
 impl RolloutPlan {
-    /// The plan for this release, or `None` if neither spec nor status has a rollout. `asked` computes the template digest
+    /// The plan for this release, or `None` if neither spec nor status has a rollout. `requested` computes the template digest
     /// and the objectives.
     pub fn of(
         spec: Option<&RolloutSpec>,

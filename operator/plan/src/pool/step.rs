@@ -75,7 +75,7 @@ pub struct SetChange {
 /// The output of a phase. The default means that there is nothing to do.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Step {
-    /// What is being done, or waited for: the phases that follow wait too.
+    /// The work in progress or the awaited event. The phases that follow wait too.
     pub busy: Option<ReasonMessage>,
     /// Whether later phases run although this one is busy.
     pub yields: bool,

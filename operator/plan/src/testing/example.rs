@@ -36,7 +36,7 @@ pub struct Example {
 }
 
 impl Example {
-    /// A spec with so many members of each pool.
+    /// A spec with the given member count for each pool.
     ///
     /// # Panics
     /// If `extra_spec` is not JSON.

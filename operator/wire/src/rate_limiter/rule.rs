@@ -174,7 +174,7 @@ impl OnPartition {
 /// A validation error in a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleError {
-    /// Where, as `rules[3].limit`.
+    /// Where, such as `rules[3].limit`.
     pub field: String,
     /// What to do about it.
     pub message: String,

@@ -49,12 +49,12 @@ impl Scenario {
         }
     }
 
-    /// So many healthy voters, led by `demo-0`, all at the newest revision.
+    /// A group of `members` healthy voters, led by `demo-0`, all at the newest revision.
     pub fn formed(members: i32) -> Self {
         Self::formed_of(members, json!({}))
     }
 
-    /// The same with this in the spec; the members report version 1.0.0.
+    /// Like [`Self::formed`], with `spec` in the resource. The members report version 1.0.0.
     pub fn formed_of(members: i32, spec: Value) -> Self {
         let mut formed = Self::nothing();
         formed.resource["spec"] = spec;
@@ -81,7 +81,7 @@ impl Scenario {
         formed
     }
 
-    /// A condition of a pod that is False, since this second.
+    /// Sets a pod condition to False, with `since` as its transition time.
     pub fn pod_condition(&mut self, ordinal: i32, kind: &str, reason: &str, since: i64) {
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
         let since = Timestamp::from_second(since).unwrap().to_string();
@@ -92,7 +92,7 @@ impl Scenario {
         pod.status = serde_json::from_value(json!({ "conditions": [condition] })).unwrap();
     }
 
-    /// The scheduler has waited for a pod's volume for so many seconds. `provisioner` is the one that was asked for it.
+    /// The scheduler has waited `seconds` for a pod's volume, which was requested from `provisioner`.
     pub fn wait_for_volume(&mut self, ordinal: i32, seconds: i64, provisioner: Option<&str>) {
         let since = now().as_second() - seconds;
         self.pod_condition(ordinal, "PodScheduled", "Unschedulable", since);
@@ -124,7 +124,7 @@ impl Scenario {
         claim.status = serde_json::from_value(status).unwrap();
     }
 
-    /// The resource is an owner of the pod.
+    /// Makes the resource an owner of the pod.
     pub fn own(&mut self, ordinal: i32) {
         let owner =
             json!([{ "apiVersion": "v1", "kind": "RaftCluster", "name": "demo", "uid": UID }]);
@@ -132,7 +132,7 @@ impl Scenario {
         pod.metadata.owner_references = serde_json::from_value(owner).unwrap();
     }
 
-    /// The StatefulSet is one too.
+    /// Makes the StatefulSet an owner of the pod too.
     pub fn adopt(&mut self, ordinal: i32) {
         let owner = json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "demo", "uid": "set-1" });
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
@@ -275,7 +275,7 @@ impl Scenario {
         labels.insert("controller-revision-hash".into(), revision.into());
     }
 
-    /// These run the stable revision, the others the newest.
+    /// Puts these ordinals at the stable revision, and the others at the newest.
     pub fn outdate<const N: usize>(&mut self, ordinals: [i32; N]) {
         let status = self.set().status.as_mut().unwrap();
         status.current_revision = Some(OLD.into());
@@ -317,7 +317,7 @@ impl Scenario {
         self.crash_loop(ordinal);
     }
 
-    /// Its pod was made so many seconds ago.
+    /// Sets the member's pod to have been created `ago` seconds ago.
     pub fn start(&mut self, ordinal: i32, ago: i64) {
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
         let made = Timestamp::from_second(now().as_second() - ago).unwrap();
@@ -375,7 +375,7 @@ impl Scenario {
         self.observed.stateful_sets.clear();
     }
 
-    /// How its container ended.
+    /// Sets the termination state of the member's container.
     pub fn ended(&mut self, ordinal: i32, terminated: Value) {
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
         let status = pod.status.as_mut().unwrap();
@@ -548,7 +548,7 @@ impl Scenario {
         status.json()
     }
 
-    /// The status when the spec is wrong.
+    /// The status for an invalid spec.
     pub fn invalid(&self) -> Value {
         let kind = Erased::<RaftClusters>::new();
         let status = kind.invalid_status(&self.resource, &[], &self.observed, now());
@@ -582,12 +582,12 @@ impl Scenario {
         }
     }
 
-    /// What is decided for the StatefulSet.
+    /// The decided stage of the StatefulSet.
     pub fn pool(&self) -> PoolStage {
         self.decide().stage.unwrap().pools[POOL.name].clone()
     }
 
-    /// The stage and the actions, in words.
+    /// The stage and the actions, as text.
     pub fn step(&self) -> String {
         let (decision, pool) = (self.decide(), self.pool());
         let mut words = vec![format!(
