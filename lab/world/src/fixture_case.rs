@@ -23,7 +23,7 @@ pub(crate) struct Case {
     pub spec: Value,
     /// Stores its data, as a client would.
     pub write: fn(&Up, &Case) -> Result<()>,
-    /// Reads everything back, without changing it. The result must not depend on the time or on who leads.
+    /// Reads everything back, without changing it. The result must not depend on the time or on which member leads.
     pub read: fn(&Up, &Case) -> Result<Value>,
 }
 

@@ -67,7 +67,7 @@ impl Prometheus {
     /// The names of the firing alerts with one of these severities.
     pub fn firing(&self, severities: &[&str]) -> Result<Vec<String>> {
         let told = self.query("alerts")?;
-        let told = told["alerts"].as_array().context("alerts")?.iter();
+        let told = told["alerts"].as_array().context("the response has no alert list")?.iter();
         let is_such = |it: &Value| severities.iter().any(|of| it["labels"]["severity"] == *of);
         let firing = told.filter(|it| it["state"] == "firing" && is_such(it));
         let names = firing.filter_map(|it| it["labels"]["alertname"].as_str());

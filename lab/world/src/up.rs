@@ -112,7 +112,7 @@ impl Up {
     /// The pods that have a process.
     pub fn members(&self) -> Result<Vec<Member>> {
         let list: Value = serde_json::from_str(&self.run(&["get", "pods", "-o", "json"])?)?;
-        let pods = list["items"].as_array().context("a list has items")?;
+        let pods = list["items"].as_array().context("the list has no items")?;
         let member = |pod: &Value| {
             let pid = pod["metadata"]["annotations"]["quorate.dev/pid"]
                 .as_str()?
@@ -202,7 +202,7 @@ impl Up {
 
     /// Simulates a power loss: kills all members, drops unsynced data and waits for the restarts. Returns the unsynced bytes.
     pub fn lose_power(&self, disk: &CrashFs, crash: Crash, deadline: Duration) -> Result<u64> {
-        let (up, members) = (self.pid().context("up runs")?, self.members()?);
+        let (up, members) = (self.pid().context("`quorate up` is not running")?, self.members()?);
         let pids: Vec<i32> = members.iter().map(|member| member.pid).collect();
         // Pause `up`, so that it restarts no member before the data is dropped.
         signal(up, Signal::STOP)?;

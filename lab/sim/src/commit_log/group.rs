@@ -1,4 +1,4 @@
-//! A model of the metadata raft group: one state, changed by one batch at a time. A proposal through a member without a quorum
+//! A model of the metadata Raft group: one state, changed by one batch at a time. A proposal through a member without a quorum
 //! gets no response, but may still be applied.
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub enum Event {
         generation: u64,
         ticket: u64,
         commands: Bytes,
-        /// Whether the proposer was already told that the outcome is unknown.
+        /// Whether the proposer was already notified that the outcome is unknown.
         is_abandoned: bool,
     },
 }

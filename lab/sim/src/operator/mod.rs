@@ -31,13 +31,13 @@ static KIND: LazyLock<&'static dyn AnyKind> = LazyLock::new(|| {
     *kinds()
         .iter()
         .find(is_group)
-        .expect("a kind ships whose members form a group")
+        .expect("no built-in kind runs a Raft group")
 });
 
 /// The spec field with the member count, from the scale subresource.
 static COUNT: LazyLock<String> = LazyLock::new(|| {
     let subresources = KIND.crd().spec.versions.remove(0).subresources;
     let scale = subresources.and_then(|those| those.scale);
-    let path = scale.expect("a group can be scaled").spec_replicas_path;
+    let path = scale.expect("the kind has no scale subresource").spec_replicas_path;
     path.trim_start_matches(".spec.").to_owned()
 });

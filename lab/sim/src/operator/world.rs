@@ -330,7 +330,7 @@ impl World {
             .ok_or("connection refused")?;
         let id = |text: &str| Id::from_str_radix(text, 16).unwrap_or(0);
         let refuse = |refused: RequestError| format!("{refused:?}");
-        self.trace(|| format!("{pod} is asked: {request:?}"));
+        self.trace(|| format!("{pod} receives {request:?}"));
         let request = GroupRequest::parse(&request.path, &request.body);
         match request.ok_or("there is no such request")? {
             GroupRequest::Bootstrap(bootstrap) => {

@@ -120,7 +120,7 @@ impl World {
         }
     }
 
-    /// Decides as the owner. `asked_by` is the ring version of a forwarded request.
+    /// Decides as the owner. `request_version` is the ring version of a forwarded request.
     pub(super) fn decide_as_owner(
         &mut self,
         at: usize,

@@ -38,7 +38,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     }
 }
 
-/// A scheduled event. `at` is the node and `life` its generation: events for an earlier process are dropped.
+/// A scheduled event. `at` is the node and `generation` identifies its process: events for an earlier process are dropped.
 #[derive(Debug)]
 pub(super) enum Event {
     /// A member starts a ring read. `ServeRead` and `ReadResponse` follow.

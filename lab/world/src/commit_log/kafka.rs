@@ -93,7 +93,7 @@ impl Kafka {
             );
             let file = folder.join(format!("{host}.properties"));
             std::fs::write(&file, settings)?;
-            let file = file.to_str().context("a path in UTF-8")?;
+            let file = file.to_str().context("the path is not UTF-8")?;
             self.run(
                 "kafka.tools.StorageTool",
                 &["format", "-t", CLUSTER, "-c", file],

@@ -167,6 +167,6 @@ fn high_watermark(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
     ]);
     let stdout = kcat.stderr(Stdio::null()).output()?.stdout;
     let stdout = String::from_utf8(stdout)?;
-    let offset = stdout.trim().rsplit(' ').next().context("an offset")?;
+    let offset = stdout.trim().rsplit(' ').next().context("kcat printed no offset")?;
     offset.parse().with_context(|| stdout.clone())
 }

@@ -99,7 +99,7 @@ impl Canary<'_> {
                     .all(|pod| image_of(pod) == stable && is_ready(pod))
         })?;
         ensure!(pods == 1, "{pods} pods had {build}");
-        let told = progress(&resource)["message"].as_str().context("why")?;
+        let told = progress(&resource)["message"].as_str().context("the rollout status has no message")?;
         println!("{build}: {told}");
         ensure!(
             told.contains(why),
@@ -143,7 +143,7 @@ impl Canary<'_> {
             std::thread::sleep(POLL_INTERVAL);
             let (pods, resource) = (self.host.pods()?, self.host.resource()?);
             let (pods, progress) = (
-                pods["items"].as_array().context("pods")?,
+                pods["items"].as_array().context("the pod list has no items")?,
                 progress(&resource),
             );
             let goes_on = asked.elapsed() < DEADLINE && progress["phase"] != "Paused";
@@ -162,7 +162,7 @@ impl Canary<'_> {
                 .iter()
                 .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
             let away =
-                resource["spec"]["members"].as_u64().context("members")? - stay.count() as u64;
+                resource["spec"]["members"].as_u64().context("the spec has no member count")? - stay.count() as u64;
             ensure!(away <= 1, "{build}: {away} members are down at once");
             if kills.take_if(|at| KillPoint::of(progress) >= *at).is_some() {
                 self.host.kill_operator()?;

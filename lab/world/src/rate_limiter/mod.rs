@@ -83,7 +83,7 @@ pub fn owners(key: &str, endpoint: &str) -> Result<Vec<Owner>> {
         let said = &post(endpoint, "explain", &check)?["rules"][0];
         let is_in_doubt = !said["inDoubtMs"].is_null();
         ensure!(is_in_doubt || said["onPartition"].is_null(), "{said}");
-        let name = said["decidedBy"].as_str().context("a member")?.to_owned();
+        let name = said["decidedBy"].as_str().context("the response has no decidedBy")?.to_owned();
         Ok(Owner { name, is_in_doubt })
     };
     (0..USERS).map(owner).collect()
@@ -193,7 +193,7 @@ impl RunningWorkload for RunningClient {
             .context("the client was already stopped")?
             .join();
         let mut sum = asks.map_err(|_| anyhow!("a thread panicked"))?;
-        let first = endpoints.get(..1).context("a member")?;
+        let first = endpoints.get(..1).context("there are no endpoints")?;
         add(&mut sum, &allowed(first, LIMIT)?);
         let beyond = allowed(endpoints, 1)?;
         ensure!(

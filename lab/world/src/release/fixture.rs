@@ -43,7 +43,7 @@ impl Fixture {
             .map(|case| format!("---\n{}\n", case.manifest()));
         let (file, state) = (scratch.join("resources.yaml"), scratch.join("state"));
         std::fs::write(&file, manifests.collect::<String>())?;
-        let arguments = ["-f", file.to_str().context("a path in UTF-8")?];
+        let arguments = ["-f", file.to_str().context("the path is not UTF-8")?];
         let mut up = Up::start(&build.binary("quorate"), &state, &arguments)?;
         let mut contents = Map::new();
         for case in &cases {
@@ -128,7 +128,7 @@ impl Fixture {
 
     fn verify_contents(&self, up: &Up) -> Result<()> {
         let expected = self.expected()?;
-        let resources = expected["resources"].as_object().context("resources")?;
+        let resources = expected["resources"].as_object().context("the expected contents list no resources")?;
         ensure!(!resources.is_empty(), "the fixture has no resources");
         let cases = cases::all();
         for (key, contents) in resources {
@@ -149,8 +149,8 @@ fn objects(up: &Up) -> Result<Value> {
     let mut objects = json!({});
     for plural in ["statefulsets", "persistentvolumeclaims", "services"] {
         let list: Value = serde_json::from_str(&up.run(&["get", plural, "-o", "json"])?)?;
-        for object in list["items"].as_array().context("a list has items")? {
-            let name = object["metadata"]["name"].as_str().context("a name")?;
+        for object in list["items"].as_array().context("the list has no items")? {
+            let name = object["metadata"]["name"].as_str().context("the object has no name")?;
             objects[plural][name] = json!(identity(object));
         }
     }

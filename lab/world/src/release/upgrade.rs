@@ -42,7 +42,7 @@ pub struct Upgrade<'a> {
 }
 
 impl Upgrade<'_> {
-    /// Runs all steps. `window` runs one of them under client load.
+    /// Runs all steps. `run_under_load` runs one of them under client load.
     ///
     /// # Errors
     /// When a step does not end as it should, or a member lost its volume or its identity.
@@ -76,7 +76,7 @@ impl Upgrade<'_> {
             let is_new = |(name, uid)| now.get(name).is_some_and(|now| now != uid);
             Ok(before.iter().all(is_new) && self.is_ready()?)
         })?;
-        let (name, uid) = self.pod_uids()?.pop_first().context("a pod")?;
+        let (name, uid) = self.pod_uids()?.pop_first().context("the resource has no pods")?;
         self.host.delete_pod(&name)?;
         self.wait("the deleted pod is back", || {
             let is_new = self.pod_uids()?.get(&name).is_some_and(|now| *now != uid);
