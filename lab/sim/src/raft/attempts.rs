@@ -168,7 +168,7 @@ mod tests {
         }
     }
 
-    /// Requests the same change once per ticket, and commits the log up to just before it.
+    /// Requests the same change once per correlation id, and commits the log up to just before it.
     fn asked(tickets: std::ops::Range<Ticket>) -> Attempts {
         let mut attempts = Attempts::default();
         let change = Change::Reconfigure {

@@ -1,3 +1,5 @@
+//! Runs a few seeds of the Raft simulation.
+
 use std::time::Duration;
 
 use super::*;

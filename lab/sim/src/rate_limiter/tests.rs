@@ -1,3 +1,5 @@
+//! Runs a few seeds of the rate limiter simulation.
+
 use std::time::Duration;
 
 use super::*;
