@@ -38,7 +38,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(30);
 const DESCRIPTORS_OF_CLUSTER: usize = ADMIN_MAX_FDS + 512;
 /// How long the metadata group gets to transfer its leadership at shutdown.
 const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of a raft membership change.
+/// The timeout of a Raft membership change.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A partition has two handles to its active segment and one to its recovery point file.
 const DESCRIPTORS_OF_PARTITION: usize = 3;

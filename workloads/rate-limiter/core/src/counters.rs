@@ -362,7 +362,7 @@ impl Counters {
         }
     }
 
-    /// Evaluates a claim without consuming. `promised` hits belong to earlier descriptors of the same request.
+    /// Evaluates a claim without consuming. `pending_cost` hits belong to earlier descriptors of the same request.
     fn evaluate(&mut self, slot: usize, claim: &Claim, promised: u32) -> ClaimResult {
         let (now, others) = (self.now, self.withheld(claim.key));
         let (entry, quota) = (&mut self.entries[slot], &claim.quota);

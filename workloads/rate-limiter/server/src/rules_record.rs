@@ -1,4 +1,4 @@
-//! The rules in effect, with the history that keeps their counter keys stable. A cluster stores this record in its raft group.
+//! The rules in effect, with the history that keeps their counter keys stable. A cluster stores this record in its Raft group.
 
 use std::collections::BTreeMap;
 

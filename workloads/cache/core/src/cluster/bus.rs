@@ -126,9 +126,9 @@ pub enum ControllerResponse {
     ActiveController(Option<Name>),
     /// Grants the primary a lease, which starts at the send time of its renewal.
     Lease {
-        /// The incarnation that sent the renewal.
+        /// The incarnation that sent the lease renewal.
         to: u64,
-        /// The renewal's send time, on the primary's clock.
+        /// The lease renewal's send time, on the primary's clock.
         sent: u64,
         /// The shard.
         shard: u32,

@@ -17,11 +17,11 @@ pub enum Acknowledge {
 /// Timeouts, limits and Raft voters. They must be equal on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// How long a primary may serve after it sent a granted renewal.
+    /// How long a primary may serve after it sent a granted lease renewal.
     pub lease: Duration,
     /// By how many percent the fastest clock may run ahead of the slowest.
     pub drift_percent: u32,
-    /// The interval between renewals.
+    /// The interval between lease renewals.
     pub renew_interval: Duration,
     /// A replica or primary counts as disconnected after this much silence.
     pub replication_timeout: Duration,

@@ -57,7 +57,7 @@ impl Broker {
         Some(end)
     }
 
-    /// Sends the responses caused by request `ticket` once the group's latest record is committed.
+    /// Sends the responses caused by the request `request_id` once the group's latest record is committed.
     pub(super) fn reply_when_stored(
         &mut self,
         group: String,
@@ -91,7 +91,7 @@ impl Broker {
         }
     }
 
-    /// Releases the responses that wait under `ticket`, if any.
+    /// Releases the responses that wait under `request_id`, if any.
     pub(super) fn finish_group_write(&mut self, ticket: Ticket, error: ErrorCode) {
         let Some(PendingWrite { replies, due, .. }) = self.group_writes.remove(&ticket) else {
             return;

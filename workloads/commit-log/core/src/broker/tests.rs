@@ -72,7 +72,7 @@ impl Harness {
         Self::with(disk, disk, Self::settings(), now)
     }
 
-    /// Stores the metadata on a separate disk, as a raft group would.
+    /// Stores the metadata on a separate disk, as a Raft group would.
     pub(super) fn with(disk: &MemFs, agreed: &MemFs, settings: Settings, now: Millis) -> Self {
         let settings = Settings {
             // Each process needs different random ids.
@@ -284,7 +284,7 @@ fn an_idempotent_producers_retries_are_deduplicated() {
     let mut again = lab.restart();
     let client = again.broker.connect();
     let other = again.request(client, 4, &InitProducerIdRequest::default());
-    assert!(other.producer > producer, "a restart gives no id twice");
+    assert!(other.producer > producer, "a restart reused a producer id");
 }
 
 #[test]

@@ -1,5 +1,6 @@
-//! The controller: tracks broker heartbeats, fences brokers whose session expires, and proposes broker requests to the metadata
-//! group. One runs beside each raft member. The one beside the raft leader is active.
+//! The controller: tracks broker heartbeats, fences brokers whose session expires, which starts the failover of their
+//! partitions, and proposes broker requests to the metadata group. One runs beside each Raft member. The one beside the Raft
+//! leader is active.
 //!
 //! Safety does not depend on the controller, because the state machine validates every command. A stale controller can at worst
 //! fence a live broker, whose next heartbeat unfences it.
@@ -29,7 +30,7 @@ const MAX_PREFERRED_ELECTIONS: usize = 100;
 pub enum Input {
     /// The deadline has passed.
     Tick,
-    /// The broker that hosts the raft leader, as the local member knows it.
+    /// The broker that hosts the Raft leader, as the local member knows it.
     Leader(Option<i32>),
     /// The group's feature level, as the local member knows it.
     Level(u32),
@@ -84,7 +85,7 @@ pub struct Controller {
     /// A broker is fenced after this long without a heartbeat.
     session_timeout: Duration,
     leader: Option<i32>,
-    /// When the raft leader last changed.
+    /// When the Raft leader last changed.
     since: Duration,
     /// The feature level that all brokers support.
     level: u32,

@@ -1,4 +1,4 @@
-//! The raft state machine that holds the cluster metadata.
+//! The Raft state machine that holds the cluster metadata.
 
 use bytes::Bytes;
 use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};

@@ -1,4 +1,4 @@
-//! Cluster metadata and the replication invariants: replica assignment, leader election, ISR and ELR.
+//! Cluster metadata and the replication invariants: replica assignment, leader election and failover, ISR and ELR.
 //!
 //! | module | contents |
 //! |---|---|

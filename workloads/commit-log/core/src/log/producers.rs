@@ -6,15 +6,15 @@ use quorate_kafka::{BatchHeader, ErrorCode, NO_PRODUCER};
 
 use crate::{Millis, Offset};
 
-/// Batches remembered per producer. Kafka clients keep at most this many in flight.
+/// Batches remembered per idempotent producer. Kafka clients keep at most this many in flight.
 const BATCHES_PER_PRODUCER: usize = 5;
 /// `producer.id.expiration.ms`: an idle producer's state is dropped after this time.
 const PRODUCER_ID_EXPIRATION: Millis = 24 * 3600 * 1000;
-/// Limit on producers per log. Above it, the least recently active tenth is evicted.
+/// Limit on idempotent producers per log. Above it, the least recently active tenth is evicted.
 const MAX_PRODUCERS: usize = 10_000;
 
 quorate_kafka::message! {
-    /// The state of one producer.
+    /// The state of one idempotent producer.
     struct Producer {
         /// Its id.
         id: i64,
@@ -37,7 +37,7 @@ quorate_kafka::message! {
     }
 }
 
-/// All producers that a log remembers.
+/// The state of all idempotent producers that a log remembers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates(BTreeMap<i64, Producer>);
 

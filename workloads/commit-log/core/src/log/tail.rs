@@ -25,7 +25,7 @@ quorate_kafka::message! {
         index: Index,
         /// All epochs up to then.
         epochs: Vec<EpochEntry>,
-        /// All producers up to then.
+        /// The idempotent producer state up to then.
         producers: Vec<Producer>,
     }
 }
@@ -43,7 +43,7 @@ impl Summary {
         document::write(disk, &path(dir, base), self)
     }
 
-    /// The last offsets of the batches in the producer state.
+    /// The last offsets of the batches in the idempotent producer state.
     pub fn producer_batch_offsets(&self) -> BTreeSet<Offset> {
         let batches = self.producers.iter().flat_map(|producer| &producer.sent);
         batches.map(|batch| batch.offset).collect()

@@ -72,7 +72,7 @@ fn applied(group: &GroupHandle) -> Option<Arc<ClusterMetadata>> {
     }
 }
 
-/// The id of the broker that hosts the raft leader, parsed from the end of its name.
+/// The id of the broker that hosts the Raft leader, parsed from the end of its name.
 fn leader(group: &GroupHandle) -> Option<i32> {
     let status = group.status()?;
     let leader = status.leader?;

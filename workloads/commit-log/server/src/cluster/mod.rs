@@ -24,7 +24,7 @@ use crate::settings::MemberSettings;
 
 pub use admin::ResizeApi;
 
-/// The id of the metadata group, the only raft group.
+/// The id of the metadata group, the only Raft group.
 pub const GROUP: GroupId = 1;
 /// The group's directory, inside the data directory.
 const GROUP_DIR: &str = "group";

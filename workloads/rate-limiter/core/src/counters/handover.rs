@@ -167,7 +167,7 @@ impl Counters {
         chunk
     }
 
-    /// Merges a chunk that was encoded at time `told` on the same clock.
+    /// Merges a chunk that was encoded at time `sent` on the same clock.
     ///
     /// # Errors
     /// The chunk is malformed. Counters read before the error are kept.

@@ -64,7 +64,7 @@ fn claims() -> impl Strategy<Value = Claim> {
         .prop_map(|(algorithm, limit, seconds)| claim(algorithm, limit, seconds, 1))
 }
 
-/// The holders' clocks run at `pace` percent of the owner's, with an offset of an hour.
+/// The holders' clocks run at `clock_rate` percent of the owner's, with an offset of an hour.
 fn run(claim: &Claim, steps: &[Step], fates: Vec<Delivery>, pace: u64) -> Outcome {
     let (mut owner, mut truth) = (Counters::new(1000), Counters::new(1000));
     let mut caches: Vec<_> = (0..MEMBERS)

@@ -223,7 +223,7 @@ mod tests {
     /// A member in a model with one true time, in microseconds.
     struct Member {
         lease: OwnershipLease,
-        /// Its clock runs so many percent fast.
+        /// How fast its clock runs ahead, in percent.
         fast: u64,
         /// The true time of its start.
         began: u64,

@@ -91,7 +91,7 @@ impl CounterState for Bucket {
 
     fn remaining(&self, quota: &Quota, now: Micros) -> u32 {
         let most = u128::from(quota.capacity()) * emission_interval(quota);
-        // At most `most`, which is a `u32`.
+        // At most the capacity, which is a `u32`.
         (most.saturating_sub(self.usage(now)) / emission_interval(quota)) as u32
     }
 

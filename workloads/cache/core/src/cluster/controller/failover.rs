@@ -12,7 +12,7 @@ use crate::planted::planted;
 /// Lease and failover state in the current controller epoch.
 #[derive(Debug, Default)]
 pub(super) struct Failover {
-    /// Per shard: the epoch, and when the latest granted renewal was received.
+    /// Per shard: the epoch, and when the latest granted lease renewal was received.
     leases: BTreeMap<u32, (u64, Duration)>,
     resigned: BTreeSet<(u32, u64)>,
     /// Shards with a promotion in flight.

@@ -360,7 +360,8 @@ impl Controller {
         }
     }
 
-    /// Starts one linearizable read for all pending renewals, to confirm that it is still active. Later ones wait for the next.
+    /// Starts one linearizable read for all pending lease renewals, to confirm that this controller is still active. Later
+    /// renewals wait for the next read.
     fn start_lease_read(&mut self, out: &mut Vec<Effect>) {
         if self.tenure.is_none() || self.reading.is_some() || self.pending_renewals.is_empty() {
             return;

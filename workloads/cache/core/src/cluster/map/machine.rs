@@ -1,4 +1,4 @@
-//! The map as the state machine of a raft group.
+//! The map as the state machine of a Raft group.
 
 use bytes::Bytes;
 use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};

@@ -10,7 +10,7 @@ use crate::cluster::settings::Settings;
 /// The delay before following a redirect, so that two members that name each other cause no busy loop.
 const REDIRECT_DELAY: Duration = Duration::from_millis(10);
 
-/// Tracks the active controller and the time of the next renewal.
+/// Tracks the active controller and the time of the next lease renewal.
 #[derive(Debug)]
 pub(super) struct ControllerClient {
     active: Option<Name>,
@@ -29,12 +29,12 @@ impl ControllerClient {
         }
     }
 
-    /// When the next renewal is due.
+    /// When the next lease renewal is due.
     pub fn next(&self) -> Duration {
         self.next
     }
 
-    /// Makes the next renewal due immediately.
+    /// Makes the next lease renewal due immediately.
     pub fn renew_now(&mut self) {
         self.next = Duration::ZERO;
     }
@@ -54,7 +54,7 @@ impl ControllerClient {
         }
     }
 
-    /// Whether a renewal is due. Moves on to the next member if the current one is silent.
+    /// Whether a lease renewal is due. Moves on to the next member if the current one is silent.
     pub fn is_due(&mut self, now: Duration, settings: &Settings) -> bool {
         if now < self.next {
             return false;

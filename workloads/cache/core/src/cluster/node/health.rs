@@ -1,6 +1,6 @@
 //! Member health as reported to clients. It is advisory: no lease, promotion or acknowledgement depends on it.
 //!
-//! The active controller receives a renewal from every member, so it is the failure detector. Members poll it for the list of
+//! The active controller receives every member's lease renewals, so it is the failure detector. Members poll it for the list of
 //! failed processes.
 
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ pub enum Health {
 #[derive(Debug, Default)]
 pub(super) struct FailureReport {
     pub failed: BTreeSet<ProcessId>,
-    /// When the controller last answered a renewal.
+    /// When the controller last answered a lease renewal.
     pub controller_seen: Option<Duration>,
     next_poll: Duration,
 }

@@ -31,7 +31,7 @@ choice! {
         6 AlterIsr(AlterIsr),
         /// A broker reports a corrupt or failed replica.
         7 ReplicaFailed(ReplicaFailed),
-        /// Allocates a block of producer ids.
+        /// Allocates a block of ids for idempotent producers.
         8 AllocateProducerIds(AllocateProducerIds),
         /// Bootstraps the metadata with the first broker's standalone state. Every other command is refused before this one.
         9 Bootstrap(ClusterMetadata),
@@ -133,7 +133,7 @@ quorate_kafka::message! {
         session: i64,
     }
 
-    /// Allocates a block of producer ids.
+    /// Allocates a block of ids for idempotent producers.
     struct AllocateProducerIds {}
 
     /// The result of a command.
@@ -400,7 +400,7 @@ impl ClusterMetadata {
         })
     }
 
-    /// Elects a leader for every leaderless partition that has an eligible replica.
+    /// Failover: elects a leader for every leaderless partition that has an eligible replica.
     pub(super) fn elect_leaders(&mut self) {
         let brokers = &self.brokers;
         let is_live = |broker: i32| brokers.get(&broker).is_some_and(|member| !member.is_fenced);

@@ -1,4 +1,4 @@
-//! The cluster metadata: brokers, topics and partition states. It is replicated by raft and changes only through [`Command`]s.
+//! The cluster metadata: brokers, topics and partition states. It is replicated by Raft and changes only through [`Command`]s.
 
 mod alter;
 mod apply;

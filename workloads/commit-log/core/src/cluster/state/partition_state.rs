@@ -1,4 +1,4 @@
-//! Partition state and leader election: replicas, in-sync replicas (ISR) and eligible leader replicas (ELR, KIP-966).
+//! Partition state, leader election and failover: replicas, in-sync replicas (ISR) and eligible leader replicas (ELR, KIP-966).
 //!
 //! Every **ISR** member has all acknowledged records. The leader acknowledges only what the whole ISR has on disk, and nothing
 //! while the ISR is below `min.insync.replicas`.
@@ -130,7 +130,7 @@ impl PartitionState {
         self.revision += 1;
     }
 
-    /// Elects a live leader if there is none: from the ISR, else from the ELR, else the longest unverified log.
+    /// Failover: elects a live leader if there is none: from the ISR, else from the ELR, else the longest unverified log.
     pub fn elect_leader(&mut self, is_live: impl Fn(i32) -> bool, is_unflushed: bool) {
         if self.leader == Self::NO_LEADER {
             let live = self.replicas.iter().copied().filter(|one| is_live(*one));

@@ -53,7 +53,8 @@ impl SegmentWriter {
         self.bytes.extend_from_slice(batch);
     }
 
-    /// Skips a batch with no retained records. An empty batch preserves its sequence if the producer state still needs it.
+    /// Skips a batch with no retained records. An empty batch preserves its sequence if the idempotent producer state still
+    /// needs it.
     pub fn skip(
         &mut self,
         header: &BatchHeader,
