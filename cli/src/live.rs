@@ -370,7 +370,7 @@ struct Size {
 
 impl Size {
     fn now() -> Self {
-        // A terminal that does not know its size says 0.
+        // A terminal that does not know its size reports 0.
         let known = |size: u16, usual| if size == 0 { usual } else { usize::from(size) };
         let size = rustix::termios::tcgetwinsize(stdout());
         let (columns, rows) = size.map_or((0, 0), |size| (size.ws_col, size.ws_row));

@@ -73,7 +73,7 @@ fn crates(root: &Path) -> Result<Vec<Crate>> {
         let folder = package
             .manifest_path
             .parent()
-            .context("a manifest lies in a folder")?;
+            .context("the manifest has no parent folder")?;
         let folder = folder.to_owned().into_std_path_buf();
         let (own, foreign): (Vec<_>, Vec<_>) = package
             .dependencies

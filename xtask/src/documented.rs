@@ -24,7 +24,7 @@ fn pages() -> Vec<(PathBuf, String)> {
         .collect()
 }
 
-/// What follows `before`, each time, up to one of `ends`.
+/// The text after each occurrence of `before`, up to one of `ends`.
 fn after<'a>(text: &'a str, before: &'a str, ends: &'a [char]) -> impl Iterator<Item = &'a str> {
     text.split(before)
         .skip(1)

@@ -118,7 +118,7 @@ fn schema(swagger: &str) -> Value {
         let (spec, version) = (&crd["spec"], &crd["spec"]["versions"][0]);
         let mut schema = version["schema"]["openAPIV3Schema"].clone();
         schema["x-kubernetes-group-version-kind"] = json!([{ "group": spec["group"], "version": version["name"], "kind": spec["names"]["kind"] }]);
-        // What is in there is in none of them.
+        // CRD schemas do not describe `metadata`.
         schema["properties"]["metadata"] =
             json!({ "$ref": "#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta" });
         definitions.insert(plural.to_owned(), schema);

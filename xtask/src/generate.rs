@@ -70,7 +70,7 @@ impl Gen {
             let file = root.join(path);
             match wanted.get(path) {
                 Some(text) => {
-                    fs::create_dir_all(file.parent().context("a file has a folder")?)?;
+                    fs::create_dir_all(file.parent().context("no parent folder")?)?;
                     fs::write(&file, text)
                         .with_context(|| format!("cannot write {}", file.display()))?;
                     say(format!("wrote {}", path.display()))?;
@@ -91,7 +91,7 @@ fn generated(root: &Path) -> Result<Files> {
     let (mut files, mut definitions, mut promised) = (Files::new(), Vec::new(), Vec::new());
     for kind in quorate_plan::kinds() {
         let crd = kind.crd();
-        let name = crd.metadata.name.clone().context("a CRD has a name")?;
+        let name = crd.metadata.name.clone().context("the CRD has no name")?;
         let page = format!("docs/reference/{}.md", crd.spec.names.kind.to_lowercase());
         files.insert(format!("crds/{name}.yaml").into(), yaml(&crd)?);
         files.insert(page.into(), page::of(*kind, &crd, GENERATED_HEADER)?);

@@ -39,9 +39,9 @@ impl Profile {
         cargo.args(["build", "--locked", "--profile", self.name()]);
         // The package selection decides the features of dependencies, and so which builds can be reused.
         match self {
-            // As `cargo install` selects. It also keeps the test-only features of other packages out.
+            // The same packages as `cargo install`. It also keeps the test-only features of other packages out.
             Self::Release => cargo.args(["--package", PACKAGE]),
-            // As `make up` and `make test` select.
+            // The same packages as `make up` and `make test`.
             Self::Fast => cargo.arg("--workspace"),
         };
         for name in binaries(workspace)? {

@@ -10,7 +10,7 @@ use anyhow::{Context, bail, ensure};
 const STDIN: &str = "-";
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// What messages call a file.
+/// A file's name in messages.
 pub(super) fn name(file: &Path) -> String {
     match file == Path::new(STDIN) {
         true => "standard input".to_owned(),

@@ -59,7 +59,7 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
         .flags
         .push(format!("--tls-dir={}", root.join("member").display()));
     member.start();
-    let status = member.wait_until("it can be asked", |_| true).await;
+    let status = member.wait_until("the member serves its status", |_| true).await;
     assert!(!status.insecure);
 
     let body = serde_json::to_vec(&Bootstrap {
@@ -88,7 +88,7 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
         .wait_logged(&["must show a certificate of the authority"])
         .await;
     assert_eq!(bootstrap(&operator).await.unwrap().status, 200);
-    member.wait_until("it leads", leads).await;
+    member.wait_until("the member is the leader", leads).await;
 
     let put = async |tls| send_over(member.at(7070), tls, "PUT", "/kv/a", &[], "v").await;
     assert_eq!(
@@ -120,7 +120,7 @@ async fn tls_members_form_a_group_and_reload_certificates() {
     for member in &cluster.members {
         ids.push(
             member
-                .wait_until("it can be asked", |_| true)
+                .wait_until("the member serves its status", |_| true)
                 .await
                 .incarnation,
         );
@@ -143,7 +143,7 @@ async fn tls_members_form_a_group_and_reload_certificates() {
     };
     let bootstrap = serde_json::to_value(&bootstrap).unwrap();
     admin("/admin/bootstrap", bootstrap).await;
-    let status = first.wait_until("it leads", leads).await;
+    let status = first.wait_until("the member is the leader", leads).await;
     let index = status.groups[0].configuration.index;
     let add = serde_json::json!({"configurationIndex": index, "id": ids[1], "name": "m-1", "address": "m-1.peers.test:7071"});
     admin("/admin/members", add).await;
@@ -153,7 +153,7 @@ async fn tls_members_form_a_group_and_reload_certificates() {
     };
     let second = &cluster.members[1];
     second
-        .wait_until("the peers talk with their certificates", heard)
+        .wait_until("the learner catches up over TLS", heard)
         .await;
 
     for at in 0..2 {

@@ -74,7 +74,7 @@ impl Cluster {
             member.start();
         }
         for member in &cluster.members {
-            member.wait_until("it can be asked", |_| true).await;
+            member.wait_until("the member serves its status", |_| true).await;
         }
         cluster
     }
@@ -88,7 +88,7 @@ impl Cluster {
         }
         for member in &cluster.members {
             member
-                .wait_until("it is ready", |status| status.ready)
+                .wait_until("the member is ready", |status| status.ready)
                 .await;
         }
         cluster
@@ -156,7 +156,7 @@ impl Cluster {
             )
             .await;
         assert_eq!(response.status, 200, "{response:?}");
-        first.wait_until("it leads", leads).await;
+        first.wait_until("the member is the leader", leads).await;
     }
 
     /// Adds a member as learner, waits until it has caught up, and promotes it.
@@ -171,7 +171,7 @@ impl Cluster {
         };
         self.change("/admin/members", add).await;
         member
-            .wait_until("it has caught up", |status| {
+            .wait_until("the member has caught up", |status| {
                 status.groups.first().is_some_and(|group| group.caught_up)
             })
             .await;

@@ -58,7 +58,7 @@ async fn clients_cannot_exhaust_file_descriptors() {
     let mut cluster = Cluster::prepare(1, &[]);
     cluster.members[0].start_with_few_descriptors(700);
     cluster.members[0]
-        .wait_until("it can be asked", |_| true)
+        .wait_until("the member serves its status", |_| true)
         .await;
     cluster.bootstrap().await;
     let member = &cluster.members[0];

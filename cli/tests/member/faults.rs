@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, DEADLINE, Member, files};
 
 async fn until_damaged(member: &Member) -> MemberStatus {
     let is_damaged = |status: &MemberStatus| status.state == MemberState::Damaged;
-    member.wait_until("it is damaged", is_damaged).await
+    member.wait_until("the member reports damage", is_damaged).await
 }
 
 /// Flushes the state to SST files, stops the member, and returns those files.
@@ -95,12 +95,12 @@ async fn a_damaged_log_is_reported_and_not_served() {
     assert_eq!(response.status, 200, "{response:?}");
     let says = |state| move |status: &MemberStatus| status.state == state;
     member
-        .wait_until("it is quarantined", says(MemberState::Removed))
+        .wait_until("the data is quarantined", says(MemberState::Removed))
         .await;
     member.stop(Signal::KILL).await;
     member.start();
     let anew = member
-        .wait_until("it is empty", says(MemberState::Empty))
+        .wait_until("the member is empty", says(MemberState::Empty))
         .await;
     assert_ne!(anew.incarnation, identity);
     let kept = member.dir.join(format!("removed-{identity}"));
@@ -291,7 +291,7 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
         .push(format!("--free-space-reserve-bytes={}", u64::MAX / 2));
     member.start();
     member
-        .wait_until("it is ready", |status| status.ready)
+        .wait_until("the member is ready", |status| status.ready)
         .await;
     let started = Instant::now();
     let refused = loop {
@@ -320,7 +320,7 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
         format!("http://{}", member.at(7070))
     );
     let status = member
-        .wait_until("it says so", |status| !status.problems.is_empty())
+        .wait_until("the status reports the fault", |status| !status.problems.is_empty())
         .await;
     assert_eq!(status.problems[0].code, DISK_FULL);
     assert_eq!(
@@ -343,7 +343,7 @@ async fn a_member_of_another_cluster_cannot_join() {
     stranger.start();
     let (leader, stranger) = (&cluster.members[0], &cluster.members[1]);
     let id = stranger
-        .wait_until("it can be asked", |_| true)
+        .wait_until("the member serves its status", |_| true)
         .await
         .incarnation;
     let address = "m-1.peers.test:7071".to_owned();

@@ -120,7 +120,7 @@ async fn the_group_outlives_its_leader() {
         );
         cluster.members[at].start();
         cluster.members[at]
-            .wait_until("it is back", |status| status.ready)
+            .wait_until("the member has rejoined", |status| status.ready)
             .await;
         assert_eq!(
             cluster.members[at]
@@ -174,7 +174,7 @@ async fn without_a_quorum_only_stale_reads_succeed() {
     assert!(older >= since, "{older} ms after {since} ms");
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(age().await >= older + 300);
-    left.wait_until("it is not ready", |status| !status.ready)
+    left.wait_until("the member is not ready", |status| !status.ready)
         .await;
     assert_eq!(
         left.health("/livez").await.unwrap().status,
@@ -187,7 +187,7 @@ async fn without_a_quorum_only_stale_reads_succeed() {
     cluster.members[0].stop(Signal::TERM).await;
     cluster.members[0].start();
     let left = &cluster.members[0];
-    left.wait_until("it can be asked", |_| true).await;
+    left.wait_until("the member serves its status", |_| true).await;
     let stale = left.client("GET", "/kv/a?consistency=stale", &[], "").await;
     assert!(
         stale.status == 200 && stale.headers.get("quorate-max-age-ms").is_none(),
@@ -262,7 +262,7 @@ async fn acknowledged_writes_are_applied_and_rejected_ones_are_not() {
         cluster.leader().await;
         cluster.members[at].start();
         cluster.members[at]
-            .wait_until("it is back", |status| status.ready)
+            .wait_until("the member has rejoined", |status| status.ready)
             .await;
     }
     stop.store(true, Ordering::Relaxed);
@@ -308,7 +308,7 @@ async fn a_lagging_member_catches_up_from_a_snapshot() {
     }
     cluster.members[away].start();
     let back = &cluster.members[away];
-    back.wait_until("it is back", |status| status.ready).await;
+    back.wait_until("the member has rejoined", |status| status.ready).await;
     for (key, status) in [("/kv/0", 200), ("/kv/299", 200), ("/kv/old", 404)] {
         let read = back.client("GET", key, &[], "").await;
         assert_eq!(read.status, status, "{key}: {read:?}");
@@ -419,7 +419,7 @@ async fn the_leader_rejects_unsafe_membership_changes() {
     loop {
         let leader = cluster.leader().await;
         leader
-            .wait_until("it notices who is gone", |status| !counted_on(status))
+            .wait_until("the stopped member is detected", |status| !counted_on(status))
             .await;
         let leader = cluster.leader().await;
         let decided = ChangeMember {
@@ -492,7 +492,7 @@ async fn the_admin_api_changes_the_group() {
         .admin("/admin/leader", &serde_json::json!({ "to": id }))
         .await;
     assert_eq!(moved.status, 200, "{moved:?}");
-    follower.wait_until("it leads", leads).await;
+    follower.wait_until("the member is the leader", leads).await;
     let again = serde_json::json!({ "group": 1, "incarnation": follower.status().await.unwrap().incarnation });
     assert_eq!(
         follower.admin("/admin/bootstrap", &again).await.status,

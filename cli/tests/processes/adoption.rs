@@ -54,7 +54,7 @@ fn claims_of_every_kind_are_adopted_and_later_edits_take_effect() -> Result<()> 
         DEADLINE,
         || {
             let limiter = up.get("ratelimiter", "demo")?;
-            let members = limiter["status"]["members"].as_array().context("members")?;
+            let members = limiter["status"]["members"].as_array().context("no members")?;
             Ok(members
                 .iter()
                 .all(|it| it["rulesVersion"].as_u64() > Some(1)))
@@ -82,7 +82,7 @@ fn adopt(release: &Release, state: &Path) -> Result<Up> {
     let run = |command: &str, documents: &[Value]| {
         let documents = documents.iter().map(|it| format!("---\n{it}\n"));
         std::fs::write(&file, documents.collect::<String>())?;
-        up.run(&[command, "-f", file.to_str().context("a path in UTF-8")?])
+        up.run(&[command, "-f", file.to_str().context("non-UTF-8 path")?])
     };
     // A Cache and a RateLimiter delete their claims by default.
     let mut retained = saved.clone();
@@ -105,8 +105,8 @@ fn adopt(release: &Release, state: &Path) -> Result<Up> {
     // A standalone Cache or RateLimiter has no claims.
     let has_claims = |spec: &Value| spec["mode"].is_null() || spec["mode"] == "Cluster";
     for resource in saved.iter().filter(|it| has_claims(&it["spec"])) {
-        let kind = resource["kind"].as_str().context("a kind")?.to_lowercase();
-        let name = resource["metadata"]["name"].as_str().context("a name")?;
+        let kind = resource["kind"].as_str().context("no kind")?.to_lowercase();
+        let name = resource["metadata"]["name"].as_str().context("no name")?;
         up.wait(&format!("{kind}/{name} is refused"), DEADLINE, || {
             let found = up.get(&kind, name)?;
             let (_, reason, message) = condition(&found, "Ready").context("no status")?;

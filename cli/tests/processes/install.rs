@@ -25,7 +25,7 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
 
     let folder = tempfile::tempdir()?;
     run(shell(folder.path(), r#"tar -xzf "$1.tar.gz""#).arg(stem))?;
-    let top = Path::new(stem).file_name().context("the tarball's name")?;
+    let top = Path::new(stem).file_name().context("the tarball has no name")?;
     let top = folder.path().join(top);
 
     let version = env!("CARGO_PKG_VERSION");
@@ -51,7 +51,7 @@ fn cargo_install_serves_every_kind_without_the_checkout() -> Result<()> {
     let installed = run(install.env("CARGO_INSTALL_ROOT", root.path()));
 
     // Cargo builds in its own copy of the clone, which it names after the clone. Delete both.
-    let name = clone.path().file_name().context("the clone's name")?;
+    let name = clone.path().file_name().context("the clone has no name")?;
     let delete = r#"rm -rf "${CARGO_HOME:-$HOME/.cargo}"/git/{db,checkouts}/"$1"-*"#;
     run(shell(root.path(), delete).arg(name))?;
     clone.close()?;

@@ -119,7 +119,7 @@ fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
     let disk = CrashFs::mount(&state.join("volumes"), CAPACITY_BYTES)?;
     let file = folder.path().join("resources.yaml");
     std::fs::write(&file, resources()?)?;
-    let file = file.to_str().context("a path in UTF-8")?;
+    let file = file.to_str().context("non-UTF-8 path")?;
     let observe = format!("--observe={OBSERVER}");
     let up = Up::start(&quorate(), &state, &["-f", file, &observe])?;
     for kind in kinds() {
@@ -152,7 +152,7 @@ fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
     std::fs::create_dir(&hasty)?;
     let prometheus = Prometheus::start(&hasty, FAST_PROMETHEUS, &targets, rules)?;
     let watched = Monitored { up, prometheus };
-    watched.up.wait("it sees the members", DEADLINE, || {
+    watched.up.wait("Prometheus sees the members", DEADLINE, || {
         let seen = watched
             .prometheus
             .query("query?query=quorate:requests:rate5m")?;
@@ -241,7 +241,7 @@ fn resources() -> Result<String> {
 /// The panel queries that return no data.
 fn empty_panels(observed: &Path) -> Result<Vec<String>> {
     let plots: Value = serde_json::from_slice(&std::fs::read(observed.join("page/plots.json"))?)?;
-    let mut plots = plots.as_array().context("resources")?.clone();
+    let mut plots = plots.as_array().context("no resources")?.clone();
     for (name, dashboard) in overviews("") {
         let panels = serde_json::to_value(dashboard)?["panels"].take();
         plots.push(json!({ "namespace": "", "name": name, "panels": panels }));
@@ -249,18 +249,18 @@ fn empty_panels(observed: &Path) -> Result<Vec<String>> {
     let mut empty = Vec::new();
     for resource in &plots {
         let [namespace, name] = ["namespace", "name"].map(|field| resource[field].as_str());
-        let (namespace, name) = namespace.zip(name).context("a name")?;
-        let panels = resource["panels"].as_array().context("panels")?.iter();
+        let (namespace, name) = namespace.zip(name).context("no name")?;
+        let panels = resource["panels"].as_array().context("no panels")?.iter();
         // These panels need a feature that the examples do not use. They say so themselves.
         let panels = panels.filter(|panel| panel["fieldConfig"]["defaults"]["noValue"].is_null());
         for target in panels.flat_map(|panel| panel["targets"].as_array().into_iter().flatten()) {
-            let query = target["expr"].as_str().context("a query")?;
+            let query = target["expr"].as_str().context("no query")?;
             let query = query
                 .replace("$__rate_interval", "1m")
                 .replace("$namespace", namespace)
                 .replace("$name", name);
             let found = query_prometheus(OBSERVER, "query", &[("query", &query)])?;
-            let found = found["result"].as_array().context("a result")?;
+            let found = found["result"].as_array().context("no result")?;
             if found.is_empty() || found.iter().all(|series| series["value"][1] == "NaN") {
                 empty.push(query);
             }

@@ -22,7 +22,7 @@ const EXPECTED_OUTPUT: &str = "# prints: ";
 #[test]
 fn every_quick_start_runs_as_written() -> Result<()> {
     let _lock = lock_machine();
-    run_all(quorate().parent().context("the folder of quorate")?)
+    run_all(quorate().parent().context("quorate has no parent folder")?)
 }
 
 /// Runs every kind's quick start with the binaries in `bin`.
@@ -139,7 +139,7 @@ impl Shell {
 
     /// Waits until the script exits successfully.
     fn wait(&mut self) -> Result<()> {
-        let status = self.poll(|_| false)?.context("an exit status")?;
+        let status = self.poll(|_| false)?.context("no exit status")?;
         ensure!(status.success(), "{status}:\n{}", self.output());
         Ok(())
     }

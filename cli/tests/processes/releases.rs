@@ -152,10 +152,10 @@ fn upgrade_from(
         folder.path().join("state"),
     );
     std::fs::write(&file, resource.to_string())?;
-    let file = file.to_str().context("a path in UTF-8")?;
+    let file = file.to_str().context("non-UTF-8 path")?;
     let kind = resource["kind"]
         .as_str()
-        .context("a kind")?
+        .context("no kind")?
         .to_ascii_lowercase();
     // Any other image is the binary beside `quorate`.
     let image = format!("--image={OLD_IMAGE}={}", build.binary(binary).display());
@@ -220,7 +220,7 @@ impl Host for Local<'_> {
 
     fn patch(&self, spec: &Value) -> Result<()> {
         let mut manifest: Value = serde_json::from_slice(&std::fs::read(self.file)?)?;
-        for (field, value) in spec.as_object().context("a spec")? {
+        for (field, value) in spec.as_object().context("no spec")? {
             manifest["spec"][field] = value.clone();
         }
         std::fs::write(self.file, manifest.to_string())?;

@@ -87,7 +87,7 @@ fn a_cache_canary_receives_traffic() -> Result<()> {
 fn a_commit_log_canary_receives_traffic() -> Result<()> {
     let fixture = RolloutFixture::start("CommitLog", &json!({ "brokers": 3 }), ["broken"])?;
     // After these eight partitions, the last broker is next in turn to lead the load's partition.
-    let broker = fixture.up.members()?.first().context("a broker")?.address;
+    let broker = fixture.up.members()?.first().context("no broker")?.address;
     let others = format!("for topic in a b; do echo x | kcat -b {broker} -P -t $topic; done");
     paste(fixture.folder.path(), &[&others])?;
     promote_then_roll_back(
@@ -188,18 +188,18 @@ impl RolloutFixture {
     /// Waits until the rollout is paused or rolled back, and returns its message.
     fn wait_halted(&self) -> Result<String> {
         let mut message = None;
-        self.up.wait("it is paused or rolled back", DEADLINE, || {
+        self.up.wait("the rollout is paused or rolled back", DEADLINE, || {
             let status = &self.resource()?["status"];
             let words = status["rollout"]["progress"]["message"].as_str();
             message = Some(words.with_context(|| status.to_string())?.to_owned());
             Ok(true)
         })?;
-        message.context("why")
+        message.context("no rollout message")
     }
 
     /// Whether a member reports a feature level above that of the shipped build.
     fn is_feature_level_raised(&self) -> Result<bool> {
-        let address = self.up.members()?.first().context("a member")?.address;
+        let address = self.up.members()?.first().context("no member")?.address;
         let ask = format!("curl -fsS http://{address}:7073/status");
         let status: Value = serde_json::from_str(&paste(self.folder.path(), &[&ask])?)?;
         Ok(status["groups"][0]["featureLevel"].as_u64() > Some(1))

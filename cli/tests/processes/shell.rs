@@ -37,7 +37,7 @@ pub fn cached(name: &str, fill: &str) -> Result<PathBuf> {
 pub fn go_module(folder: &Path, module: &str) -> Result<PathBuf> {
     let found = run(folder, &format!("go mod download -json {module}"), &[])?;
     let found: serde_json::Value = serde_json::from_str(&found)?;
-    let source = found["Dir"].as_str().context("its folder")?;
+    let source = found["Dir"].as_str().context("no folder")?;
     let copy = format!("cp -r {source} module && chmod -R u+w module");
     run(folder, &copy, &[])?;
     Ok(folder.join("module"))

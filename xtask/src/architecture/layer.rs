@@ -30,7 +30,7 @@ pub enum Layer {
     Local,
     /// `operator/manager`
     Manager,
-    /// `workloads/common/planted`: whatever the simulator runs may have bugs.
+    /// `workloads/common/planted`: planted bugs, for any crate that the simulator runs.
     Planted,
     /// `workloads/common/*`, sans-io.
     Sans(String),

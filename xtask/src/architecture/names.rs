@@ -89,7 +89,7 @@ fn named<'t>(
     named.map(|(number, _)| number)
 }
 
-/// Whether a line speaks of a type whose name begins with the kind's, as `CacheSpec`.
+/// Whether a line mentions a type whose name begins with the kind's, such as `CacheSpec`.
 fn has_type_of(line: &str, kind: &str) -> bool {
     line.match_indices(kind).any(|(at, _)| {
         let before = line[..at].chars().next_back();

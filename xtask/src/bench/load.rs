@@ -138,7 +138,7 @@ impl Report {
         self.latency_us.len() as f64 / self.load.time.as_secs_f64()
     }
 
-    /// What the columns of [`Report::line`] are.
+    /// The column headers of [`Report::line`].
     pub fn header() -> String {
         format!(
             "{:<6} {:<7} {:>7} {:>9} {:>8} {:>8} {:>8} {:>11} {:>9} {:>6}",

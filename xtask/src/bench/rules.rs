@@ -42,7 +42,7 @@ pub struct Bench {
 impl Bench {
     /// Runs it.
     pub fn run(&self, root: &Path) -> Result<()> {
-        let kind = *kinds().first().context("a kind")?;
+        let kind = *kinds().first().context("no kind")?;
         let example = root.join(format!("examples/{}.yaml", kind.kind_names().app));
         let members = Arc::new(real_metrics(kind, &example)?);
         let example = std::fs::read_to_string(example)?;
@@ -77,7 +77,7 @@ fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     let folder = tempfile::Builder::new()
         .prefix("bench-")
         .tempdir_in(&built)?;
-    let example = example.to_str().context("a path in UTF-8")?;
+    let example = example.to_str().context("non-UTF-8 path")?;
     let state = folder.path().join("s");
     let up = Up::start(&built.join("quorate"), &state, &["-f", example])?;
     let plural = kind.names().plural.as_str();
@@ -122,7 +122,7 @@ fn respond(mut connection: &TcpStream, members: &[String], times: f64) -> Result
             .is_some_and(|line| !line.is_empty())
         {}
         let at: usize = path.trim_start_matches('/').parse()?;
-        let body = scale_counters(members.get(at).context("a member")?, times);
+        let body = scale_counters(members.get(at).context("no member")?, times);
         let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length";
         write!(connection, "{head}: {}\r\n\r\n{body}", body.len())?;
     }
@@ -157,7 +157,7 @@ fn configure(
         let name = format!("{NAME}-{number}");
         let resource = example.replacen(&format!("name: {NAME}\n"), &format!("name: {name}\n"), 1);
         groups.extend(slo::of(kind, &resource)?.rules().groups);
-        let set = kind.set_names(&name).into_iter().next().context("a pool")?;
+        let set = kind.set_names(&name).into_iter().next().context("no pool")?;
         targets.extend((0..members).map(|at| {
             let pod = format!("{set}-{at}");
             let labels =

@@ -91,7 +91,7 @@ pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
     let ours = root.join("xtask/modules").join(ours).display().to_string();
     let module = tool::run("go", &["-C", &ours, "mod", "download", "-json", required])?;
     let module: serde_json::Value = serde_json::from_str(&module)?;
-    Ok(module["Dir"].as_str().context("its folder")?.to_owned())
+    Ok(module["Dir"].as_str().context("no folder")?.to_owned())
 }
 
 /// The built binaries.
@@ -230,7 +230,7 @@ impl Module {
             .spawn()
             .context("cannot run go: please install Go 1.26")?;
         let mut other = String::new();
-        for line in BufReader::new(go.stderr.take().context("its output")?).lines() {
+        for line in BufReader::new(go.stderr.take().context("no output pipe")?).lines() {
             let line = line?;
             // A package is one word; anything else is an error, or a download.
             if line.contains(' ') || line.starts_with('#') {

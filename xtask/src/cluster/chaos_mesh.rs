@@ -61,7 +61,7 @@ pub fn install(root: &Path, place: &ClusterPaths) -> Result<()> {
     let mut experiment = root.join(NAMESPACE);
     while experiment.is_dir() {
         let first = experiment.read_dir()?.next();
-        experiment = first.context("an experiment")??.path();
+        experiment = first.context("no experiment")??.path();
     }
     let experiment = experiment.display().to_string();
     // Its pod is Ready before it answers.

@@ -26,7 +26,7 @@ pub fn install(packages: &[&str], binaries: &[&str], folder: &Path) -> Result<()
         "--override-channels",
         "--channel=conda-forge",
         "--prefix",
-        prefix.to_str().context("a path in UTF-8")?,
+        prefix.to_str().context("non-UTF-8 path")?,
     ];
     tool::run(MICROMAMBA, &[&create, packages].concat())?;
     for name in binaries {

@@ -158,7 +158,7 @@ fn up(root: &Path, place: &ClusterPaths, options: &Options) -> Result<()> {
     })?;
     let folder = |name| {
         let path = binaries.path(name)?;
-        let folder = path.parent().context("its folder")?;
+        let folder = path.parent().context("no folder")?;
         Ok::<_, anyhow::Error>(folder.display().to_string())
     };
     say(format!(
@@ -328,7 +328,7 @@ impl Kubectl {
         child
             .stdin
             .take()
-            .context("its input")?
+            .context("no stdin pipe")?
             .write_all(objects.to_string().as_bytes())?;
         ensure!(
             child.wait()?.success(),

@@ -63,7 +63,7 @@ pub fn remove() -> Result<()> {
     if !ip(&format!("route show type unreachable {RANGE}"))?.is_empty() {
         ip(&format!("route delete unreachable {RANGE} metric 999"))?;
     }
-    // `ip netns add` mounts this folder; without a namespace in it nobody needs it.
+    // `ip netns add` mounts this folder; it is not needed once it holds no namespace.
     let folder = Path::new(NAMESPACES);
     if folder.exists() && folder.read_dir()?.next().is_none() {
         run("umount", &[NAMESPACES])?;
@@ -84,7 +84,7 @@ pub fn set_connected(node: Node, plugged: bool) -> Result<()> {
 pub fn delete_pod_links(node: Node) -> Result<()> {
     let machine = node.machine();
     let links = ip(&format!("-n {machine} -o link show type veth"))?;
-    // As `7: veth1a2b@if2: <BROADCAST...`.
+    // A line looks like `7: veth1a2b@if2: <BROADCAST...`.
     let names = links.lines().filter_map(|line| line.split(": ").nth(1));
     let names = names.filter_map(|name| name.split('@').next());
     for name in names.filter(|name| *name != "eth0") {
@@ -99,7 +99,7 @@ pub fn is_connected(node: Node) -> bool {
     state.is_ok_and(|state| state.trim() == "up")
 }
 
-/// The file that stands for a node's network namespace.
+/// The file that represents a node's network namespace.
 pub fn namespace(node: Node) -> PathBuf {
     Path::new(NAMESPACES).join(node.machine())
 }

@@ -40,7 +40,7 @@ pub fn start(
     arguments: &[String],
 ) -> Result<Pid> {
     let log = place.log(part);
-    std::fs::create_dir_all(log.parent().context("a folder of logs")?)?;
+    std::fs::create_dir_all(log.parent().context("no log folder")?)?;
     let log = File::options().create(true).append(true).open(log)?;
     let child = Command::new(program)
         .args(arguments)
@@ -132,7 +132,7 @@ pub fn kill_all(list: impl Fn() -> Result<Vec<Pid>>) -> Result<()> {
     }
 }
 
-/// Waits until `ready` says so.
+/// Polls until `ready` returns true.
 pub fn wait(what: &str, seconds: u64, mut ready: impl FnMut() -> Result<bool>) -> Result<()> {
     let end = Instant::now() + Duration::from_secs(seconds);
     while !ready()? {

@@ -62,7 +62,7 @@ impl Provision {
                 let volume = volume(object, &self.state.join("volumes"));
                 let folder = volume["spec"]["hostPath"]["path"]
                     .as_str()
-                    .context("a path")?;
+                    .context("invalid path")?;
                 std::fs::create_dir_all(folder)?;
                 // Members are not root, and fsGroup does not apply to a host's folder.
                 std::fs::set_permissions(folder, PermissionsExt::from_mode(0o777))?;
@@ -70,13 +70,13 @@ impl Provision {
                 self.kubectl_with(&["apply", "--server-side", "-f", "-"], &volume)
             }
             VolumeAction::Grow(size) => {
-                let volume = object["spec"]["volumeName"].as_str().context("a volume")?;
+                let volume = object["spec"]["volumeName"].as_str().context("no volume")?;
                 let patch = json!({"spec": {"capacity": {"storage": size}}});
                 self.patch(&["pv", volume], &patch)?;
-                let name = object["metadata"]["name"].as_str().context("a name")?;
+                let name = object["metadata"]["name"].as_str().context("no name")?;
                 let namespace = object["metadata"]["namespace"]
                     .as_str()
-                    .context("a namespace")?;
+                    .context("no namespace")?;
                 let patch = json!({"status": {"capacity": {"storage": size}}});
                 self.patch(
                     &["pvc", name, "-n", namespace, "--subresource=status"],
@@ -84,7 +84,7 @@ impl Provision {
                 )
             }
             VolumeAction::Remove => {
-                let name = object["metadata"]["name"].as_str().context("a name")?;
+                let name = object["metadata"]["name"].as_str().context("no name")?;
                 self.kubectl_with(&["delete", "--wait=false", "pv", name], &Value::Null)?;
                 std::fs::remove_dir_all(self.state.join("volumes").join(name))?;
                 Ok(())
@@ -105,7 +105,7 @@ impl Provision {
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
         let mut child = kubectl.spawn().context("cannot run kubectl")?;
-        let mut stdin = child.stdin.take().context("its input")?;
+        let mut stdin = child.stdin.take().context("no stdin pipe")?;
         stdin.write_all(input.to_string().as_bytes())?;
         drop(stdin);
         ensure!(child.wait()?.success(), "kubectl {arguments:?} failed");
@@ -137,7 +137,7 @@ fn watch(mut kubectl: Command, kind: &str, changed: &mpsc::Sender<Value>) {
                         }
                     }
                 }
-                // It ends when the API server goes away; both are tried again.
+                // The watch ends when the API server stops; both are retried.
                 let _ = child.wait();
             }
             Err(error) => eprintln!("cannot run kubectl: {error}"),

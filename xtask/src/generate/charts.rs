@@ -26,7 +26,7 @@ const DEFINITIONS: &str = "charts/quorate-crds";
 pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files> {
     let mut objects = objects.to_vec();
     let deployment = objects.iter_mut().find(|it| it["kind"] == "Deployment");
-    let deployment = deployment.context("the operator has a Deployment")?;
+    let deployment = deployment.context("the operator has no Deployment")?;
     let mut settings = settings();
     insert_placeholders(&mut settings, deployment)?;
     let named_templates = settings::defaults(&settings) + &include_helpers(deployment)?;
@@ -90,7 +90,7 @@ pub fn definitions(definitions: &[CustomResourceDefinition], mark: &str) -> Resu
         // Deleting a CRD would delete its resources and everything that they own.
         definition["metadata"]["annotations"]["helm.sh/resource-policy"] = json!("keep");
         let name = definition["metadata"]["name"].as_str();
-        let name = name.context("a definition has a name")?;
+        let name = name.context("the CRD has no name")?;
         let path = format!("{DEFINITIONS}/templates/{name}.yaml");
         files.insert(path.into(), template(&document(&definition)?, mark));
     }
@@ -179,11 +179,11 @@ fn in_one_namespace(binding: &Value) -> Value {
 /// `helm test`: runs the operator's `--check` with its ServiceAccount.
 fn check(deployment: &Value) -> Result<Value> {
     let mut spec = deployment["spec"]["template"]["spec"].clone();
-    let fields = spec.as_object_mut().context("pods have a spec")?;
+    let fields = spec.as_object_mut().context("the pod has no spec")?;
     fields.remove("topologySpreadConstraints");
     fields.insert("restartPolicy".into(), json!("Never"));
     let container = spec["containers"][0].as_object_mut();
-    let container = container.context("pods have a container")?;
+    let container = container.context("the pod has no container")?;
     for only_of_servers in ["livenessProbe", "readinessProbe", "ports"] {
         container.remove(only_of_servers);
     }

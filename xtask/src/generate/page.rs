@@ -13,12 +13,12 @@ use quorate_plan::{AnyKind, ConditionalDefault, conditional_defaults, forbidden_
 pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, mark: &str) -> Result<String> {
     let mut page = String::new();
     let names = &crd.spec.names;
-    let version = crd.spec.versions.first().context("a CRD has a version")?;
+    let version = crd.spec.versions.first().context("the CRD has no version")?;
     let schema = version
         .schema
         .as_ref()
         .and_then(|schema| schema.open_api_v3_schema.as_ref())
-        .context("a CRD has a schema")?;
+        .context("the CRD has no schema")?;
     let short = names
         .short_names
         .iter()

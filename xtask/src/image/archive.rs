@@ -14,7 +14,7 @@ pub const PROGRAMS: &str = "/usr/local/bin";
 /// An image. It never runs as root.
 #[derive(Debug, Default)]
 pub struct Image {
-    /// As `quorate.local/quorate:dev`.
+    /// The image reference, such as `quorate.local/quorate:dev`.
     pub name: String,
     /// The default command; empty if the pod must specify one.
     pub entrypoint: Vec<String>,
@@ -31,7 +31,7 @@ pub struct File {
     pub path: PathBuf,
     /// Its permissions.
     pub mode: u32,
-    /// What it holds.
+    /// The contents.
     pub content: Vec<u8>,
 }
 

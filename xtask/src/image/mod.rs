@@ -90,7 +90,7 @@ impl BuildImage {
         Ok(())
     }
 
-    /// Writes the archive, and says what is in it.
+    /// Writes the archive, and prints its contents.
     fn write(&self, image: &Image, workspace: &Metadata) -> Result<PathBuf> {
         let path = self.output.clone().unwrap_or_else(|| {
             let file = format!("{}.tar", self.tag.replace(['/', ':'], "-"));
@@ -183,7 +183,7 @@ fn lay_out(image: &Image, root: &Path) -> Result<()> {
     std::fs::create_dir(root).with_context(|| format!("cannot make {}", root.display()))?;
     for file in image.layers.iter().flatten() {
         let path = root.join(file.path.strip_prefix("/")?);
-        std::fs::create_dir_all(path.parent().context("a file's folder")?)?;
+        std::fs::create_dir_all(path.parent().context("no parent folder")?)?;
         std::fs::write(&path, &file.content)?;
         std::fs::set_permissions(&path, PermissionsExt::from_mode(file.mode))?;
     }

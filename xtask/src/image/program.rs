@@ -1,4 +1,4 @@
-//! What an image needs of a program: itself without debug information, its loader and its shared libraries.
+//! Collects a binary for an image: the stripped executable, its loader and its shared libraries.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

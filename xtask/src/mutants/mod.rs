@@ -216,7 +216,7 @@ impl Mutants {
 
 /// Copies the workspace with all mutants compiled in.
 fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
-    let root_name = root.to_str().context("a path in UTF-8")?;
+    let root_name = root.to_str().context("non-UTF-8 path")?;
     let arguments = [
         "-C",
         root_name,
@@ -262,7 +262,7 @@ fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
         let path = tree.join(file);
         // Unchanged files are not rewritten, so they are not recompiled.
         if std::fs::read(&path).ok().as_ref() != Some(&content) {
-            std::fs::create_dir_all(path.parent().context("a file's folder")?)?;
+            std::fs::create_dir_all(path.parent().context("no parent folder")?)?;
             std::fs::write(&path, content)?;
         }
     }
@@ -288,7 +288,7 @@ fn name(file: &str, source: &str, site: &Site) -> String {
 
 /// The commit that is checked out.
 fn head(root: &Path) -> Result<String> {
-    let root = root.to_str().context("a path in UTF-8")?;
+    let root = root.to_str().context("non-UTF-8 path")?;
     let head = tool::run("git", &["-C", root, "rev-parse", "HEAD"])?;
     Ok(head.trim().to_owned())
 }

@@ -144,7 +144,7 @@ fn simulator(root: &Path, arguments: &[&str]) -> Result<Command> {
 
 /// The current commit, if the working tree is clean.
 fn commit(root: &Path) -> Result<Option<String>> {
-    let root = root.to_str().context("a path in UTF-8")?;
+    let root = root.to_str().context("non-UTF-8 path")?;
     let git = |arguments: &[&str]| tool::run("git", &[&["-C", root], arguments].concat());
     let changed = git(&["status", "--porcelain"])?;
     let head = git(&["rev-parse", "HEAD"])?;

@@ -5,9 +5,9 @@
 pub struct Part {
     /// Its name.
     pub name: &'static str,
-    /// What it tests.
+    /// A description of what the part tests.
     pub about: &'static str,
-    /// What it does.
+    /// The commands that the part runs.
     pub steps: &'static [Step],
 }
 

@@ -28,7 +28,7 @@ impl Passed {
         })
     }
 
-    /// How many seconds a part took that has passed.
+    /// The duration in seconds of a part that has passed.
     pub fn seconds(&self, part: &str) -> Option<u64> {
         self.parts.get(part).copied()
     }
@@ -43,7 +43,7 @@ impl Passed {
             .parts
             .iter()
             .map(|(part, took)| format!("{part} {took}\n"));
-        std::fs::create_dir_all(file.parent().context("a file's folder")?)?;
+        std::fs::create_dir_all(file.parent().context("no parent folder")?)?;
         std::fs::write(file, lines.collect::<String>())
             .with_context(|| format!("cannot write {}", file.display()))
     }

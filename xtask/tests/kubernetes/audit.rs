@@ -191,7 +191,7 @@ pub fn check_sole_writer(cluster: &Cluster, instance: &str, others: &[&str]) -> 
         if !is_owned || !is_its || !["create", "update", "patch", "delete"].contains(&verb) {
             continue;
         }
-        let user = entry["user"]["username"].as_str().context("a user")?;
+        let user = entry["user"]["username"].as_str().context("no username")?;
         ensure!(
             user == OPERATOR || others.contains(&user),
             "{user} wrote: {verb} {} {name}",

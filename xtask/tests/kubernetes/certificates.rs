@@ -69,7 +69,7 @@ pub fn rotate_ca_under_load(cluster: &Cluster) -> Result<()> {
 /// Replaces the Secret, and waits until every client listener presents its certificate.
 fn rotate_certificate(secure: &RaftFixture, secret: &Value) -> Result<()> {
     let certificate = secret["stringData"]["tls.crt"].as_str();
-    let certificate = certificate.context("a certificate")?.trim();
+    let certificate = certificate.context("no certificate")?.trim();
     secure.cluster.apply(secret)?;
     wait("every member shows the new certificate", || {
         for endpoint in secure.endpoints()? {

@@ -29,7 +29,7 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     for (name, definition) in &mut kept {
         let metadata = definition["metadata"].as_object_mut();
         let annotations = metadata.and_then(|metadata| metadata.remove("annotations"));
-        let policy = &annotations.context("annotations")?["helm.sh/resource-policy"];
+        let policy = &annotations.context("no annotations")?["helm.sh/resource-policy"];
         ensure!(policy == "keep", "{name} would be deleted with the chart");
     }
     ensure_same(&kept, &expected)?;
@@ -46,7 +46,7 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     let pods = &more["Deployment quorate-operator"]["spec"]["template"]["spec"];
     ensure!(pods["nodeSelector"]["disk"] == "fast", "{pods}");
     let dashboard = &more["ConfigMap quorate-raft-cluster"]["data"]["raft-cluster.json"];
-    let dashboard: Value = serde_json::from_str(dashboard.as_str().context("a text")?)?;
+    let dashboard: Value = serde_json::from_str(dashboard.as_str().context("the dashboard is not a string")?)?;
     ensure!(dashboard["title"] == "Quorate: RaftCluster");
     ensure!(more.contains_key("PodMonitor quorate"));
     let rules: Value =

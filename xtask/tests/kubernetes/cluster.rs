@@ -61,7 +61,7 @@ pub fn go_module(name: &str) -> Result<String> {
         .current_dir(std::env::temp_dir());
     let module: Value = serde_json::from_str(&run(go)?)?;
     let folder = module["Dir"].as_str();
-    Ok(folder.context("its folder")?.to_owned())
+    Ok(folder.context("no folder")?.to_owned())
 }
 
 pub fn wait<T>(what: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
@@ -104,7 +104,7 @@ pub fn load_image(arguments: &[&str]) -> Result<()> {
     };
     let folder = tempfile::tempdir()?;
     let archive = folder.path().join("image.tar");
-    let archive = archive.to_str().context("a path in UTF-8")?;
+    let archive = archive.to_str().context("non-UTF-8 path")?;
     run(xtask(
         &[&make[..], &["--no-load", "--output", archive]].concat(),
     ))?;
@@ -239,7 +239,7 @@ impl Cluster {
         let mut command = self.command(&["apply", "-f", "-"]);
         command.stdin(Stdio::piped()).stdout(Stdio::null());
         let mut child = command.spawn()?;
-        let mut input = child.stdin.take().context("its input")?;
+        let mut input = child.stdin.take().context("no stdin pipe")?;
         input.write_all(objects.as_bytes())?;
         drop(input);
         ensure!(child.wait()?.success(), "not applied: {objects}");
@@ -302,7 +302,7 @@ impl Cluster {
 
     /// Where the cluster keeps its state.
     pub fn state(&self) -> Result<&Path> {
-        self.kubeconfig.parent().context("a folder")
+        self.kubeconfig.parent().context("no parent folder")
     }
 
     pub fn audit_log(&self) -> Result<PathBuf> {

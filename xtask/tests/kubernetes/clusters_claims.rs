@@ -119,12 +119,12 @@ fn the_scale_subresource_counts_shards(cluster: &Cluster) -> Result<()> {
             let scale: Value = serde_json::from_str(&demo.cluster.kubectl(&get)?)?;
             let counts = [&scale["spec"]["replicas"], &scale["status"]["replicas"]];
             ensure!(counts.iter().all(|count| **count == shards), "{scale}");
-            let selector = scale["status"]["selector"].as_str().context("a selector")?;
+            let selector = scale["status"]["selector"].as_str().context("no selector")?;
             let pods = demo
                 .cluster
                 .kubectl(&["get", "pods", "-oname", "-l", selector])?;
             let status = demo.resource()?["status"].take();
-            let members = status["members"].as_array().context("members")?;
+            let members = status["members"].as_array().context("no members")?;
             let role = |pod: &str| {
                 let name = pod.trim_start_matches("pod/");
                 let member = members.iter().find(|member| member["name"] == name)?;
@@ -163,7 +163,7 @@ fn a_thousand_rules_are_applied(cluster: &Cluster) -> Result<()> {
     demo.wait_ready()?;
     let config = ["configmap", "demo-rlm-config"];
     let data = demo.cluster.get(&config)?["data"].take();
-    let bytes = data["rules.json"].as_str().context("the rules")?.len();
+    let bytes = data["rules.json"].as_str().context("no rules.json")?.len();
     ensure!(bytes > 256 << 10, "only {bytes} bytes");
 
     let edit = json!({ "data": { "rules.json": "{}" } }).to_string();

@@ -72,7 +72,7 @@ fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
         "quorate-raft-cluster",
         &format!("QUORATE_BIND_ADDRESS={ip}"),
     )?;
-    let pid = pid.context("the member's process")?;
+    let pid = pid.context("the member has no process")?;
     std::fs::create_dir(format!("/proc/{pid}/root/var/lib/__chaosfs__quorate__"))?;
     raft.delete()?;
 
@@ -115,7 +115,7 @@ fn members_know_their_zone(resource: &Resource) -> Result<BTreeSet<String>> {
         ensure!(labels[ZONE].is_null(), "Kubernetes supplied the zone");
         let node = cluster.get(&["node", &member.node])?;
         let zone = node["metadata"]["labels"][ZONE].as_str();
-        let zone = zone.context("the node's zone")?.to_owned();
+        let zone = zone.context("the node has no zone")?.to_owned();
         let log = cluster.kubectl(&["logs", &name])?;
         let line = log.lines().find(|line| line.contains("read the zone file"));
         ensure!(line.is_some_and(|line| line.contains(&zone)), "{log}");
@@ -146,7 +146,7 @@ fn restarts_refuse_no_connection(cluster: &Cluster) -> Result<()> {
     let node = cluster.get(&["node", "node1"])?;
     let ip = node["status"]["addresses"][0]["address"].as_str();
     let port = &service["spec"]["ports"][0]["nodePort"];
-    let address: SocketAddr = format!("{}:{port}", ip.context("an address")?).parse()?;
+    let address: SocketAddr = format!("{}:{port}", ip.context("no address")?).parse()?;
     wait("the Service answers", || exchange(address, HTTP).map(Some))?;
     let done = AtomicBool::new(false);
     let (restarted, results) = std::thread::scope(|scope| {
@@ -204,7 +204,7 @@ fn required_spread_is_enforced(cluster: &Cluster) -> Result<()> {
 
     cluster.kubectl(&["label", "nodes", "node3", "pool=small"])?;
     new.wait_ready()?;
-    let (_, advice) = message.split_once("delete the pod ").context("advice")?;
+    let (_, advice) = message.split_once("delete the pod ").context("the message names no pod to delete")?;
     old.replace(advice.split(' ').next().unwrap_or_default())?;
     wait("every pod has required anti-affinity", || {
         let pods = cluster.items(&["pods"], &old.selector())?;

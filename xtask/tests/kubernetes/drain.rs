@@ -22,7 +22,7 @@ const CREATED: i64 = 201;
 /// It is evicted once that member is back.
 pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
     let node = leader_node(targets)?;
-    let cluster = targets.first().context("a tenant")?.cluster();
+    let cluster = targets.first().context("no targets")?.cluster();
     let folder = tempfile::tempdir()?;
     let drained = folder.path().join("drained");
     in_windows(targets, "a node drained while others lag", &mut || {
@@ -94,12 +94,12 @@ impl<'a> Lagging<'a> {
         let is_leader = |pod: &&Member| leader.as_ref() == Some(&pod.pod);
         let on_it = || pods.values().filter(|pod| pod.node == node);
         let peer = on_it().find(is_leader).or_else(|| on_it().next());
-        let peer = peer.context("a member on the node")?;
+        let peer = peer.context("no member on the node")?;
         let mut elsewhere = pods.values().filter(|pod| pod.node != node);
         let lagging = elsewhere.find(|pod| !is_leader(pod));
-        let lagging = &lagging.context("a member on another node")?.pod;
+        let lagging = &lagging.context("no member on another node")?.pod;
         let pid = process(program, &format!("QUORATE_NAME={lagging}"))?;
-        let pid = pid.context("its process")?;
+        let pid = pid.context("no process")?;
         // Read them first, because a paused member reports none.
         let identities = target.identities()?;
         signal(pid, Signal::STOP)?;
@@ -150,7 +150,7 @@ impl<'a> Lagging<'a> {
 
     fn check_replaced_on_same_volume(&self) -> Result<()> {
         let now = self.target.pods()?;
-        let successor = now.get(&self.peer.pod).context("a successor")?;
+        let successor = now.get(&self.peer.pod).context("no successor")?;
         ensure!(successor.uid != self.peer.uid, "another pod");
         ensure!(
             self.target.identities()? == self.identities,

@@ -46,17 +46,17 @@ fn run_experiment(
     let file = &format!("chaos-mesh/raft-cluster/{name}.yaml");
     let experiment = load_experiment(file, &demo.cluster.namespace)?;
     let metadata = &experiment["metadata"];
-    let name = metadata["name"].as_str().context("its name")?;
+    let name = metadata["name"].as_str().context("no name")?;
     let expected = metadata["annotations"]["quorate.dev/expected-conditions"].as_str();
-    let expected = expected.context("what is expected")?;
-    let (kind, status) = expected.split_once('=').context("a condition")?;
+    let expected = expected.context("no expected-conditions annotation")?;
+    let (kind, status) = expected.split_once('=').context("no condition")?;
     let alerts = metadata["annotations"]["quorate.dev/expected-alerts"].as_str();
-    let alerts = alerts.context("which alerts are expected")?.split(", ");
+    let alerts = alerts.context("no expected-alerts annotation")?.split(", ");
     let observed = || -> Result<Value> {
         let resource = demo.resource()?;
         let observed = resource["status"]["conditions"].as_array();
         let observed = observed.and_then(|all| all.iter().find(|it| it["type"] == kind));
-        Ok(observed.context("the condition")?.clone())
+        Ok(observed.context("the condition is missing")?.clone())
     };
     demo.window(load, file, || {
         let before = wait(&format!("not yet {expected}"), || {
@@ -72,7 +72,7 @@ fn run_experiment(
             Ok(changed.then_some(()))
         })?;
         for alert in alerts.filter(|alert| !alert.is_empty()) {
-            let prometheus = prometheus.context("a Prometheus that tells alerts")?;
+            let prometheus = prometheus.context("alerts are expected, but Prometheus is not running")?;
             wait(&format!("{alert}, as {file} says"), || {
                 let observed = prometheus.firing(&["page", "ticket"])?;
                 ensure!(

@@ -34,7 +34,7 @@ pub fn check_image(cluster: &Cluster) -> Result<()> {
     let mut words = printed.split([' ', ',']);
     let digest = words
         .find(|word| word.starts_with("sha256:"))
-        .context("a digest")?;
+        .context("no digest")?;
     let nodes = ["node1", "node2", "node3"];
     let name = |node: &str| format!("version-{node}");
     for node in nodes {

@@ -154,7 +154,7 @@ pub fn uninstall_all(cluster: &Cluster, namespaces: &[&str]) -> Result<()> {
     run(system.helm(&["uninstall", OPERATOR, CRDS_CHART]))?;
     cluster
         .get(&["raftcluster", "kept"])
-        .context("resources outlive the charts")?;
+        .context("the resource was deleted with the charts")?;
     if external_loader().is_none() {
         return Ok(());
     }

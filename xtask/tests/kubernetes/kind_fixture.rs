@@ -118,7 +118,7 @@ impl FaultTarget for KindFixture {
     fn identities(&self) -> Result<BTreeMap<String, String>> {
         let selector = self.resource.selector();
         let claims = self.resource.cluster.get(&["pvc", "-l", &selector])?;
-        let claims = claims["items"].as_array().context("items")?.iter();
+        let claims = claims["items"].as_array().context("no items")?.iter();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let marked = claims.map(|claim| {
             let metadata = &claim["metadata"];

@@ -183,7 +183,7 @@ fn counters() -> Result<BTreeMap<String, f64>> {
     lines
         .filter(|line| names.iter().any(|name| line.starts_with(name)))
         .map(|line| {
-            let (series, value) = line.rsplit_once(' ').context("a sample")?;
+            let (series, value) = line.rsplit_once(' ').context("malformed sample")?;
             Ok((series.to_owned(), value.parse()?))
         })
         .collect()
@@ -211,7 +211,7 @@ async fn enter(resources: &Api<DynamicObject>, count: usize, state: State) -> Re
     let patch = Patch::Merge(json!({ "spec": { "paused": state == State::Paused } }));
     for resource in resources.list(&ListParams::default()).await? {
         if (resource.data["spec"]["paused"] == true) != (state == State::Paused) {
-            let name = resource.metadata.name.context("a name")?;
+            let name = resource.metadata.name.context("no name")?;
             resources
                 .patch(&name, &PatchParams::default(), &patch)
                 .await?;

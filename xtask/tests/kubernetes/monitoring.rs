@@ -35,7 +35,7 @@ pub fn check_alert_fires_and_resolves(demo: &RaftFixture) -> Result<()> {
 }
 
 fn check_no_leader_alert(demo: &RaftFixture, prometheus: &Prometheus) -> Result<()> {
-    wait("its series are there", || {
+    wait("the series exist", || {
         let found = prometheus.query("query?query=quorate_group_groups_led")?;
         let series = found["result"].as_array().map_or(0, Vec::len);
         Ok((series == 3).then_some(()))
@@ -151,7 +151,7 @@ fn run_schedule_query(demo: &RaftFixture) -> Result<()> {
     let mut arguments = arguments.as_array().into_iter().flatten();
     let query = arguments.find_map(|argument| argument.as_str()?.strip_prefix("query="));
     let here = format!("{}/", demo.cluster.namespace);
-    let query = query.context("its query")?.replace("default/", &here);
+    let query = query.context("no query")?.replace("default/", &here);
     query_prometheus(PROMETHEUS, "query", &[("query", &query)]).map(drop)
 }
 

@@ -98,12 +98,12 @@ pub fn leader_node(targets: FaultTargets<'_>) -> Result<String> {
     for target in targets {
         if let Some(pod) = target.leader_pod()? {
             let pods = target.pods()?;
-            let node = &pods.get(&pod).context("the leader's pod")?.node;
+            let node = &pods.get(&pod).context("no leader pod")?.node;
             *votes.entry(node.clone()).or_default() += 1;
         }
     }
     let most = votes.into_iter().max_by_key(|(_, votes)| *votes);
-    Ok(most.context("all nodes are alike")?.0)
+    Ok(most.context("no node has a leader")?.0)
 }
 
 /// A node outage and its repair.
@@ -121,7 +121,7 @@ impl NodeOutage {
         let node = leader_node(targets)?;
         let before: Result<Vec<_>> = targets.iter().map(|target| target.pods()).collect();
         let before = before?;
-        let cluster = targets.first().context("a tenant")?.cluster();
+        let cluster = targets.first().context("no targets")?.cluster();
         let without = in_windows(targets, self.fault, &mut || {
             run(cluster_command(&[self.inject_command, &node]))?;
             let status = run(cluster_command(&["status"]))?;

@@ -24,7 +24,7 @@ pub struct Member {
 pub fn pods(cluster: &Cluster, selector: &str) -> Result<BTreeMap<String, Member>> {
     let pods = cluster.get(&["pods", "-l", selector])?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let pods = pods["items"].as_array().context("items")?.iter();
+    let pods = pods["items"].as_array().context("no items")?.iter();
     let member = |pod: &Value| Member {
         pod: text(&pod["metadata"]["name"]),
         uid: text(&pod["metadata"]["uid"]),
@@ -53,7 +53,7 @@ pub fn process(program: &str, variable: &str) -> Result<Option<i32>> {
             && String::from_utf8_lossy(&environment).contains(&variable);
         if is_it {
             let pid = folder.file_name().and_then(|name| name.to_str());
-            return Ok(Some(pid.context("a number")?.parse()?));
+            return Ok(Some(pid.context("invalid PID")?.parse()?));
         }
     }
     Ok(None)

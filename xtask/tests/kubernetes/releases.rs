@@ -181,7 +181,7 @@ fn the_raft_cluster_answers_by_service_name(
 ) -> Result<()> {
     let mut names = services.iter().map(|(name, _)| name);
     let service = names.find(|name| ["demo-client", "demo-rcl-client"].contains(&name.as_str()));
-    let service = service.context("the Service for clients")?;
+    let service = service.context("no client Service")?;
     let selector = format!("kubernetes.io/service-name={service}");
     let addresses = "jsonpath={.items[*].endpoints[*].addresses[0]}";
     let addresses =
@@ -222,7 +222,7 @@ impl Host for Resource {
     fn rollout(&self, command: &str) -> Result<()> {
         let resource = Resource::resource(self)?;
         let since = resource["status"]["rollout"]["progress"]["since"].as_str();
-        let annotation = format!("{ROLLOUT}={command} {}", since.context("a rollout")?);
+        let annotation = format!("{ROLLOUT}={command} {}", since.context("no rollout")?);
         let annotate = ["annotate", "--overwrite", self.kind, self.name, &annotation];
         self.cluster.kubectl(&annotate).map(drop)
     }

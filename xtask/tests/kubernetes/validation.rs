@@ -46,7 +46,7 @@ fn submit_case(cluster: &Cluster, names: &Names, case: &Case) -> Result<Option<S
         return cluster.refusal(kind, None, true, &new);
     };
     let old = object(old);
-    let name = old["metadata"]["name"].as_str().context("a name")?;
+    let name = old["metadata"]["name"].as_str().context("no name")?;
     let refusal = cluster.refusal(kind, None, false, &old)?;
     ensure!(refusal.is_none(), "the old one: {refusal:?}");
     let made = cluster.get(&[kind, name])?;

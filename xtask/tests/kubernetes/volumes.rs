@@ -17,7 +17,7 @@ const CLASS: &str = "quorate";
 /// StatefulSet is recreated without restarting pods. The leading operator is killed meanwhile.
 pub fn volumes_grow(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let before = demo.members()?;
-    let first = before.keys().next().context("a member")?.clone();
+    let first = before.keys().next().context("no member")?.clone();
     let set = demo
         .cluster
         .get(&["statefulset", &demo.stateful_set_name()])?;
@@ -54,7 +54,7 @@ pub fn volumes_grow(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     ensure!(before == after, "pods were touched: {before:?} {after:?}");
     wait("the pods belong to the new StatefulSet alone", || {
         let pods = demo.cluster.get(&["pods", "-l", &demo.selector()])?;
-        let mut pods = pods["items"].as_array().context("items")?.iter();
+        let mut pods = pods["items"].as_array().context("no items")?.iter();
         let adopted = pods.all(|pod| {
             let owners = pod["metadata"]["ownerReferences"].as_array();
             let kinds = owners.into_iter().flatten().map(|owner| &owner["kind"]);
@@ -74,7 +74,7 @@ fn allow_expansion(demo: &RaftFixture, allows: bool) -> Result<()> {
 /// The capacity of each claim.
 fn sizes(demo: &RaftFixture) -> Result<BTreeMap<String, String>> {
     let claims = demo.cluster.get(&["pvc", "-l", &demo.selector()])?;
-    let claims = claims["items"].as_array().context("items")?.iter();
+    let claims = claims["items"].as_array().context("no items")?.iter();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     Ok(claims
         .map(|claim| {
@@ -97,7 +97,7 @@ pub fn lose_volume_while_killing_operators(
     let victim = before
         .keys()
         .find(|name| **name != leader)
-        .context("a follower")?;
+        .context("no follower")?;
     let fault = "a follower's volume lost, operators killed";
     demo.window(load, fault, || {
         let claim = claim_of(victim);

@@ -42,7 +42,7 @@ impl Web {
     /// The names of its volumes.
     fn volumes(&self) -> Result<BTreeSet<String>> {
         let claims = self.0.get(&["pvc"])?;
-        let claims = claims["items"].as_array().context("items")?.iter();
+        let claims = claims["items"].as_array().context("no items")?.iter();
         let names = claims.filter_map(|claim| claim["spec"]["volumeName"].as_str());
         Ok(names.map(str::to_owned).collect())
     }
@@ -69,7 +69,7 @@ impl FaultTarget for Web {
     fn wait_ready(&self) -> Result<()> {
         wait("three pods run", || {
             let list = self.0.get(&["pods", "-l", "app=web"])?;
-            let pods = list["items"].as_array().context("items")?;
+            let pods = list["items"].as_array().context("no items")?;
             let is_ready = |pod: &&Value| pod["status"]["containerStatuses"][0]["ready"] == true;
             Ok((pods.iter().filter(is_ready).count() == 3).then_some(()))
         })
@@ -100,7 +100,7 @@ impl FaultTarget for Web {
         self.0.kubectl(&["delete", "namespace", NAMESPACE])?;
         wait("no volume is left", || {
             let there = self.0.get(&["persistentvolumes"])?;
-            let there = there["items"].as_array().context("items")?.iter();
+            let there = there["items"].as_array().context("no items")?.iter();
             let mut names = there.filter_map(|volume| volume["metadata"]["name"].as_str());
             let is_left = names.any(|name| volumes.contains(name));
             let has_folder = volumes.iter().any(|name| folders.join(name).exists());
@@ -157,7 +157,7 @@ fn resolve(name: &str) -> Result<Option<Ipv4Addr>> {
     let mut response = [0; 512];
     let length = socket.recv(&mut response)?;
     // The only answer ends with the address.
-    let address: [u8; 4] = *response[..length].last_chunk().context("an answer")?;
+    let address: [u8; 4] = *response[..length].last_chunk().context("the DNS response is too short")?;
     Ok((response[7] == 1).then_some(address.into()))
 }
 

@@ -63,7 +63,7 @@ fn primaries(cache: &Cache, shard: u32) -> Result<Vec<String>> {
     let role = format!("Primary of {shard}");
     let members = resource["status"]["members"]
         .as_array()
-        .context("members")?;
+        .context("no members")?;
     let found = members
         .iter()
         .filter(|member| member["role"] == role.as_str());
@@ -77,5 +77,5 @@ pub(super) fn primary(cache: &Cache, shard: u32) -> Result<Member> {
     let mut members = cache.up.members()?.into_iter();
     members
         .find(|member| names.contains(&member.name))
-        .context("a primary")
+        .context("no primary")
 }

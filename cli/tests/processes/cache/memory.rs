@@ -176,7 +176,7 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
         });
         for (member, words, load) in loads.collect::<Vec<_>>() {
             let ended = load.join();
-            ended.ok().context("a panic")?.context(words)?;
+            ended.ok().context("the client panicked")?.context(words)?;
             let peak = peak_megabytes(member.pid)?;
             println!("cache: {words}: {peak} MB at most, of {MEGABYTES}");
             ensure!(peak * 100 <= MEGABYTES * MAX_PERCENT, "{words}: {peak} MB");
@@ -229,6 +229,6 @@ fn peak_megabytes(pid: i32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let peak = peak.and_then(|line| line.trim().strip_suffix(" kB"));
-    let kilobytes: u64 = peak.context("VmHWM")?.parse()?;
+    let kilobytes: u64 = peak.context("no VmHWM")?.parse()?;
     Ok(kilobytes / 1024)
 }

@@ -96,8 +96,8 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     let address = endpoint
         .strip_prefix("redis://")
-        .context("a URL of Redis'")?;
-    let (host, port) = address.split_once(':').context("a port")?;
+        .context("not a Redis URL")?;
+    let (host, port) = address.split_once(':').context("no port")?;
     let load = format!("redis-benchmark -h {host} -p {port} -t set,get -n 20000 -P 16 -q --csv");
     println!("{}", cache.paste(&[&load])?);
 
@@ -111,7 +111,7 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
         table.contains("Standalone") && table.contains("256Mi"),
         "{table}"
     );
-    cache.up.wait("the status tells of keys", DEADLINE, || {
+    cache.up.wait("the status reports keys", DEADLINE, || {
         let resource = cache.up.get(KIND, "demo")?;
         Ok(resource["status"]["members"][0]["keys"].as_i64() > Some(0))
     })?;
@@ -172,5 +172,5 @@ fn manifest(spec: &Value, folder: &TempDir) -> Result<String> {
 }
 
 fn path(file: &Path) -> Result<&str> {
-    file.to_str().context("a path in UTF-8")
+    file.to_str().context("non-UTF-8 path")
 }

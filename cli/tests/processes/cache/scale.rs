@@ -63,7 +63,7 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
 fn slots(cache: &Cache, http: &str) -> Result<Vec<BTreeSet<u64>>> {
     let topology = cache.paste(&[&format!("curl -s {http}/cluster")])?;
     let topology: Value = serde_json::from_str(&topology).context(topology)?;
-    let shards = topology["shards"].as_array().context("shards")?;
+    let shards = topology["shards"].as_array().context("no shards")?;
     let ranges = shards.iter().map(|shard| {
         let ranges = shard["slots"].as_array().into_iter().flatten();
         let range = |range: &Value| Some(range[0].as_u64()?..=range[1].as_u64()?);

@@ -27,7 +27,7 @@ impl Log {
     /// Waits until another broker reports a new leader.
     fn wait_new_leader(&self, old: i64) -> Result<()> {
         let other = self.broker((old + 1) % BROKERS as i64)?.address;
-        self.up.wait("another one leads", DEADLINE, || {
+        self.up.wait("a new leader is elected", DEADLINE, || {
             let (leader, _) = self.partition(&format!("{other}:9092"))?;
             Ok(leader >= 0 && leader != old)
         })
@@ -90,7 +90,7 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
     log.paste(&[&write])?;
     load.window("no space on any disk", Expect::Outage, || {
         disk.set_capacity(0);
-        let refused = log.paste(&[&write]).err().context("records are taken")?;
+        let refused = log.paste(&[&write]).err().context("the write succeeded on a full disk")?;
         ensure!(refused.to_string().contains("Broker: "), "{refused}");
         let read = log.paste(&[&format!("{kcat} -C -t {TOPIC} -c 9 -q")])?;
         ensure!(read == numbers(0..9), "{read:?}");
@@ -114,7 +114,7 @@ fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
             let largest = log.paste(&[&format!("ls -S $({of_it}) | head -1")])?;
             let segment = log.folder.path().join(largest.trim());
             let whole = std::fs::read(&segment)?;
-            let whole = whole.get(..2 * DAMAGED_AT).context("a short segment")?;
+            let whole = whole.get(..2 * DAMAGED_AT).context("the segment is too short")?;
             load.window(
                 &format!("a {role}'s segment {what}"),
                 Expect::Service,
@@ -149,7 +149,7 @@ fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<(
     let segment = log.folder.path().join(segment.trim());
     log.paste(&[&format!("seq 0 8 | {kcat} -P -t whole")])?;
     let mut damaged = std::fs::read(&segment)?;
-    *damaged.last_mut().context("an empty segment")? ^= 4;
+    *damaged.last_mut().context("the segment is empty")? ^= 4;
     {
         let file = File::options().write(true).open(&segment)?;
         file.write_all_at(&damaged, 0)?;
@@ -160,7 +160,7 @@ fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<(
         Ok(log.paste(&[&format!("{kcat} -C -t whole -e -q")])? == numbers(0..9))
     })?;
     ensure!(std::fs::read(&segment)? == damaged, "the log was cut");
-    log.up.wait("the resource says where", DEADLINE, || {
+    log.up.wait("the status locates the damage", DEADLINE, || {
         let resource = log.up.get(KIND, "demo")?;
         let printed = condition(&resource, "Degraded").context("no condition")?;
         let names_it = printed.2.contains("harmed") && printed.2.contains(".log");

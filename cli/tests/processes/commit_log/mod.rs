@@ -68,7 +68,7 @@ impl Log {
         let endpoints = self.up.endpoints(KIND, "demo")?;
         let addresses = endpoints.iter().map(|one| one.strip_prefix("kafka://"));
         let addresses: Option<Vec<_>> = addresses.collect();
-        Ok(addresses.context("URLs of Kafka's")?.join(","))
+        Ok(addresses.context("not Kafka URLs")?.join(","))
     }
 
     /// Starts a producer of increasing numbers, and waits for enough acknowledgements.
@@ -151,5 +151,5 @@ fn with_certificates_clients_speak_tls() -> Result<()> {
 }
 
 fn path(file: &Path) -> Result<&str> {
-    file.to_str().context("a path in UTF-8")
+    file.to_str().context("non-UTF-8 path")
 }

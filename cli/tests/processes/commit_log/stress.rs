@@ -64,7 +64,7 @@ fn a_thousand_partitions_survive_a_broker_failure() -> Result<()> {
         let printed: Value = serde_json::from_str(&log.paste(&[&ask])?)?;
         let all = printed["topics"][0]["partitions"]
             .as_array()
-            .context("none")?;
+            .context("no partitions")?;
         let all = all.iter().map(|one| {
             let in_sync = one["isrs"].as_array().map_or(0, Vec::len);
             (one["leader"].as_i64().unwrap_or(-1), in_sync)

@@ -32,7 +32,7 @@ pub fn check_commands(log: &Log, reads: u64) -> Result<()> {
     ensure!(numbers == [0, next, end, end - next], "{lag}");
 
     let addresses = log.addresses()?;
-    let first = addresses.split(',').next().context("an address")?;
+    let first = addresses.split(',').next().context("no address")?;
     let site = first.replace(":9092", ":7070");
     let see = |path: &str| -> Result<Value> {
         let printed = log.paste(&[&format!("curl -sfL 'http://{site}/{path}'")])?;
@@ -41,7 +41,7 @@ pub fn check_commands(log: &Log, reads: u64) -> Result<()> {
     let group = see("groups/readers")?;
     ensure!(group["lag"] == end - next, "{group}");
     let seen = see(&format!("topics/{LINES}/records?limit=1000"))?;
-    let partitions = seen["partitions"].as_array().context("partitions")?;
+    let partitions = seen["partitions"].as_array().context("no partitions")?;
     let records = partitions
         .iter()
         .flat_map(|one| one["records"].as_array())

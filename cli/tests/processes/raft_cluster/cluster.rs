@@ -96,7 +96,7 @@ impl Cluster {
         );
         let resource = folder.path().join("resource.yaml");
         std::fs::write(&resource, manifest(name, spec))?;
-        let resource = resource.to_str().context("a path in UTF-8")?.to_owned();
+        let resource = resource.to_str().context("non-UTF-8 path")?.to_owned();
         let mut all = vec!["-f", &resource];
         all.extend(arguments);
         let started = Instant::now();
@@ -151,7 +151,7 @@ impl Cluster {
         self.members()?
             .into_values()
             .find(|m| m.name != leader.name)
-            .context("a follower")
+            .context("no follower")
     }
 
     pub fn addresses_but(&self, member: &Member) -> Result<Vec<IpAddr>> {
@@ -167,7 +167,7 @@ impl Cluster {
         let file = self.folder.path().join("edited.yaml");
         std::fs::write(&file, manifest(&self.name, spec))?;
         self.up
-            .run(&["apply", "-f", file.to_str().context("a path in UTF-8")?])?;
+            .run(&["apply", "-f", file.to_str().context("non-UTF-8 path")?])?;
         Ok(())
     }
 

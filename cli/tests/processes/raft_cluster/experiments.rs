@@ -47,7 +47,7 @@ fn an_experiment_is_checked_and_its_fault_is_always_removed() -> Result<()> {
     )?;
     cluster.outage("no quorum by a file, interrupted", |cluster| {
         let mut run = begin(cluster, NO_QUORUM)?;
-        cluster.up.wait("the resource says so", DEADLINE, || {
+        cluster.up.wait("the status reports the fault", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
             Ok(condition(&resource, "Degraded").is_some_and(|degraded| degraded.1 == "NoLeader"))
         })?;

@@ -25,7 +25,7 @@ fn curl(arguments: &[&str]) -> Result<(String, String)> {
     let printed = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{arguments:?}: {printed}");
     let text = String::from_utf8(output.stdout)?;
-    let (body, status) = text.rsplit_once('\n').context("a status")?;
+    let (body, status) = text.rsplit_once('\n').context("no status")?;
     Ok((status.to_owned(), body.to_owned()))
 }
 
@@ -36,7 +36,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
     let result = cluster.outage("no space on any disk, the leader killed", |cluster| {
         let endpoints = cluster.up.endpoints(KIND, &cluster.name)?;
         let url = |endpoint: &String| format!("{endpoint}/kv/full");
-        let first = url(endpoints.first().context("an endpoint")?);
+        let first = url(endpoints.first().context("no endpoint")?);
         // During an election a member may refuse a request that it serves a moment later.
         let written = || {
             let put = curl(&["-X", "PUT", "--data", "before", &first])?;
@@ -68,7 +68,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
             condition(resource, "Degraded")
                 .is_some_and(|(status, reason, _)| (status, reason) == ("True", "DiskFull"))
         };
-        cluster.up.wait("the resource says so", DEADLINE, || {
+        cluster.up.wait("the status reports the fault", DEADLINE, || {
             Ok(is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
         })?;
 
@@ -76,7 +76,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
         let old = cluster.leader()?;
         let restarts = cluster.restarts(&old.name)?;
         signal(old.pid, Signal::KILL)?;
-        cluster.up.wait("another leads", DEADLINE, || {
+        cluster.up.wait("a new leader is elected", DEADLINE, || {
             Ok(cluster.leader()?.name != old.name)
         })?;
         cluster.up.wait("it tries more than once", DEADLINE, || {

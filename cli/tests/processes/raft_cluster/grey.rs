@@ -24,7 +24,7 @@ const PAUSE_TIME: Duration = Duration::from_millis(185);
 
 /// Waits until another member is the leader and clients are served.
 fn wait_new_leader(cluster: &Cluster, old: &Member) -> Result<()> {
-    cluster.up.wait("another leads", DEADLINE, || {
+    cluster.up.wait("a new leader is elected", DEADLINE, || {
         Ok(cluster.leader()?.name != old.name)
     })?;
     cluster.wait_served()
@@ -42,9 +42,9 @@ fn degrade_leader_disk(
         let volume: PathBuf = ["default", &format!("data-{}", old.name)].iter().collect();
         disk.inject(&volume, fault)?;
         wait_new_leader(cluster, &old)?;
-        cluster.up.wait("the resource says so", DEADLINE, || {
+        cluster.up.wait("the status reports the fault", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
-            let degraded = condition(&resource, "Degraded").context("a condition")?;
+            let degraded = condition(&resource, "Degraded").context("no condition")?;
             let printed = degraded.0 == "True" && reasons.contains(&degraded.1);
             ensure!(printed, "{degraded:?}");
             Ok(true)

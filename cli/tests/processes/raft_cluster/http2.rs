@@ -21,7 +21,7 @@ fn h2spec_passes_except_for_known_failures() -> Result<()> {
     let cluster = Cluster::start("spoken", &one, &[])?;
     let endpoint = cluster.up.endpoints(KIND, "spoken")?.remove(0);
     let address = endpoint.strip_prefix("http://").context("no TLS")?;
-    let (host, port) = address.split_once(':').context("a port")?;
+    let (host, port) = address.split_once(':').context("no port")?;
     let output = Command::new("go")
         .args(["run", H2SPEC, "--host", host, "--port", port])
         .args(["--path", "/kv/h2spec"])

@@ -55,7 +55,7 @@ fn the_leader_is_partitioned_and_healed() -> Result<()> {
     let others = cluster.addresses_but(&leader)?;
     cluster.window("leader cut off", |cluster| {
         let cut = NetworkPartition::between(leader.address, &others)?;
-        cluster.up.wait("another leads", DEADLINE, || {
+        cluster.up.wait("a new leader is elected", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
             let now = resource["status"]["leader"]
                 .as_str()

@@ -28,7 +28,7 @@ fn identities(cluster: &Cluster) -> Result<BTreeMap<String, String>> {
     };
     members
         .iter()
-        .map(|m| identity(m).context("a member has a name and an incarnation"))
+        .map(|m| identity(m).context("a member lacks a name or an incarnation"))
         .collect()
 }
 
@@ -99,7 +99,7 @@ fn volume(cluster: &Cluster, member: &str) -> Result<PathBuf> {
         .filter_map(Result::ok)
         .map(|entry| entry.path())
         .find(|path| path.to_string_lossy().ends_with(member))
-        .context("the member's volume")
+        .context("the member has no volume")
 }
 
 /// Flips one bit near the start of the first log segment.
@@ -110,7 +110,7 @@ fn flip_a_bit(volume: &Path) -> Result<()> {
     let file = std::fs::OpenOptions::new()
         .read(true)
         .write(true)
-        .open(segments.min().context("a segment")?)?;
+        .open(segments.min().context("no segment")?)?;
     let mut byte = [0];
     file.read_exact_at(&mut byte, 200)?;
     file.write_all_at(&[byte[0] ^ 8], 200)?;

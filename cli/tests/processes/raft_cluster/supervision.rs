@@ -100,7 +100,7 @@ fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>>
         Ok(String::from_utf8(output.stdout)?)
     };
     let url = |endpoint: &String| format!("{endpoint}/kv/whose");
-    let first = endpoints.first().context("an endpoint")?;
+    let first = endpoints.first().context("no endpoint")?;
     curl(&["-X", "PUT", "--data", mark, &url(first)])?;
     for endpoint in &endpoints {
         let read = curl(&[&url(endpoint)])?;
@@ -110,7 +110,7 @@ fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>>
         let (host, _) = endpoint
             .trim_start_matches("http://")
             .rsplit_once(':')
-            .context("a URL with a port")?;
+            .context("the URL has no port")?;
         Ok(host.parse()?)
     };
     endpoints.iter().map(address).collect()
@@ -122,7 +122,7 @@ fn groups_do_not_collide_in_one_up_nor_in_two() -> Result<()> {
     let mut cluster = Cluster::start("side", &Spec::default(), &[])?;
     cluster.window("two more groups came and went", |cluster| {
         let file = cluster.state().with_file_name("beside.yaml");
-        let path = file.to_str().context("a path in UTF-8")?;
+        let path = file.to_str().context("non-UTF-8 path")?;
         std::fs::write(&file, manifest("beside", &Spec::default()))?;
         cluster.up.run(&["apply", "-f", path])?;
         // The same name in another state folder.

@@ -24,7 +24,7 @@ impl Secured {
     fn apply(&self, document: &Value) -> Result<()> {
         let file = self.folder.path().join("applied.yaml");
         std::fs::write(&file, document.to_string())?;
-        let file = file.to_str().context("a path in UTF-8")?;
+        let file = file.to_str().context("non-UTF-8 path")?;
         self.up.run(&["apply", "-f", file])?;
         Ok(())
     }
@@ -45,7 +45,7 @@ impl Secured {
         let bin = quorate();
         let path = format!(
             "{}:{}",
-            bin.parent().context("a folder")?.display(),
+            bin.parent().context("no parent folder")?.display(),
             std::env::var("PATH")?
         );
         let output = Command::new("sh")
@@ -79,7 +79,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     });
     let file = folder.path().join("resources.yaml");
     std::fs::write(&file, format!("{}\n---\n{resource}\n", secret()?))?;
-    let file = file.to_str().context("a path in UTF-8")?;
+    let file = file.to_str().context("non-UTF-8 path")?;
     let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
     let secured = Secured { up, folder };
     secured.up.wait_ready(KIND, "secure", DEADLINE)?;
@@ -113,7 +113,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     let says = |words: &str| {
         secured.up.wait(words, DEADLINE, || {
             let resource = secured.resource()?;
-            let degraded = condition(&resource, "Degraded").context("a condition")?;
+            let degraded = condition(&resource, "Degraded").context("no condition")?;
             ensure!(
                 (degraded.0, degraded.1) == ("True", "BadCertificates")
                     && degraded.2.contains(words),

@@ -28,7 +28,7 @@ fn versions(cluster: &Cluster) -> Result<Vec<String>> {
 
 fn pods_with_image(cluster: &Cluster, image: &str) -> Result<usize> {
     let list: Value = serde_json::from_str(&cluster.up.run(&["get", "pods", "-o", "json"])?)?;
-    let pods = list["items"].as_array().context("items")?;
+    let pods = list["items"].as_array().context("no items")?;
     Ok(pods
         .iter()
         .filter(|p| p["spec"]["containers"][0]["image"] == image)
@@ -81,7 +81,7 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
             })?;
         cluster
             .up
-            .wait("it crashes again and again", DEADLINE, || {
+            .wait("the member is crash-looping", DEADLINE, || {
                 Ok(cluster.restarts("upgrade-rcl-2")? >= CRASHES)
             })?;
         cluster.up.wait("Degraded names the pod", DEADLINE, || {

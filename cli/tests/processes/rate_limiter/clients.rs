@@ -59,7 +59,7 @@ fn third_party_clients_find_the_service_and_its_limits() -> Result<()> {
         report["statusCodeDistribution"]["OK"] == REQUESTS,
         "{report}"
     );
-    let rate = report["rps"].as_f64().context("a rate")?;
+    let rate = report["rps"].as_f64().context("no rate")?;
     println!("rate limiter: ghz asked {rate:.0} times a second");
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");

@@ -68,7 +68,7 @@ fn get(url: &str, user: &str) -> Result<(String, Vec<(String, String)>)> {
     let said = sh(&format!(r#"curl -sS -i -H "x-user: {user}" {url}"#))?;
     let mut lines = said.lines().map(str::trim);
     let status = lines.next().and_then(|line| line.split(' ').nth(1));
-    let status = status.context("a status")?.to_owned();
+    let status = status.context("no status")?.to_owned();
     let headers = lines.map_while(|line| line.split_once(": "));
     let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned()));
     Ok((status, headers.collect()))
@@ -119,7 +119,7 @@ fn envoy_enforces_the_rules() -> Result<()> {
     let member = up.members()?.remove(0);
     let (tools, _running) = start(folder.path(), &member.address.to_string())?;
     // A request without a user is not checked.
-    up.wait("Envoy serves what is behind it", DEADLINE, || {
+    up.wait("Envoy proxies to the upstream", DEADLINE, || {
         Ok(sh(&format!("curl -sS {SHOP}"))? == "open\n")
     })?;
     let answers = (0..5)

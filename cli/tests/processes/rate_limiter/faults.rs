@@ -75,7 +75,7 @@ impl Limiter {
                 let mut members = members.iter().cycle();
                 self.up.wait("the fault is over", 5 * DEADLINE, || {
                     // A member that does not respond has allowed nothing.
-                    let _ = more.send(members.next().context("a member")?, 1);
+                    let _ = more.send(members.next().context("no member")?, 1);
                     Ok(injected.is_finished())
                 })?;
                 injected.join().unwrap()
@@ -145,7 +145,7 @@ fn is_ready(member: &Member) -> bool {
 
 fn wait_no_counter_in_doubt(up: &Up) -> Result<()> {
     up.wait("nothing that was counted is lost", DEADLINE, || {
-        let last = up.members()?.pop().context("a member")?;
+        let last = up.members()?.pop().context("no member")?;
         for (key, ..) in RULES {
             let owners = owners(key, &url(&last))?;
             ensure!(owners.iter().all(|it| !it.is_in_doubt), "{key}: {owners:?}");
@@ -234,7 +234,7 @@ fn scaling_and_upgrades_do_not_reset_counters() -> Result<()> {
         spec["replicas"] = replicas.into();
         limiter.with_fault(&format!("{replicas} members"), || {
             up.run(&["apply", "-f", &write_manifest(folder.path(), &spec)?])?;
-            up.wait("so many run", DEADLINE, || {
+            up.wait("the expected members run", DEADLINE, || {
                 Ok(up.members()?.len() == replicas)
             })?;
             up.wait_ready(KIND, "demo", DEADLINE)
@@ -261,7 +261,7 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
         NetworkPartition::between(a, &[b, c])?,
         NetworkPartition::between(b, &[c])?,
     ];
-    up.wait("the resource says so", DEADLINE, || {
+    up.wait("the status reports the fault", DEADLINE, || {
         let resource = up.get(KIND, "demo")?;
         let ready = condition(&resource, "Ready");
         Ok(ready.is_some_and(|it| it.0 == "False")
@@ -290,7 +290,7 @@ fn non_voters_own_counters_and_their_failure_is_detected() -> Result<()> {
     first.use_up(&up)?;
     ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
     wait_no_counter_in_doubt(&up)?;
-    let last = members.last().context("a member")?;
+    let last = members.last().context("no member")?;
     let decides = |asked: &Member| -> Result<bool> {
         // The chance that it owns none of the 120 users is one in a hundred million.
         let keys = ["owned", "lent", "daily"].map(|key| owners(key, &url(asked)));

@@ -18,7 +18,7 @@ fn rules_change(up: &Up, file: &str, endpoints: &[String]) -> Result<()> {
     up.run(&["apply", "-f", file])?;
     up.wait("all go by the new rules", DEADLINE, || {
         let now = up.get(KIND, "demo")?;
-        let members = now["status"]["members"].as_array().context("members")?;
+        let members = now["status"]["members"].as_array().context("no members")?;
         let mut versions = members.iter().map(|member| &member["rulesVersion"]);
         Ok(versions.all(|version| *version == now["metadata"]["generation"]))
     })?;
@@ -41,7 +41,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     let folder = tempfile::tempdir()?;
     let mut spec = spec();
     let add_rule = |spec: &mut Value, rule: Value| -> Result<()> {
-        let rules = spec["rules"].as_array_mut().context("rules")?;
+        let rules = spec["rules"].as_array_mut().context("no rules")?;
         rules.push(rule);
         Ok(())
     };

@@ -8,7 +8,7 @@ pub type ModulePath = Vec<String>;
 /// The contents of a file, excluding its tests.
 #[derive(Debug, Default)]
 pub struct Source {
-    /// What it defines.
+    /// The names that the file defines.
     pub items: BTreeSet<String>,
     /// Its imports by local name; `*` for a glob.
     pub imports: Vec<(String, ModulePath)>,

@@ -240,7 +240,7 @@ impl Bench {
 
 /// Runs the load generator against a server.
 fn load(cell: &Scenario, clients: &Path, peer: &Peer, arguments: &[&str]) -> Result<Measurement> {
-    let clients = clients.to_str().context("a path in UTF-8")?;
+    let clients = clients.to_str().context("non-UTF-8 path")?;
     let (keys, bytes) = (cell.keys.to_string(), cell.bytes.to_string());
     let all = [
         "-c",
@@ -283,7 +283,7 @@ fn clients(root: &Path) -> Result<PathBuf> {
     ]);
     cargo.arg("--message-format=json").stdout(Stdio::piped());
     let mut building = cargo.spawn().context("cannot run cargo")?;
-    let told = BufReader::new(building.stdout.take().context("its output")?);
+    let told = BufReader::new(building.stdout.take().context("no output pipe")?);
     let mut found = None;
     for message in Message::parse_stream(told) {
         match message? {

@@ -26,7 +26,7 @@ impl Peer {
         let memory = format!("{megabytes}mb");
         let bytes = (megabytes << 20).to_string();
         let ours = release.join("quorate-cache");
-        let ours = ours.to_str().context("a path in UTF-8")?;
+        let ours = ours.to_str().context("non-UTF-8 path")?;
         Ok([
             Self::start(
                 "ours",

@@ -24,7 +24,7 @@ pub struct Measurement {
 impl Clients {
     /// Compiles them into a folder.
     pub fn build(folder: &Path) -> Result<Self> {
-        let folder = folder.to_str().context("a path in UTF-8")?;
+        let folder = folder.to_str().context("non-UTF-8 path")?;
         let program = format!("{folder}/kafka-clients");
         let source = format!("{program}.c");
         std::fs::write(&source, include_str!("clients.c"))?;

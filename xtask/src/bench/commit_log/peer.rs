@@ -1,4 +1,4 @@
-//! The brokers that are measured.
+//! Starts the benchmarked brokers.
 
 use std::path::Path;
 use std::process::Command;
@@ -46,12 +46,12 @@ impl Peer {
         });
         let file = folder.join("resource.yaml");
         std::fs::write(&file, resource.to_string())?;
-        let (file, begun) = (file.to_str().context("a path in UTF-8")?, Instant::now());
+        let (file, begun) = (file.to_str().context("non-UTF-8 path")?, Instant::now());
         let up = Up::start(&release.join("quorate"), &folder.join("s"), &["-f", file])?;
         up.wait_ready("commitlogs", "bench", DEADLINE)?;
         let members = up.members()?;
         Ok(Self {
-            address: format!("{}:9092", members.first().context("a broker")?.address),
+            address: format!("{}:9092", members.first().context("no broker")?.address),
             pids: members.iter().map(|member| member.pid).collect(),
             started_in: begun.elapsed(),
             _brokers: None,

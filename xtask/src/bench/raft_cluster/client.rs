@@ -26,7 +26,7 @@ impl Registers {
     pub async fn connect(endpoint: &str, value: Option<Bytes>) -> Result<Self> {
         let host = endpoint
             .strip_prefix("http://")
-            .context("the bench speaks plain HTTP")?
+            .context("the benchmark needs plain HTTP")?
             .to_owned();
         let stream = TcpStream::connect(&host)
             .await

@@ -82,7 +82,7 @@ impl Bench {
             let up = Up::start(
                 &built.join("quorate"),
                 &folder.path().join("s"),
-                &["-f", resource.to_str().context("a path in UTF-8")?],
+                &["-f", resource.to_str().context("non-UTF-8 path")?],
             )?;
             up.wait_ready(KIND, NAME, DEADLINE)?;
             let endpoints = up.endpoints(KIND, NAME)?;

@@ -67,7 +67,7 @@ struct Scenario<'p> {
 impl Scenario<'_> {
     /// Runs one round. Returns the measurement and the servers' CPU time per check, in microseconds.
     fn round(&self) -> Result<(Measurement, f64)> {
-        let program = self.programs.peers.to_str().context("a path in UTF-8")?;
+        let program = self.programs.peers.to_str().context("non-UTF-8 path")?;
         let clients = self.clients.iter().map(String::as_str);
         let load = ["-c", "1", program, "load", "--addresses", &self.addresses];
         let load: Vec<&str> = load.into_iter().chain(clients).collect();
@@ -218,8 +218,8 @@ impl Bench {
             let before = usage::cpu(&pids)?;
             let said = tool::run("taskset", &[&load[..], &what, &limit].concat())?;
             let used = usage::cpu(&pids)?.saturating_sub(before).as_secs_f64();
-            let row = said.lines().last().context("a row")?;
-            let rate = row.rsplit("\",\"").nth(6).context("a rate")?;
+            let row = said.lines().last().context("no row")?;
+            let rate = row.rsplit("\",\"").nth(6).context("no rate")?;
             found.push((rate.parse::<f64>()?, used * 1e6 / f64::from(REQUESTS)));
         }
         let rate = median(found.iter().map(|(rate, _)| *rate));
@@ -281,7 +281,7 @@ fn cluster(release: &Path, folder: &Path) -> Result<(Up, Vec<Member>)> {
     });
     let file = folder.join("resource.yaml");
     std::fs::write(&file, resource.to_string())?;
-    let file = file.to_str().context("a path in UTF-8")?;
+    let file = file.to_str().context("non-UTF-8 path")?;
     let up = Up::start(&release.join("quorate"), &folder.join("s"), &["-f", file])?;
     up.wait_ready("ratelimiters", "bench", std::time::Duration::from_secs(60))?;
     let members = up.members()?;

@@ -243,7 +243,7 @@ pub fn include_helpers(deployment: &mut Value) -> Result<String> {
     *Field("/spec/template/spec/containers/0/volumeMounts").of(deployment)? =
         json!(helper("volumeMounts"));
     let env = Field("/spec/template/spec/containers/0/env").of(deployment)?;
-    let env = env.as_array_mut().context("the operator has variables")?;
+    let env = env.as_array_mut().context("the operator has no env")?;
     let names: Vec<_> = env
         .iter()
         .map(|variable| variable["name"].clone())
@@ -259,7 +259,7 @@ impl Target {
     fn of<'a>(&self, deployment: &'a mut Value) -> Result<&'a mut Value> {
         match self {
             Field(path) => {
-                let (parent, field) = path.rsplit_once('/').context("a path")?;
+                let (parent, field) = path.rsplit_once('/').context("invalid path")?;
                 let parent = deployment.pointer_mut(parent);
                 Ok(&mut parent.with_context(|| format!("there is no {path}"))?[field])
             }

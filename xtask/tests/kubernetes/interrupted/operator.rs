@@ -115,7 +115,7 @@ async fn run_operator(start: &Start) -> Result<()> {
 #[test]
 #[ignore = "started by the test of interrupted operators"]
 fn a_process_of_its_own() -> Result<()> {
-    let json = std::env::var(SETTINGS_VARIABLE).context("started by hand")?;
+    let json = std::env::var(SETTINGS_VARIABLE).context("the operator settings are not set")?;
     let start: Start = serde_json::from_str(&json)?;
     std::thread::spawn(|| {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());

@@ -165,13 +165,13 @@ impl SyncLoop {
 
     /// Takes the next step for a pod.
     async fn sync_pod(&self, pod: &Pod, uid: &str) -> Result<()> {
-        let namespace = pod.metadata.namespace.as_deref().context("a namespace")?;
-        let name = pod.metadata.name.as_deref().context("a name")?;
+        let namespace = pod.metadata.namespace.as_deref().context("no namespace")?;
+        let name = pod.metadata.name.as_deref().context("no name")?;
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         if is_terminating(pod) {
             return self.stop_member(&pods, name, uid).await;
         }
-        if pod.spec.as_ref().context("a spec")?.node_name.is_none() {
+        if pod.spec.as_ref().context("no spec")?.node_name.is_none() {
             return bind(&pods, pod, name).await;
         }
         let known = self.running.lock().unwrap().get(uid).map(|it| {
@@ -228,8 +228,8 @@ impl SyncLoop {
     /// Creates a volume for this claim.
     async fn provision(&self, claim: &PersistentVolumeClaim) -> Result<()> {
         let metadata = &claim.metadata;
-        let name = format!("pvc-{}", metadata.uid.as_deref().context("a UID")?);
-        let spec = claim.spec.as_ref().context("a spec")?;
+        let name = format!("pvc-{}", metadata.uid.as_deref().context("no UID")?);
+        let spec = claim.spec.as_ref().context("no spec")?;
         let volume = serde_json::from_value(json!({
             "metadata": { "name": name },
             "spec": {
@@ -271,8 +271,8 @@ impl SyncLoop {
 }
 
 async fn bind(pods: &Api<Pod>, pod: &Pod, name: &str) -> Result<()> {
-    let set = name.rsplit_once('-').context("an ordinal")?.0;
-    let at = usize::try_from(ordinal(set, name).context("an ordinal")?)?;
+    let set = name.rsplit_once('-').context("no ordinal")?.0;
+    let at = usize::try_from(ordinal(set, name).context("no ordinal")?)?;
     let binding = json!({
         "apiVersion": "v1", "kind": "Binding",
         "metadata": { "name": name, "uid": pod.metadata.uid },

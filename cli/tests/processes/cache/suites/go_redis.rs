@@ -46,7 +46,7 @@ fn run_suite(folder: &Path, address: &str) -> Result<SuiteResult> {
     );
     run(folder, &tests, &environment)?;
     let report: Value = serde_json::from_slice(&std::fs::read(folder.join("report.json"))?)?;
-    let tests = report[0]["SpecReports"].as_array().context("its tests")?;
+    let tests = report[0]["SpecReports"].as_array().context("no tests")?;
     let (mut passed, mut failed) = (0, BTreeSet::new());
     for test in tests {
         match test["State"].as_str() {

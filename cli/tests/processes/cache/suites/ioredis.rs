@@ -35,9 +35,9 @@ fn ioredis_works_in_standalone_and_cluster_mode() -> Result<()> {
 }
 
 fn run_suite(folder: &Path, address: &str, mode: &str) -> Result<SuiteResult> {
-    let (host, port) = address.split_once(':').context("a port")?;
+    let (host, port) = address.split_once(':').context("no port")?;
     let modules = folder.join("node_modules");
-    let modules = modules.to_str().context("a path in UTF-8")?;
+    let modules = modules.to_str().context("non-UTF-8 path")?;
     let script = format!("node {SCRIPT} {host} {port} {mode}");
     let printed = run(folder, &script, &[("NODE_PATH", modules)])?;
     Ok(SuiteResult::parse(&printed, "passed ", "failed "))

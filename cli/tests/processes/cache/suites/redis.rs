@@ -60,7 +60,7 @@ fn the_redis_suite_passes_except_for_known_failures() -> Result<()> {
 }
 
 fn run_suite(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result<SuiteResult> {
-    let (host, port) = address.split_once(':').context("a port")?;
+    let (host, port) = address.split_once(':').context("no port")?;
     let single: String = units
         .iter()
         .map(|unit| format!(" --single {unit}"))

@@ -162,7 +162,7 @@ fn run_test(
 
 /// A broker's request counters.
 fn requests(address: &str) -> Result<String> {
-    let host = address.strip_suffix(":9092").context("Kafka's port")?;
+    let host = address.strip_suffix(":9092").context("no Kafka port")?;
     let metrics = format!("curl -sS http://{host}:7073/metrics");
     let only = "grep '^quorate_commit_log_requests_total'";
     run(Path::new("/"), &format!("{metrics} | {only}"), &[])
