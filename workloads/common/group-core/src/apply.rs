@@ -1,4 +1,4 @@
-//! Applies committed entries. All their changes (state machine keys, sessions, configuration, removed members and applied
+//! Applies committed Raft entries. All their changes (state machine keys, sessions, configuration, removed members and applied
 //! index) go into one atomic batch, so a crash keeps all of them or none.
 
 use std::collections::BTreeSet;

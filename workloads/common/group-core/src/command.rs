@@ -1,4 +1,4 @@
-//! Log entry commands: a workload's command plus its client session. Time and limits are stored in the command, so that
+//! Raft entry commands: a workload's command plus its client session. Time and limits are stored in the command, so that
 //! every member applies it identically.
 
 use bytes::Bytes;

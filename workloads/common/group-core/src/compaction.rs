@@ -1,4 +1,4 @@
-//! Log compaction policy. The log is never compacted beyond the durably applied index, and a tail of applied entries is
+//! Raft log compaction policy. The log is never compacted beyond the durably applied index, and a tail of applied entries is
 //! retained for slow followers.
 
 use std::collections::VecDeque;

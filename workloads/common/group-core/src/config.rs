@@ -1,4 +1,4 @@
-//! Timeouts and limits shared by all groups of a process.
+//! Timeouts and limits shared by all Raft groups of a process.
 
 use std::time::Duration;
 

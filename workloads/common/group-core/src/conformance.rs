@@ -40,7 +40,7 @@ pub fn assert_stops_at_state(machine: &dyn StateMachine, known: &Bytes, key: &[u
         keys::key(GROUP, Space::Machine, key),
         value,
     )];
-    store.write(Batch { writes }).expect("a store in memory");
+    store.write(Batch { writes }).expect("a write to the in-memory store failed");
     assert_stops(machine, &store, vec![write(known, 0)], "log index 1 ");
 }
 
@@ -94,7 +94,7 @@ fn contents(store: &MapStore) -> Vec<(Vec<u8>, Vec<u8>)> {
         pairs.push((key.to_vec(), value.to_vec()));
         true
     });
-    scanned.expect("a store in memory");
+    scanned.expect("a scan of the in-memory store failed");
     pairs
 }
 

@@ -1,4 +1,4 @@
-//! Gray failure detection. A leader whose disk is stalled, full or slow still sends heartbeats, so followers would never
+//! Gray failure detection. A Raft leader whose disk is stalled, full or slow still sends heartbeats, so followers would never
 //! replace it. Each member therefore monitors its own pending I/O and compares its write latency with its peers'.
 
 use std::collections::{BTreeMap, VecDeque};

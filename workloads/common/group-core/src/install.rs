@@ -1,4 +1,4 @@
-//! Crash-safe snapshot installation. Until the install marker is written, the old state remains. After that, the next
+//! Crash-safe Raft snapshot installation. Until the install marker is written, the old state remains. After that, the next
 //! start finishes the installation before the member takes part in any group.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Inputs and effects of [`crate::Groups`].
+//! Inputs and effects of the multi-Raft core, [`crate::Groups`].
 
 use quorate_raft::{Contact, MemberId, Ticket, WriteId};
 

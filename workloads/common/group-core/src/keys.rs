@@ -1,4 +1,4 @@
-//! Key layout of the state store. Every key starts with the group id and a key space.
+//! Key layout of the state store. Every key starts with the Raft group id and a key space.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 

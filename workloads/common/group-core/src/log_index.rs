@@ -1,4 +1,4 @@
-//! Tracks which WAL segments are still needed, by each group's highest entry index in each segment.
+//! Tracks which WAL segments are still needed, by each Raft group's highest entry index in each segment.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A group's applied metadata and snapshot install marker. Both are in the state store, so that they change atomically
+//! A Raft group's applied metadata and snapshot install marker. Both are in the state store, so that they change atomically
 //! with the state.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Pending requests (writes, membership changes and transfers), and deduplication of forwarded commands.
+//! A Raft group's pending requests (writes, membership changes and transfers), and deduplication of forwarded commands.
 //!
 //! Invariant: **a command leaves this member at most once**. It is appended locally or forwarded to the leader once.
 //! After that, only the log or the leader's reply can decide its outcome. If neither does in time, the reply is
@@ -98,7 +98,7 @@ impl PendingRequests {
         }
     }
 
-    /// The target and id of the latest request, if it belongs to `ticket` and was forwarded.
+    /// The target and id of the latest request, if it belongs to `correlation_id` and was forwarded.
     pub(crate) fn latest_forwarded(&self, ticket: Ticket) -> Option<(MemberId, u64)> {
         let (request_id, pending) = self.pending.last_key_value()?;
         match pending.stage {

@@ -1,4 +1,4 @@
-//! Startup recovery: rebuilds the groups and the WAL writer from the disk.
+//! Startup recovery: rebuilds the Raft groups and the WAL writer from the disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;

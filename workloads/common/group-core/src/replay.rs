@@ -1,4 +1,4 @@
-//! WAL replay: rebuilds each group's vote, log start and entries.
+//! WAL replay: rebuilds each Raft group's vote, log start and entries.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! State that all groups share during a round of inputs: admission limits, request ids, WAL records and outgoing messages.
+//! State that all Raft groups share during a round of inputs: admission limits, request ids, WAL records and outgoing messages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The snapshot file format: a group's state in one file, for a follower that needs compacted entries.
+//! The snapshot file format: a Raft group's state in one file, for a follower that needs compacted entries.
 //!
 //! ```text
 //! 0   magic "QUORSNAP"

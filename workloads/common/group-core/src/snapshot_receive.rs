@@ -1,4 +1,4 @@
-//! Receives a snapshot: writes its chunks in order to a part file and installs the complete file. The part file survives
+//! Receives a Raft snapshot: writes its chunks in order to a part file and installs the complete file. The part file survives
 //! a restart, so the transfer can resume.
 
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Sends snapshots to followers that need compacted entries, in chunks with flow control and resumption.
+//! Sends Raft snapshots to followers that need compacted entries, in chunks with flow control and resumption.
 //!
 //! The receiver's [`PeerBody::SnapshotWant`](crate::PeerBody::SnapshotWant) is both the response to an offer and the
 //! acknowledgement of chunks. Only a timeout repairs losses: without progress the offer is repeated, and the response

@@ -1,4 +1,4 @@
-//! Disk tasks that a group requests, and their results.
+//! Disk tasks that a Raft group requests, and their results.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A group's admin HTTP API, used by the operator. A change returns the resulting configuration or problem details.
+//! A Raft group's admin HTTP API, used by the operator. A change returns the resulting configuration or problem details.
 //! A member that is not the leader returns 503 and names the leader.
 
 use std::collections::BTreeSet;

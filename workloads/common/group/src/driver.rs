@@ -1,4 +1,4 @@
-//! The driver task, which owns all groups. Each round drains the input queues, steps the groups and dispatches their
+//! The driver task, which owns all Raft groups. Each round drains the input queues, steps the groups and dispatches their
 //! effects. It never waits for a disk, a peer or a client.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -1,4 +1,4 @@
-//! The handle through which a workload sends requests to its groups, from any task.
+//! The handle through which a workload sends requests to its Raft groups, from any task.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

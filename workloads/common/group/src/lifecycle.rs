@@ -1,4 +1,4 @@
-//! Ties the process lifecycle to the groups: liveness probing and graceful shutdown.
+//! Ties the process lifecycle to the Raft groups: liveness probing and graceful shutdown.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Prometheus metrics of the groups, in seconds and bytes. Label cardinality is bounded by the number of members.
+//! Prometheus metrics of the Raft groups, in seconds and bytes. Label cardinality is bounded by the number of members.
 
 use prometheus::core::Collector;
 use prometheus::{

@@ -1,4 +1,4 @@
-//! Runtime options and transport limits.
+//! Options of the multi-Raft runtime, and transport limits.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Maps group refusals to HTTP problem details, each with a stable type.
+//! Maps a Raft group's refusals to HTTP problem details, each with a stable type.
 
 use std::time::Duration;
 

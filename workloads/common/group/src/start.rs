@@ -1,4 +1,4 @@
-//! Starts the groups of a process, and stops them in order.
+//! Starts the Raft groups of a process, and stops them in order.
 
 use std::io;
 use std::sync::Arc;

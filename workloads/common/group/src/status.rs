@@ -1,4 +1,4 @@
-//! Publishes the groups' status to watchers, logs and metrics.
+//! Publishes the Raft groups' status to watchers, logs and metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

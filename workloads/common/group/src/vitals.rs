@@ -1,4 +1,4 @@
-//! A group member's `/status` and `/readyz` endpoints.
+//! A Raft group member's `/status` and `/readyz` endpoints.
 
 use std::sync::Arc;
 

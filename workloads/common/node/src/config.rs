@@ -61,7 +61,7 @@ pub fn load<S: Settings>(program: Program) -> Result<Loaded<S>, ConfigError> {
     })
 }
 
-/// As [`load`], from given arguments (the first is the program) and a given environment.
+/// Like [`load`], with explicit arguments (the first is the program name) and environment.
 pub fn load_from<S: Settings>(
     program: Program,
     arguments: Vec<OsString>,

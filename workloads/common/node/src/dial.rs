@@ -21,7 +21,7 @@ pub enum DialError {
     /// The one side has only IPv4, the other only IPv6.
     #[error("{address} has no address that can be reached from bind-address {from}")]
     Family {
-        /// What was dialled.
+        /// The dialled address.
         address: String,
         /// The member's own address.
         from: IpAddr,
@@ -41,7 +41,7 @@ pub enum DialError {
         "no TLS with {address}: {source} (both sides need certificates of one authority, the other's for that name)"
     )]
     Tls {
-        /// What was dialled.
+        /// The dialled address.
         address: String,
         /// The cause.
         source: io::Error,

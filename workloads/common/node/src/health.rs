@@ -39,7 +39,7 @@ impl Heartbeat {
         self.0.last_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
-    /// How long ago it was touched.
+    /// Time since the last heartbeat.
     pub fn age(&self) -> Duration {
         Duration::from_millis(
             self.now_ms()
@@ -56,7 +56,7 @@ impl Heartbeat {
 pub trait StatusSource: Send + Sync + 'static {
     /// The document at `/status`.
     fn status(&self) -> MemberStatus;
-    /// `Err` says why it cannot serve.
+    /// `Err` holds the reason why the member is not ready.
     fn readiness(&self) -> Result<(), String>;
 }
 

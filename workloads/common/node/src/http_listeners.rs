@@ -21,7 +21,7 @@ pub const ADMIN_MAX_FDS: usize = ADMIN_MAX_CONNECTIONS + MAX_OVERFLOW_CONNECTION
 
 /// An HTTP listener with its routes and access policy.
 pub struct HttpListener {
-    /// In logs and metrics, as `client`.
+    /// The listener's name in logs and metrics, such as `client`.
     pub name: &'static str,
     /// An open listener.
     pub listener: TcpListener,

@@ -17,7 +17,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Why a name has no address.
 #[derive(Debug, thiserror::Error)]
 pub enum ResolveError {
-    /// It is not `HOST:PORT`.
+    /// The address is not `HOST:PORT`.
     #[error("`{0}` is no address: write HOST:PORT, as `name-0.peers.example:7071`")]
     Malformed(String),
     /// Neither the hosts file nor DNS knows it.
@@ -70,7 +70,7 @@ impl Resolver {
     /// The addresses of `HOST:PORT`, at least one.
     ///
     /// # Errors
-    /// It is malformed, or neither the hosts file nor DNS knows it.
+    /// The address is malformed, or neither the hosts file nor DNS resolves it.
     pub async fn resolve(&self, address: &str) -> Result<Vec<SocketAddr>, ResolveError> {
         let (host, port) = split(address)?;
         let socket = |ip| SocketAddr::new(ip, port);
@@ -101,7 +101,7 @@ impl Resolver {
 /// The host and the port of `HOST:PORT` (`[ADDRESS]:PORT` for IPv6).
 ///
 /// # Errors
-/// It is neither.
+/// The address has neither form.
 pub fn split(address: &str) -> Result<(&str, u16), ResolveError> {
     let malformed = || ResolveError::Malformed(address.to_owned());
     let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;

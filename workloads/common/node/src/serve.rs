@@ -65,7 +65,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// An HTTP server on one listener.
 pub struct Server {
-    /// In logs and metrics, as `client`.
+    /// The listener's name in logs and metrics, such as `client`.
     pub name: &'static str,
     /// An open listener.
     pub listener: TcpListener,

@@ -19,7 +19,7 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig};
 
-/// How often [`Tls::watch`] looks at the files.
+/// How often [`Tls::watch`] polls the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
@@ -99,7 +99,7 @@ impl Tls {
     /// Loads certificates that must cover `names`.
     ///
     /// # Errors
-    /// As [`Tls::load`], and where the certificate lacks a name.
+    /// The errors of [`Tls::load`], or the certificate lacks one of `names`.
     pub fn load_for_names(dir: impl Into<PathBuf>, names: &[&str]) -> Result<Self, TlsError> {
         let dir = dir.into();
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -162,7 +162,7 @@ impl Tls {
     /// Reads the folder again if a file changed; true if new certificates are in use now.
     ///
     /// # Errors
-    /// As [`Tls::load`]; the certificates in use stay in use, and the next call tries again.
+    /// The errors of [`Tls::load`]. The current certificates stay in use, and the next call tries again.
     pub fn reload_if_changed(&self) -> Result<bool, TlsError> {
         let now = stamps(&self.dir);
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);

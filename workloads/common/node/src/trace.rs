@@ -84,7 +84,7 @@ fn hex(text: &str) -> Option<u128> {
 }
 
 impl fmt::Display for TraceContext {
-    /// As a `traceparent` header.
+    /// Formats the context as a `traceparent` header.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "00-{:032x}-{:016x}-01", self.trace_id, self.span_id)
     }

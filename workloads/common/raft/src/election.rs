@@ -56,7 +56,7 @@ impl Raft {
         defer
     }
 
-    /// Starts a pre-vote. The term does not change, so a partitioned, lagging or removed member disrupts nobody.
+    /// Starts a pre-vote. The term does not change, so a partitioned, lagging or removed member cannot disrupt the group.
     fn start_pre_vote(&mut self) {
         self.role = RoleState::PreCandidate(Votes::from([(self.config.id, true)]));
         self.request_votes(self.vote.term + 1, true, false);

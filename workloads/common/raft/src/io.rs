@@ -108,7 +108,7 @@ pub enum Effect {
         /// The entry's term.
         term: Term,
     },
-    /// The read of this ticket is linearizable once `index` is applied.
+    /// The read with this correlation id is linearizable once `index` is applied.
     Read {
         /// The caller's request id.
         ticket: Ticket,

@@ -39,7 +39,7 @@ pub enum Ignored {
     LeaderHeard,
     /// A message from a non-member that only members may send.
     NotMember,
-    /// Not for a member in this role.
+    /// A message that does not apply to the receiver's current role.
     WrongRole,
     /// Malformed, or against an invariant of the protocol: the sender is broken.
     Impossible,

@@ -107,7 +107,7 @@ pub struct SnapshotMeta {
 
 /// The sequence number of a write, starting at 1.
 pub type WriteId = u64;
-/// The caller's request id, returned with the reply.
+/// The caller's id for a request, returned with the reply.
 pub type Ticket = u64;
 
 /// A protocol message. Every message carries the sender's term (in [`Message::term`]).

@@ -32,7 +32,7 @@ pub trait FileSystem: Send + Sync + 'static {
 
 /// An open file.
 pub trait File: Send {
-    /// Reads at an offset; the number of bytes read is smaller than asked only at the end of the file.
+    /// Reads at an offset; the number of bytes read is smaller than requested only at the end of the file.
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize>;
     /// Writes all of `data` at an offset.
     fn write_at(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;

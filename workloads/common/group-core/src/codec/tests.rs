@@ -1,3 +1,5 @@
+//! Tests of the peer message codec.
+
 use proptest::prelude::*;
 use quorate_raft::{Body, Conflict, Entry, MemberId, Message, Payload, SnapshotMeta};
 

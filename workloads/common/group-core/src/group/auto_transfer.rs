@@ -1,4 +1,4 @@
-//! Automatic leadership transfer. A degraded leader transfers to a healthier voter, and a degraded follower defers its
+//! Automatic Raft leadership transfer. A degraded leader transfers to a healthier voter, and a degraded follower defers its
 //! campaign. Transfers only go to a strictly healthier member and are rate-limited, so leadership cannot bounce between
 //! two degraded members.
 

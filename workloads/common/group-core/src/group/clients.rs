@@ -1,4 +1,4 @@
-//! Handles client and admin requests to one group, and commands forwarded by followers.
+//! Handles client and admin requests to one Raft group, and commands forwarded by followers.
 
 use bytes::Bytes;
 use quorate_raft::{Change, Index, Input as CoreInput, MemberId, Role, Ticket};

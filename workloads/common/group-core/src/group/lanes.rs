@@ -1,4 +1,4 @@
-//! Schedules a group's disk tasks (apply, flush, snapshot install) and handles their results.
+//! Schedules a Raft group's disk tasks (apply, flush, snapshot install) and handles their results.
 
 use quorate_raft::{Entry, Index, Input as CoreInput, MemberId, SnapshotMeta, Term};
 

@@ -1,4 +1,4 @@
-//! Handles a group's peer messages and drives snapshot transfers.
+//! Handles a Raft group's peer messages and drives snapshot transfers.
 
 use quorate_raft::{Input as CoreInput, MemberId};
 

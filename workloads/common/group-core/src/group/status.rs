@@ -1,4 +1,4 @@
-//! Status, readiness and restart blockers of one group.
+//! Status, readiness and restart blockers of one Raft group.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Bootstraps a single-member group. The group exists only once its first entry is durable, so a crash leaves either the
+//! Bootstraps a single-member Raft group. The group exists only once its first entry is durable, so a crash leaves either the
 //! whole group or nothing.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Quarantine: a member gives up its identity when all its groups removed it, or when the operator replaces its damaged
+//! Quarantine: a member gives up its identity when all its Raft groups removed it, or when the operator replaces its damaged
 //! data. It writes a marker file, and the next start moves the data away.
 
 use quorate_raft::{MemberId, Now, Ticket};

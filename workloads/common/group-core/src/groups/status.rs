@@ -1,4 +1,4 @@
-//! Read-only accessors for status, readiness and metrics.
+//! Read-only accessors of a member's Raft groups, for status, readiness and metrics.
 
 use quorate_raft::{Contact, MemberId, Raft, Ticket};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};

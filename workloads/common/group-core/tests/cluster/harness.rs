@@ -264,7 +264,7 @@ impl Net {
     /// Sends a request and waits for the reply.
     pub fn call(&mut self, name: &str, request: Request) -> Reply {
         let ticket = self.send_request(name, request);
-        self.until("an answer", |net| net.replies.contains_key(&ticket));
+        self.until("a reply", |net| net.replies.contains_key(&ticket));
         self.replies[&ticket].clone()
     }
 
@@ -495,7 +495,7 @@ impl Net {
                 Effect::Reply { ticket, reply } => {
                     assert!(
                         self.replies.insert(ticket, reply).is_none(),
-                        "answered twice: {ticket}"
+                        "two replies to request {ticket}"
                     );
                 }
                 Effect::DropSegments { below } => {

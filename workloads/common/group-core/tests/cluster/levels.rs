@@ -54,7 +54,7 @@ fn newer_leader_refuses_commands_above_the_group_level() {
             Reply::Transferred(true)
         );
     }
-    net.until("the new build leads", |net| {
+    net.until("the new build to lead", |net| {
         net.leader().as_deref() == Some("a")
     });
     let refused = Refused::TooNew {
@@ -86,7 +86,7 @@ fn newer_leader_refuses_commands_above_the_group_level() {
         net.call(&leader, new_write(2)),
         Reply::Outcome { .. }
     ));
-    net.until("all know it", |net| {
+    net.until("all members to learn the feature level", |net| {
         let status = |name: &str| net.groups(name).status(GROUP);
         ["a", "b", "c"]
             .into_iter()

@@ -202,7 +202,7 @@ fn restarted_leader_does_not_refuse_a_forward_it_may_have_appended() {
     let (leader, ticket, copies) = forward_once(&mut net);
     net.restart(&leader);
     net.deliver_late(copies);
-    net.until("an answer", |net| net.replies.contains_key(&ticket));
+    net.until("a reply", |net| net.replies.contains_key(&ticket));
     assert_eq!(net.replies[&ticket], Reply::Unknown);
     let other = follower(&mut net);
     assert_eq!(net.read(&other, "x"), 1, "it was applied");
@@ -217,12 +217,12 @@ fn deposed_leader_does_not_refuse_a_forward_it_appended() {
     let term = net.groups(&leader).raft(GROUP).unwrap().term();
     net.wait_leader();
     net.heal();
-    net.until("the old leader to hear of the new one", |net| {
+    net.until("the old leader to learn of the new one", |net| {
         net.groups(&leader).raft(GROUP).unwrap().term() > term
     });
     assert!(!net.replies.contains_key(&ticket));
     net.deliver_late(copies);
-    net.until("an answer", |net| net.replies.contains_key(&ticket));
+    net.until("a reply", |net| net.replies.contains_key(&ticket));
     assert_eq!(
         outcome(net.replies[&ticket].clone()),
         Outcome::Response("1".into())
@@ -337,7 +337,7 @@ fn overwritten_proposal_is_refused() {
     let new = net.wait_leader();
     net.write_ok(&new, None, "add x 7");
     net.heal();
-    net.until("an answer", |net| net.replies.contains_key(&alone));
+    net.until("a reply", |net| net.replies.contains_key(&alone));
     assert!(
         matches!(
             net.replies[&alone],

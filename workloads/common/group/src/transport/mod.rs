@@ -1,4 +1,4 @@
-//! The peer transport: one gRPC stream per ordered pair of members, on its own connection, shared by all groups.
+//! The Raft peer transport: one gRPC stream per ordered pair of members, on its own connection, shared by all groups.
 //! `proto/peer.proto` defines the protocol.
 
 mod guard;

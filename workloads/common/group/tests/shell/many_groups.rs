@@ -1,4 +1,4 @@
-//! Two hundred groups in each of three processes: one connection per peer, one fsync per round.
+//! Two hundred Raft groups in each of three processes: one connection per peer, one fsync per round.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -9,11 +9,11 @@ use clap::{Arg, ArgAction, Command, FromArgMatches};
 
 use super::{ConfigError, ConfigErrors};
 
-/// What the command line holds.
+/// The parsed command line.
 pub(super) enum Flags {
     /// Values as they were given, by the field's name.
     Given(BTreeMap<String, OsString>),
-    /// Help or version was asked for.
+    /// Help or version output was requested.
     Print(String),
 }
 

@@ -4,11 +4,11 @@
 /// and the file key `clientPort`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingNames {
-    /// On the command line.
+    /// The command-line flag.
     pub flag: String,
-    /// In the environment.
+    /// The environment variable.
     pub variable: String,
-    /// In the file.
+    /// The key in the configuration file.
     pub key: String,
 }
 

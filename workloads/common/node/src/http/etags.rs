@@ -95,7 +95,7 @@ impl Conditions {
         })
     }
 
-    /// Whether there are none.
+    /// Whether the request has no preconditions.
     pub fn is_empty(&self) -> bool {
         self.if_match.is_none() && self.if_none_match.is_none()
     }

@@ -98,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// A body of so many pieces that counts how many were read.
+    /// A body with a fixed number of chunks that counts how many were read.
     struct Counted {
         left: usize,
         read: Arc<AtomicUsize>,

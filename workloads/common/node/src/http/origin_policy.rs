@@ -17,7 +17,7 @@ use super::problem::ApiError;
 use super::strict;
 use crate::patterns::Patterns;
 
-/// What a browser says of where a request comes from (W3C Fetch Metadata).
+/// The header in which a browser reports how a request's origin relates to its target (W3C Fetch Metadata).
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
 /// The hosts and origins that a listener accepts.

@@ -85,7 +85,7 @@ async fn connection_without_a_request_times_out() {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(begun.as_bytes()).await.unwrap();
         let ended = timeout(FIRST_HEADER_TIMEOUT * 10, stream.read(&mut [0])).await;
-        let ended = ended.expect("the connection stays");
+        let ended = ended.expect("the server did not close the connection");
         assert!(matches!(ended, Ok(0) | Err(_)), "{begun:?}: {ended:?}");
     }
     let mut kept = TcpStream::connect(address).await.unwrap();

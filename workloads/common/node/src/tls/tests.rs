@@ -98,7 +98,7 @@ async fn a_server_under_another_name_is_refused() {
 async fn a_client_of_another_authority_is_refused() {
     let (ca, other) = (authority("one"), authority("other"));
     let (_a, server) = member("a.peers.test", &ca);
-    // It trusts the server, so that the server's own refusal is what is seen.
+    // The client trusts the server, so the failure is the server's own refusal.
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "b.peers.test", &other, &[&ca, &other]);
     let client = Arc::new(Tls::load(dir.path()).unwrap());

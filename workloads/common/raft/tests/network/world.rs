@@ -203,7 +203,7 @@ impl World {
                     let least = self
                         .reads
                         .remove(&(id, ticket))
-                        .expect("a read is answered once");
+                        .expect("a read completed twice");
                     assert!(
                         index >= least,
                         "a read at {index} after {least} was committed"

@@ -94,7 +94,7 @@ pub struct Member {
     pub disk: Disk,
     pub writes: VecDeque<Write>,
     held: Vec<(WriteId, MemberId, Message)>,
-    /// What is applied, durable or not.
+    /// The applied state, durable or not.
     pub state: State,
 }
 

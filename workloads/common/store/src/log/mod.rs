@@ -15,7 +15,7 @@
 //!
 //! Any other damage in the last segment is a **torn tail** and is truncated. One case is indistinguishable from a torn
 //! tail: damage to the last synced frames, if nothing was written after them and a power loss also lost the latest
-//! [`recovery_point`]. [`SegmentLog::proven`] is that boundary, and [`SegmentLog::close`] moves it to the end. Lost
+//! [`recovery_point`]. [`SegmentLog::confirmed_durable`] is that boundary, and [`SegmentLog::close`] moves it to the end. Lost
 //! trailing segments are detected, because [`newest`] names the last one. The loss of the whole directory must be detected
 //! by the caller, from its identity file and state store.
 
@@ -145,7 +145,7 @@ pub struct SegmentLog {
     allocated: u64,
     /// Up to here the current segment is durable.
     durable: u64,
-    /// The durable offset recorded in the last frame written. It becomes `proven` when that frame is synced.
+    /// The durable offset recorded in the last frame written. It becomes `confirmed_durable` when that frame is synced.
     claimed: u64,
     proven: u64,
     /// Bytes in each segment.
@@ -270,7 +270,8 @@ impl SegmentLog {
         }
     }
 
-    /// Damage before this position is always detected. After a power loss, later damage may be mistaken for a torn tail.
+    /// The position up to which the disk itself records that the log was synced. Damage before it is always detected. After a
+    /// power loss, later damage may be mistaken for a torn tail.
     pub fn proven(&self) -> Position {
         Position {
             segment: self.current,

@@ -124,7 +124,7 @@ async fn no_content_has_no_length() {
     );
 }
 
-/// A client of HTTP/2 that opens a window of so many bytes for each answer.
+/// An HTTP/2 client with the given flow-control window, in bytes, for each response.
 async fn client(
     address: SocketAddr,
     window: u32,

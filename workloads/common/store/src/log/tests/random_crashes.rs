@@ -157,7 +157,7 @@ fn append_to(log: &mut SegmentLog, model: &mut Model, rng: &mut fastrand::Rng) -
     appended.is_err()
 }
 
-/// Flips a bit before the `proven` position, where damage must be detected.
+/// Flips a bit before the `confirmed` position, where damage must be detected.
 fn flip_proven(disk: &MemFs, proven: Position, rng: &mut fastrand::Rng) -> bool {
     let numbers: Vec<u64> = disk
         .list(Path::new(DIR))
