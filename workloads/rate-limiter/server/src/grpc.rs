@@ -77,7 +77,7 @@ async fn should_rate_limit_batch(
 
 /// The health and reflection routes. Older tools know only reflection `v1alpha`.
 pub fn tool_routes(health: &HealthReporter) -> anyhow::Result<Router> {
-    let told = || {
+    let reflection_builder = || {
         Builder::configure()
             .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -89,13 +89,13 @@ pub fn tool_routes(health: &HealthReporter) -> anyhow::Result<Router> {
         .route_service("/grpc.health.v1.Health/{*method}", health)
         .route_service(
             "/grpc.reflection.v1.ServerReflection/{*method}",
-            told()
+            reflection_builder()
                 .build_v1()?
                 .max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES),
         )
         .route_service(
             "/grpc.reflection.v1alpha.ServerReflection/{*method}",
-            told()
+            reflection_builder()
                 .build_v1alpha()?
                 .max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES),
         ))
@@ -107,14 +107,14 @@ pub async fn report_health(
     member: impl StatusSource,
     stop: CancellationToken,
 ) {
-    let mut told = None;
+    let mut last_status = None;
     while !stop.is_cancelled() {
         let status = match member.readiness() {
             Ok(()) => ServingStatus::Serving,
             Err(_) => ServingStatus::NotServing,
         };
-        if told != Some(status) {
-            told = Some(status);
+        if last_status != Some(status) {
+            last_status = Some(status);
             for service in SERVICES {
                 health.set_service_status(service, status).await;
             }
