@@ -52,8 +52,8 @@ pub(crate) fn print_difference(difference: &Difference) {
     for field in &difference.fields {
         println!("  {field}");
     }
-    for words in &difference.warnings {
-        eprintln!("Warning: {words}");
+    for warning in &difference.warnings {
+        eprintln!("Warning: {warning}");
     }
 }
 

@@ -65,12 +65,12 @@ pub(crate) fn revert_abandoned(folder: &Path) -> Vec<String> {
     let notes = fs::read_dir(folder).into_iter().flatten().flatten();
     let messages = notes.filter_map(|note| {
         let process = note.file_name();
-        let whose = format!("`quorate chaos run` (process {})", process.display());
+        let owner = format!("`quorate chaos run` (process {})", process.display());
         match revert_journal(&note.path()) {
-            Ok(true) => Some(format!("{whose} was killed: its faults were removed")),
+            Ok(true) => Some(format!("{owner} was killed: its faults were removed")),
             Ok(false) => None,
             Err(error) => Some(format!(
-                "{whose} was killed, and its faults cannot be removed: {error:#}"
+                "{owner} was killed, and its faults cannot be removed: {error:#}"
             )),
         }
     });

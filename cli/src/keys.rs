@@ -52,8 +52,8 @@ struct Terminal {
 
 impl Keyboard {
     pub fn open() -> Self {
-        let sees_the_table = stdin().is_terminal() && stdout().is_terminal();
-        Self(sees_the_table.then(Terminal::open).flatten())
+        let is_interactive = stdin().is_terminal() && stdout().is_terminal();
+        Self(is_interactive.then(Terminal::open).flatten())
     }
 
     /// Whether keys can be read.
@@ -87,11 +87,11 @@ impl Terminal {
         keys.special_codes[SpecialCodeIndex::VMIN] = 0;
         keys.special_codes[SpecialCodeIndex::VTIME] = 0;
         tcsetattr(stdin(), OptionalActions::Now, &keys).ok()?;
-        let mut looks = interval(POLL_INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Some(Self {
             before,
-            poll: looks,
+            poll: ticks,
         })
     }
 

@@ -171,9 +171,9 @@ fn resource(row: &ResourceRow, width: usize, starts: bool) -> Line {
         true => "",
         false => &row.message,
     };
-    for (before, words) in [(", ", row.reason.as_str()), (": ", message)] {
-        if !words.is_empty() {
-            text = text + before + words;
+    for (before, detail) in [(", ", row.reason.as_str()), (": ", message)] {
+        if !detail.is_empty() {
+            text = text + before + detail;
         }
     }
     Line {

@@ -65,7 +65,7 @@ impl Manifest {
         let mut tally = Tally::new(others + self.documents.len() + self.faults.len());
         self.faults
             .into_iter()
-            .for_each(|words| tally.record_error(words));
+            .for_each(|message| tally.record_error(message));
         (self.documents, tally)
     }
 }
@@ -120,10 +120,10 @@ impl Reader {
             let earlier_faults = self.manifest.faults.len();
             match chunk.parse() {
                 Ok(values) => {
-                    let place = format!("{name}, document at line {}", chunk.line());
+                    let location = format!("{name}, document at line {}", chunk.line());
                     self.count(values.len().saturating_sub(1))?;
                     for value in values {
-                        self.add(&place, value)?;
+                        self.add(&location, value)?;
                     }
                 }
                 Err(error) => self.fault(&format!("{name}:{error}")),
@@ -138,38 +138,38 @@ impl Reader {
     }
 
     /// Adds a document, or the items of a list.
-    fn add(&mut self, place: &str, mut value: Value) -> anyhow::Result<()> {
+    fn add(&mut self, location: &str, mut value: Value) -> anyhow::Result<()> {
         let is_list = |kind: &str| kind.ends_with("List");
         if !value["kind"].as_str().is_some_and(is_list) {
-            self.add_resource(place, value);
+            self.add_resource(location, value);
             return Ok(());
         }
         let mut fields = value.as_object().into_iter().flat_map(|it| it.keys());
         let unknown = fields.find(|it| !LIST_FIELDS.contains(&it.as_str()));
         match (unknown.cloned(), value["items"].take()) {
             (Some(field), _) => self.fault(&format!(
-                "{place}: {field}: unknown field; a list has {}",
+                "{location}: {field}: unknown field; a list has {}",
                 LIST_FIELDS.join(", ")
             )),
             (None, Value::Array(items)) => {
                 self.count(items.len().saturating_sub(1))?;
                 for (index, item) in items.into_iter().enumerate() {
-                    self.add_resource(&format!("{place}, items[{index}]"), item);
+                    self.add_resource(&format!("{location}, items[{index}]"), item);
                 }
             }
-            (None, _) => self.fault(&format!("{place}: a list must have items")),
+            (None, _) => self.fault(&format!("{location}: a list must have items")),
         }
         Ok(())
     }
 
-    fn add_resource(&mut self, place: &str, document: Value) {
+    fn add_resource(&mut self, location: &str, document: Value) {
         if let Err(cause) = check_type(&document) {
-            return self.fault(&format!("{place}: {cause}"));
+            return self.fault(&format!("{location}: {cause}"));
         }
         let label = label(&document);
         let errors = self.schemas.errors(&document);
         if !errors.is_empty() {
-            return self.fault(&format!("{place}: {label}: {}", errors.join("; ")));
+            return self.fault(&format!("{location}: {label}: {}", errors.join("; ")));
         }
         self.found += 1;
         if document["apiVersion"] == "v1" && document["kind"] == "Namespace" {

@@ -30,9 +30,9 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 /// Checks that Prometheus can be started, before anything else is.
 pub(crate) fn check(address: SocketAddr) -> anyhow::Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_there = std::env::split_paths(&path).any(|folder| folder.join(PROGRAM).is_file());
+    let is_installed = std::env::split_paths(&path).any(|folder| folder.join(PROGRAM).is_file());
     ensure!(
-        is_there,
+        is_installed,
         "--observe needs Prometheus, which is not installed: apt-get install prometheus"
     );
     TcpListener::bind(address).with_context(|| {
@@ -96,12 +96,12 @@ impl Observer {
             .stderr(log)
             .spawn()
             .context("cannot start Prometheus with `setpriv` (Debian package util-linux)")?;
-        let heeding = Arc::clone(node);
+        let watched_node = Arc::clone(node);
         Ok(Self {
             folder,
             address,
             process,
-            slo_task: tokio::spawn(async move { poll_error_budgets(&heeding, address).await }),
+            slo_task: tokio::spawn(async move { poll_error_budgets(&watched_node, address).await }),
             specs,
             scraped,
             next: Instant::now() + SYNC_INTERVAL,

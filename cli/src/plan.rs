@@ -60,11 +60,11 @@ fn object_lines(forecast: &DryRunResult, whole: bool) -> Vec<String> {
 fn lines(forecast: &DryRunResult, whole: bool) -> Vec<String> {
     let mut lines = object_lines(forecast, whole);
     lines.push("  members:".to_owned());
-    let acts = forecast
+    let action_lines = forecast
         .actions
         .iter()
         .map(|act| format!("    {}", action_line(act)));
-    lines.extend(acts);
+    lines.extend(action_lines);
     if forecast.actions.is_empty() {
         lines.push("    unchanged".to_owned());
     }
@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn a_plan_lists_changes_restarts_and_refusals() {
-        let act = |doing, to: Option<&str>, why: &str| PlannedAction {
-            kind: doing,
+        let act = |operation, to: Option<&str>, why: &str| PlannedAction {
+            kind: operation,
             target: to.map(str::to_owned),
             reason: why.to_owned(),
         };

@@ -74,13 +74,13 @@ async fn send_command(
     let since = before["since"].as_str();
     let since = since.context("no canary rollout (spec.rollout) is in progress")?;
     let phase = before["phase"].as_str().unwrap_or_default();
-    let fits = match command {
+    let is_applicable = match command {
         RolloutVerb::Promote => phase == "Paused",
         RolloutVerb::Retry => phase == "Paused" || phase == "RolledBack",
         RolloutVerb::Abort => phase != "RolledBack",
     };
     ensure!(
-        fits,
+        is_applicable,
         "there is nothing to {}: {}",
         command.name(),
         status_line(status)

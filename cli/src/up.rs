@@ -190,10 +190,10 @@ pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
         entries.insert(name, path);
     }
     let executable = std::env::current_exe().ok();
-    let beside = executable.and_then(|path| Some(path.parent()?.to_owned()));
+    let bin_dir = executable.and_then(|path| Some(path.parent()?.to_owned()));
     let images = Images::new(
         entries,
-        beside,
+        bin_dir,
         std::env::var_os("PATH").unwrap_or_default(),
     );
     images.check_table()?;
@@ -202,14 +202,15 @@ pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
 
 /// Mounts the fault-injecting file system if requested. A stale mount left by a killed `up` is always removed.
 fn mount_fault_fs(volumes: &Path, enabled: bool) -> anyhow::Result<Option<FaultFs>> {
-    let cannot = |what: &str| format!("cannot {what} a file system on {}", volumes.display());
-    unmount_if_stale(volumes).with_context(|| cannot("unmount"))?;
+    let failure_message =
+        |what: &str| format!("cannot {what} a file system on {}", volumes.display());
+    unmount_if_stale(volumes).with_context(|| failure_message("unmount"))?;
     if !enabled {
         return Ok(None);
     }
-    std::fs::create_dir_all(volumes).with_context(|| cannot("mount"))?;
+    std::fs::create_dir_all(volumes).with_context(|| failure_message("mount"))?;
     let mounted = FaultFs::mount(volumes).with_context(|| {
-        let what = cannot("mount");
+        let what = failure_message("mount");
         format!("--chaos: {what} (is /dev/fuse there, and the package fuse3 installed?)")
     });
     mounted.map(Some)
@@ -390,12 +391,12 @@ mod tests {
             folder
         };
         let (ours, other) = (folder("it's ours"), folder("other"));
-        let told = |path: &[&PathBuf]| {
+        let hint_for = |path: &[&PathBuf]| {
             path_hint(&ours.join("quorate"), std::env::join_paths(path).unwrap())
         };
-        assert_eq!(told(&[&ours, &other]), None);
+        assert_eq!(hint_for(&[&ours, &other]), None);
         for path in [&[&other, &ours][..], &[]] {
-            let command = told(path).unwrap() + "; command -v quorate";
+            let command = hint_for(path).unwrap() + "; command -v quorate";
             let shell = std::process::Command::new("/bin/sh")
                 .args(["-c", &command])
                 .env("PATH", std::env::join_paths(path).unwrap())

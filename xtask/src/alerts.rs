@@ -22,18 +22,18 @@ const SECTIONS: [&str; 5] = [
 /// The SLOs of each kind's example, of resources with more features enabled, and of the operator.
 fn slos() -> BTreeMap<String, Slo> {
     let root = crate::root().unwrap();
-    let mut promises = BTreeMap::new();
+    let mut objectives = BTreeMap::new();
     for kind in quorate_plan::kinds() {
         let app = kind.kind_names().app;
         let example = fs::read_to_string(root.join(format!("examples/{app}.yaml"))).unwrap();
         let more = kind.example().golden.iter();
         let more = more.map(|(name, text)| (format!("{app}-{name}"), (*text).to_owned()));
         for (name, text) in more.chain([(app.to_owned(), example)]) {
-            promises.insert(name, slo::of(*kind, &text).unwrap());
+            objectives.insert(name, slo::of(*kind, &text).unwrap());
         }
     }
-    promises.insert("operator".into(), monitoring::slo());
-    promises
+    objectives.insert("operator".into(), monitoring::slo());
+    objectives
 }
 
 fn alerts(slo: &Slo) -> Vec<Alert> {
@@ -112,12 +112,12 @@ fn every_alert_is_linked_from_a_panel() {
 fn dashboards_query_only_metrics_that_the_kind_exports() {
     let surface = crate::root().unwrap().join("docs/reference/surface.txt");
     let surface = fs::read_to_string(surface).unwrap();
-    let promises = slos();
+    let objectives = slos();
     for kind in quorate_plan::kinds() {
         let app = kind.kind_names().app;
-        let queries = panels(&promises[app].dashboard(""));
-        let words = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        let metrics: BTreeSet<_> = words.filter(|word| word.starts_with("quorate_")).collect();
+        let queries = panels(&objectives[app].dashboard(""));
+        let tokens = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        let metrics: BTreeSet<_> = tokens.filter(|word| word.starts_with("quorate_")).collect();
         assert!(metrics.len() > 5, "{app}: {metrics:?}");
         for metric in metrics {
             let entry = format!("\nmetric {app} {} ", metric.trim_end_matches("_bucket"));
@@ -138,28 +138,28 @@ fn promtool(command: &[&str], files: &[String]) {
 #[test]
 fn each_alert_fires_in_some_rule_tests_but_not_all() {
     for (name, slo) in slos() {
-        let trials = serde_json::to_value(slo.rule_tests("rules.yaml")).unwrap();
-        let tests = trials["tests"].as_array().unwrap().iter();
+        let rule_tests = serde_json::to_value(slo.rule_tests("rules.yaml")).unwrap();
+        let tests = rule_tests["tests"].as_array().unwrap().iter();
         let checks: Vec<&Value> = tests
             .flat_map(|test| test["alert_rule_test"].as_array())
             .flatten()
             .collect();
         for alert in alerts(&slo) {
             let labels = serde_json::to_value(&alert.labels).unwrap();
-            let is_it = |expected: &Value| {
+            let is_match = |expected: &Value| {
                 let mut labels = labels.as_object().unwrap().iter();
                 labels.all(|(label, value)| expected["exp_labels"][label] == *value)
             };
-            let of_it = checks
+            let matching = checks
                 .iter()
                 .filter(|check| check["alertname"] == alert.alert);
-            let told = of_it.map(|check| {
+            let fires = matching.map(|check| {
                 check["exp_alerts"]
                     .as_array()
-                    .is_some_and(|all| all.iter().any(is_it))
+                    .is_some_and(|all| all.iter().any(is_match))
             });
-            let told: BTreeSet<bool> = told.collect();
-            assert_eq!(told.len(), 2, "{name}: {} {labels}", alert.alert);
+            let fires: BTreeSet<bool> = fires.collect();
+            assert_eq!(fires.len(), 2, "{name}: {} {labels}", alert.alert);
         }
     }
 }
@@ -255,11 +255,11 @@ fn each_kind_has_a_member_killed_and_a_day_of_faults() {
     let all = experiments();
     for kind in quorate_plan::kinds() {
         let app = kind.kind_names().app;
-        let of_it = all.iter().filter(|(folder, ..)| folder == app);
-        let texts: Vec<_> = of_it.map(|(.., text)| text).collect();
+        let matching = all.iter().filter(|(folder, ..)| folder == app);
+        let texts: Vec<_> = matching.map(|(.., text)| text).collect();
         for what in ["kind: PodChaos\n", "kind: Workflow\n"] {
-            let is_there = texts.iter().any(|text| text.contains(&format!("\n{what}")));
-            assert!(is_there, "chaos-mesh/{app} has no {what}");
+            let exists = texts.iter().any(|text| text.contains(&format!("\n{what}")));
+            assert!(exists, "chaos-mesh/{app} has no {what}");
         }
     }
 }
@@ -271,18 +271,22 @@ fn unattended_experiments_check_the_paging_burn_rate() {
     for (app, path, text) in experiments() {
         // Workflows and schedules.
         let mut kinds = ["kind: Workflow\n", "kind: Schedule\n"].into_iter();
-        let goes_on = kinds.any(|kind| text.contains(kind));
+        let is_workflow_or_schedule = kinds.any(|kind| text.contains(kind));
         let mut ends = ["abortWithStatusCheck: true\n", "conditionalBranches:\n"].into_iter();
-        assert_eq!(goes_on, ends.any(|end| text.contains(end)), "{path}");
-        if !goes_on {
+        assert_eq!(
+            is_workflow_or_schedule,
+            ends.any(|end| text.contains(end)),
+            "{path}"
+        );
+        if !is_workflow_or_schedule {
             continue;
         }
         // For a schedule the operator checks the budget, and the user can override its refusal.
         if text.contains("kind: Schedule\n") {
             let refused = "quorate_operator_chaos_refused";
             let metrics = fs::read_to_string(root.join("operator/manager/src/metrics.rs")).unwrap();
-            let is_asked = text.contains(&format!("{refused}{{resource="));
-            assert!(is_asked && metrics.contains(refused), "{path}");
+            let is_queried = text.contains(&format!("{refused}{{resource="));
+            assert!(is_queried && metrics.contains(refused), "{path}");
             continue;
         }
         let rules = fs::read_to_string(root.join(format!("slo/{app}.yaml"))).unwrap();

@@ -48,9 +48,9 @@ pub fn run(root: &Path) -> Result<()> {
         faults.extend(cycles::check(&src, ours.layer.has_strict_module_order())?);
     }
     if faults.is_empty() {
-        let arrows: usize = crates.iter().map(|ours| ours.uses.len()).sum();
+        let edges: usize = crates.iter().map(|ours| ours.uses.len()).sum();
         return say(format!(
-            "{} crates, {arrows} dependencies, all allowed by DESIGN section 1",
+            "{} crates, {edges} dependencies, all allowed by DESIGN section 1",
             crates.len()
         ));
     }
@@ -69,7 +69,7 @@ fn crates(root: &Path) -> Result<Vec<Crate>> {
         .context("cargo metadata failed")?;
     let mut crates = Vec::new();
     for package in metadata.packages {
-        let place = place(&package, root)?;
+        let location = place(&package, root)?;
         let folder = package
             .manifest_path
             .parent()
@@ -82,7 +82,7 @@ fn crates(root: &Path) -> Result<Vec<Crate>> {
         crates.push(Crate {
             name: package.name.to_string(),
             folder,
-            layer: place,
+            layer: location,
             uses: own.into_iter().map(|dependency| dependency.name).collect(),
             external: foreign
                 .into_iter()
@@ -123,8 +123,8 @@ fn forbidden(crates: &[Crate]) -> Vec<String> {
                 ));
             }
         }
-        let rocks = ours.external.iter().any(|name| name.contains("rocksdb"));
-        if rocks && ours.layer != Layer::Shell("rocks".into()) {
+        let uses_rocksdb = ours.external.iter().any(|name| name.contains("rocksdb"));
+        if uses_rocksdb && ours.layer != Layer::Shell("rocks".into()) {
             faults.push(format!("{} uses rocksdb itself: workloads/common/rocks alone does, behind the state-store trait", ours.name));
         }
     }
@@ -135,7 +135,7 @@ fn forbidden(crates: &[Crate]) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn workspace(arrows: &[(&str, &[&str])]) -> Vec<Crate> {
+    fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
         let ours = |(folder, uses): &(&str, &[&str])| Crate {
             name: (*folder).to_owned(),
             folder: folder.into(),
@@ -147,7 +147,7 @@ mod tests {
                 .map(|name| (*name).to_owned())
                 .collect(),
         };
-        arrows.iter().map(ours).collect()
+        edges.iter().map(ours).collect()
     }
 
     const VALID_WORKSPACE: &[(&str, &[&str])] = &[
@@ -290,14 +290,17 @@ mod tests {
             ("lab/sim", "librocksdb-sys"),
         ];
         for (from, to) in wrong {
-            let mut house = workspace(VALID_WORKSPACE);
-            let ours = house.iter_mut().find(|ours| ours.name == from).unwrap();
+            let mut valid_crates = workspace(VALID_WORKSPACE);
+            let ours = valid_crates
+                .iter_mut()
+                .find(|ours| ours.name == from)
+                .unwrap();
             if to.contains("rocksdb") {
                 ours.external.insert(to.into());
             } else {
                 ours.uses.insert(to.into());
             }
-            let faults = forbidden(&house);
+            let faults = forbidden(&valid_crates);
             assert_eq!(faults.len(), 1, "{from} -> {to}: {faults:?}");
         }
     }

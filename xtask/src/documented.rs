@@ -38,11 +38,11 @@ fn shown_commands(text: &str) -> String {
 }
 
 #[test]
-fn every_cargo_xtask_that_a_page_names_is_understood() {
+fn every_documented_xtask_command_parses() {
     for (page, text) in pages() {
         for line in after(&text, "cargo xtask", &['`', '\n', '#', '|', ';', ')', '&']) {
-            let words = ["cargo xtask"].into_iter().chain(line.split_whitespace());
-            let Err(error) = Xtask::try_parse_from(words) else {
+            let arguments = ["cargo xtask"].into_iter().chain(line.split_whitespace());
+            let Err(error) = Xtask::try_parse_from(arguments) else {
                 continue;
             };
             // A command group or a help request.

@@ -16,18 +16,18 @@ const PROMETHEUS: &str = "github.com/prometheus-operator/prometheus-operator@v0.
 
 /// Runs a command that must succeed, and returns its output.
 fn stdout_of(folder: &Path, command: &str) -> String {
-    let words: Vec<_> = command.split_whitespace().collect();
-    let mut program = Command::new(words[0]);
-    program.args(&words[1..]).current_dir(folder);
+    let arguments: Vec<_> = command.split_whitespace().collect();
+    let mut program = Command::new(arguments[0]);
+    program.args(&arguments[1..]).current_dir(folder);
     // The same setting as `cargo xtask cluster build`, to share Go's build cache.
     program.env("CGO_ENABLED", "0");
     let output = program
         .output()
         .unwrap_or_else(|error| panic!("{command}: {error}"));
-    let said = String::from_utf8(output.stdout).unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command}: {said}{error}");
-    said
+    assert!(output.status.success(), "{command}: {printed}{error}");
+    printed
 }
 
 #[test]
@@ -77,10 +77,10 @@ fn helm_output_matches_the_kubernetes_schema() {
     let defined = fs::read_to_string(defined).unwrap();
     let schema = file("schema.json", &schema(&defined).to_string());
     let mut command = format!("go run {KUBECONFORM} -strict -schema-location {schema}");
-    let everything = "podMonitor.enabled=true,dashboards=true,namespace=team";
+    let all_options = "podMonitor.enabled=true,dashboards=true,namespace=team";
     for (chart, values) in [
         ("quorate", "replicas=2"),
-        ("quorate", everything),
+        ("quorate", all_options),
         ("quorate-crds", "a=b"),
     ] {
         let path = root.join("charts").join(chart);
@@ -130,8 +130,8 @@ fn schema(swagger: &str) -> Value {
         kinds.extend(named.into_iter().flatten().map(|named| {
             let [group, version] = ["group", "version"].map(|part| named[part].as_str().unwrap());
             let api = format!("{group}/{version}");
-            let is_it = json!({ "kind": { "const": named["kind"] }, "apiVersion": { "const": api.trim_start_matches('/') } });
-            json!({ "if": { "properties": is_it }, "then": { "$ref": format!("#/definitions/{name}") } })
+            let discriminator = json!({ "kind": { "const": named["kind"] }, "apiVersion": { "const": api.trim_start_matches('/') } });
+            json!({ "if": { "properties": discriminator }, "then": { "$ref": format!("#/definitions/{name}") } })
         }));
     }
     let known = kinds.iter().map(|kind| kind["if"].clone());

@@ -88,7 +88,7 @@ impl Gen {
 
 /// The expected contents of all generated files.
 fn generated(root: &Path) -> Result<Files> {
-    let (mut files, mut definitions, mut promised) = (Files::new(), Vec::new(), Vec::new());
+    let (mut files, mut definitions, mut slos) = (Files::new(), Vec::new(), Vec::new());
     for kind in quorate_plan::kinds() {
         let crd = kind.crd();
         let name = crd.metadata.name.clone().context("the CRD has no name")?;
@@ -101,15 +101,15 @@ fn generated(root: &Path) -> Result<Files> {
         let example = fs::read_to_string(&example)
             .with_context(|| format!("cannot read {}", example.display()))?;
         let slo = slo::of(*kind, &example)?;
-        promised.push((name, slo.dashboard(GENERATED_HEADER), slo));
+        slos.push((name, slo.dashboard(GENERATED_HEADER), slo));
     }
-    promised.push((
+    slos.push((
         "operator",
         monitoring::dashboard(GENERATED_HEADER),
         monitoring::slo(),
     ));
     let mut dashboards = Vec::from(overviews(GENERATED_HEADER));
-    for (name, dashboard, slo) in promised {
+    for (name, dashboard, slo) in slos {
         for (file, text) in slo::files(&slo, name, GENERATED_HEADER)? {
             files.insert(Path::new("slo").join(file), text);
         }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_changed_or_left_over_differs() {
+    fn missing_changed_and_stale_files_are_reported() {
         let wanted = files(&[("a", "1\n"), ("b", "1\n2\n"), ("c", "1\n")]);
         let found = files(&[("a", "1\n"), ("b", "1\n3\n"), ("d", "1\n")]);
         let changes = changes(&wanted, &found);
@@ -226,20 +226,25 @@ mod tests {
             let from = crate::root().unwrap().join(&example);
             fs::copy(from, folder.path().join(example)).unwrap();
         }
-        let of_kinds = 7 * quorate_plan::kinds().len();
+        let per_kind_files = 7 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let of_all = 17;
-        assert_eq!(files.len(), of_kinds + of_all, "{:?}", files.keys());
+        let shared_files = 17;
+        assert_eq!(
+            files.len(),
+            per_kind_files + shared_files,
+            "{:?}",
+            files.keys()
+        );
         let run = |check| Gen { check }.apply(folder.path(), &files);
         assert!(run(true).is_err());
         run(false).unwrap();
         run(true).unwrap();
         let stale = folder.path().join("crds/old.quorate.dev.yaml");
         fs::write(&stale, format!("# {GENERATED_HEADER}\n")).unwrap();
-        let by_hand = folder.path().join("docs/reference/by-hand.md");
-        fs::write(&by_hand, "# By hand\n").unwrap();
+        let handwritten = folder.path().join("docs/reference/by-hand.md");
+        fs::write(&handwritten, "# By hand\n").unwrap();
         assert!(run(true).is_err());
         run(false).unwrap();
-        assert!(!stale.exists() && by_hand.exists());
+        assert!(!stale.exists() && handwritten.exists());
     }
 }

@@ -21,9 +21,9 @@ fn say_to(mut out: impl Write, line: impl Display) -> Result<()> {
 mod tests {
     use super::*;
 
-    struct Fails(ErrorKind);
+    struct FailingWriter(ErrorKind);
 
-    impl Write for Fails {
+    impl Write for FailingWriter {
         fn write(&mut self, _: &[u8]) -> std::io::Result<usize> {
             Err(self.0.into())
         }
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn a_broken_pipe_is_ignored_but_a_full_disk_is_an_error() {
-        assert!(say_to(Fails(ErrorKind::BrokenPipe), "x").is_ok());
-        assert!(say_to(Fails(ErrorKind::StorageFull), "x").is_err());
+        assert!(say_to(FailingWriter(ErrorKind::BrokenPipe), "x").is_ok());
+        assert!(say_to(FailingWriter(ErrorKind::StorageFull), "x").is_err());
     }
 }

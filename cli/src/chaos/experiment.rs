@@ -169,7 +169,7 @@ impl Experiment {
             }
             _ => FaultAction::Kill,
         };
-        let lasts = match (&act, seconds, duration) {
+        let effective_duration = match (&act, seconds, duration) {
             (FaultAction::Kill, ..) => Duration::ZERO,
             (_, Some(seconds), _) => Duration::from_secs(seconds),
             (_, None, Some(text)) => parse_duration(&text).context("spec.duration")?,
@@ -178,7 +178,7 @@ impl Experiment {
         Ok(Self {
             victims,
             action: act,
-            duration: lasts,
+            duration: effective_duration,
             expected: ExpectedCondition::parse_list(annotation("conditions"))?,
             alerts: annotation("alerts").to_owned(),
         })
@@ -225,14 +225,14 @@ impl PodSelection {
             namespaces,
             label_selectors,
         } = &self.selector;
-        let fits = |pod: &&Value| {
+        let is_match = |pod: &&Value| {
             let metadata = &pod["metadata"];
             let mut namespaces = namespaces.iter();
             let mut labels = label_selectors.iter();
             namespaces.any(|name| metadata["namespace"] == name.as_str())
                 && labels.all(|(name, value)| metadata["labels"][name] == value.as_str())
         };
-        let found: Vec<_> = pods.iter().filter(fits).collect();
+        let found: Vec<_> = pods.iter().filter(is_match).collect();
         if found.is_empty() {
             let labels = label_selectors.iter();
             let labels: Vec<_> = labels
@@ -331,15 +331,15 @@ mod tests {
     #[test]
     fn the_seconds_flag_overrides_the_duration() {
         let spec = |duration: &str| json!({ "action": "pod-failure", "mode": "one", "selector": {}, "duration": duration });
-        let lasts = |duration: &str, seconds: Option<u64>| {
+        let effective_duration = |duration: &str, seconds: Option<u64>| {
             let read = Experiment::read(&document(&spec(duration)), seconds);
             read.map(|experiment| experiment.duration.as_millis()).ok()
         };
-        assert_eq!(lasts("1h2m", None), Some(3_720_000));
-        assert_eq!(lasts("300ms", None), Some(300));
-        assert_eq!(lasts("20m", Some(3)), Some(3000));
-        assert_eq!(lasts("soon", None), None);
-        assert_eq!(lasts("-1s", None), None);
+        assert_eq!(effective_duration("1h2m", None), Some(3_720_000));
+        assert_eq!(effective_duration("300ms", None), Some(300));
+        assert_eq!(effective_duration("20m", Some(3)), Some(3000));
+        assert_eq!(effective_duration("soon", None), None);
+        assert_eq!(effective_duration("-1s", None), None);
     }
 
     #[test]
@@ -353,9 +353,9 @@ mod tests {
                     Ok(_) => run += 1,
                     Err(error) => {
                         let printed = format!("{error:#}");
-                        let is_told = printed.contains("is not supported on this machine: ");
+                        let is_reported = printed.contains("is not supported on this machine: ");
                         assert!(
-                            is_told && !printed.contains("unknown kind"),
+                            is_reported && !printed.contains("unknown kind"),
                             "{}: {printed}",
                             file.display()
                         );

@@ -50,10 +50,10 @@ impl ActiveFault {
                 }
             }
             FaultAction::Partition(others, direction) => {
-                let ways = blocked_links(victims, &others.pick(pods)?, *direction)?;
-                let cut = ways.iter().map(|(from, to)| JournalEntry::Cut(*from, *to));
+                let links = blocked_links(victims, &others.pick(pods)?, *direction)?;
+                let cut = links.iter().map(|(from, to)| JournalEntry::Cut(*from, *to));
                 fault.journal.add(&cut.collect::<Vec<_>>())?;
-                fault.partition = Some(NetworkPartition::of(ways)?);
+                fault.partition = Some(NetworkPartition::of(links)?);
             }
             FaultAction::DiskFault {
                 mounted,
@@ -145,21 +145,21 @@ fn blocked_links(
         let parsed = address.parse();
         parsed.with_context(|| format!("{} has no address", pod["metadata"]["name"]))
     };
-    let mut ways = BTreeSet::new();
+    let mut links = BTreeSet::new();
     for victim in victims {
         for other in others {
             let (victim, other) = (address(victim)?, address(other)?);
             if direction != Direction::From {
-                ways.insert((victim, other));
+                links.insert((victim, other));
             }
             if direction != Direction::To {
-                ways.insert((other, victim));
+                links.insert((other, victim));
             }
         }
     }
     // A pod on both sides can still reach itself.
-    ways.retain(|(from, to)| from != to);
-    Ok(ways)
+    links.retain(|(from, to)| from != to);
+    Ok(links)
 }
 
 #[cfg(test)]
@@ -193,9 +193,9 @@ mod tests {
         let pods = ["127.0.0.2", "127.0.0.3", "127.0.0.4"].map(pod);
         let all: Vec<_> = pods.iter().collect();
         let cut = |direction| {
-            let ways = blocked_links(&all[..1], &all, direction).unwrap();
-            let ways = ways.into_iter().map(|(from, to)| format!("{from} {to}"));
-            ways.collect::<Vec<_>>()
+            let links = blocked_links(&all[..1], &all, direction).unwrap();
+            let links = links.into_iter().map(|(from, to)| format!("{from} {to}"));
+            links.collect::<Vec<_>>()
         };
         let to = ["127.0.0.2 127.0.0.3", "127.0.0.2 127.0.0.4"];
         let from = ["127.0.0.3 127.0.0.2", "127.0.0.4 127.0.0.2"];

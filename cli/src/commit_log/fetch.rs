@@ -65,8 +65,8 @@ pub fn fetch(
     for leader in leaders {
         let mut wanted = BTreeMap::<String, Vec<FetchPartition>>::new();
         for cursor in cursors.iter().filter(|cursor| cursor.leader == leader) {
-            let of_topic = wanted.entry(cursor.topic.clone()).or_default();
-            of_topic.push(FetchPartition {
+            let topic_partitions = wanted.entry(cursor.topic.clone()).or_default();
+            topic_partitions.push(FetchPartition {
                 index: cursor.index,
                 offset: cursor.next,
                 max_bytes: MAX_FETCH_BYTES,

@@ -23,7 +23,10 @@ pub fn groups(client: &mut Client) -> Result<Vec<Vec<String>>> {
         for group in listed.groups {
             let described = describe(client, broker, &group.group)?;
             let lags = partition_lags(client, broker, &group.group)?;
-            let lag = lags.iter().filter_map(|place| place.lag).sum::<i64>();
+            let lag = lags
+                .iter()
+                .filter_map(|partition_lag| partition_lag.lag)
+                .sum::<i64>();
             rows.push(vec![
                 group.group,
                 described.state,
@@ -57,14 +60,14 @@ pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
         "there is no group {group}"
     );
     let mut rows = BTreeMap::new();
-    for place in lags {
+    for partition_lag in lags {
         let cell = |number: Option<i64>| number.map_or_else(String::new, |one| one.to_string());
         let cells = [
-            cell(Some(place.committed)),
-            cell(place.end),
-            cell(place.lag),
+            cell(Some(partition_lag.committed)),
+            cell(partition_lag.end),
+            cell(partition_lag.lag),
         ];
-        rows.insert(place.partition, cells);
+        rows.insert(partition_lag.partition, cells);
     }
     for partition in owners.keys() {
         // No offset is committed yet.

@@ -211,13 +211,13 @@ fn split<'l>(line: &'l [u8], separator: Option<&str>) -> Result<(Option<&'l [u8]
     let Some(separator) = separator.map(str::as_bytes).filter(|one| !one.is_empty()) else {
         return Ok((None, line));
     };
-    let mut places = line.windows(separator.len());
-    let place = places.position(|place| place == separator);
-    let place = place.with_context(|| {
+    let mut windows = line.windows(separator.len());
+    let position = windows.position(|position| position == separator);
+    let position = position.with_context(|| {
         let line = String::from_utf8_lossy(line);
         format!("a line has no key separator: {line}")
     })?;
-    Ok((Some(&line[..place]), &line[place + separator.len()..]))
+    Ok((Some(&line[..position]), &line[position + separator.len()..]))
 }
 
 /// The partition of a key, as the Java client's default partitioner computes it.

@@ -84,10 +84,10 @@ mod tests {
         let trust = TlsConfig::new(authority.as_bytes(), Some(name.to_owned()))?;
         let mut stream = trust.connect(TcpStream::connect(&address)?, &address)?;
         let mut word = [0; 5];
-        let heard = stream.read_exact(&mut word);
+        let read_result = stream.read_exact(&mut word);
         drop(stream);
         server.join().unwrap();
-        heard?;
+        read_result?;
         Ok(String::from_utf8(word.into())?)
     }
 

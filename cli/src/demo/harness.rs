@@ -58,18 +58,18 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    pub fn new(holds: bool, words: impl Into<String>) -> Self {
-        let words = words.into();
-        Self { holds, text: words }
+    pub fn new(holds: bool, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self { holds, text }
     }
 
     /// A claim that holds if there are no violations, and otherwise lists them.
-    pub fn unless(words: impl Into<String>, exceptions: &[String]) -> Self {
-        let mut words = words.into();
+    pub fn unless(text: impl Into<String>, exceptions: &[String]) -> Self {
+        let mut text = text.into();
         if !exceptions.is_empty() {
-            words = format!("{words}; violations: {}", exceptions.join(", "));
+            text = format!("{text}; violations: {}", exceptions.join(", "));
         }
-        Self::new(exceptions.is_empty(), words)
+        Self::new(exceptions.is_empty(), text)
     }
 }
 
@@ -117,7 +117,7 @@ impl Harness {
             started: Instant::now(),
             resource_type,
             name,
-            control: Control::new(dir, |words| eprintln!("Warning: {words}")),
+            control: Control::new(dir, |text| eprintln!("Warning: {text}")),
             up,
             _notices: notices,
             folder,
@@ -137,8 +137,8 @@ impl Harness {
     }
 
     /// Prints a line with the elapsed time.
-    pub fn say(&self, words: impl AsRef<str>) {
-        println!("{}", timed(self.started.elapsed(), words.as_ref()));
+    pub fn say(&self, text: impl AsRef<str>) {
+        println!("{}", timed(self.started.elapsed(), text.as_ref()));
     }
 
     /// Pauses so that the viewer can follow: for `seconds`, or a tenth of that in a brief demo.

@@ -55,8 +55,8 @@ fn kind(name: &str) -> anyhow::Result<&'static Kind> {
 
 fn table(kinds: &[&Kind]) -> Vec<Vec<String>> {
     let rows = kinds.iter().flat_map(|kind| {
-        let of_kind = kind.demos.iter();
-        of_kind.map(|one| [kind.name, one.name, one.about].map(str::to_owned).to_vec())
+        let kind_demos = kind.demos.iter();
+        kind_demos.map(|one| [kind.name, one.name, one.about].map(str::to_owned).to_vec())
     });
     let head = ["KIND", "NAME", "DESCRIPTION"].map(str::to_owned).to_vec();
     std::iter::once(head).chain(rows).collect()

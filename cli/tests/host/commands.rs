@@ -165,8 +165,8 @@ fn a_bad_document_is_reported_and_the_others_are_applied() {
     let output = host.run("apply", &["-f", &file]);
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{printed}");
-    for words in ["invalid YAML", "data: too long", "2 of 4 were not applied"] {
-        assert!(printed.contains(words), "{words}: {printed}");
+    for fragment in ["invalid YAML", "data: too long", "2 of 4 were not applied"] {
+        assert!(printed.contains(fragment), "{fragment}: {printed}");
     }
     let done = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(
@@ -209,7 +209,7 @@ fn startup_prints_timed_steps_and_details_only_when_verbose() {
         let printed = host.up_output();
         let found: Vec<_> = details
             .iter()
-            .filter(|words| printed.contains(**words))
+            .filter(|fragment| printed.contains(**fragment))
             .collect();
         if verbose {
             assert!(found.contains(&&details[0]), "{printed}");
@@ -219,7 +219,7 @@ fn startup_prints_timed_steps_and_details_only_when_verbose() {
         let events = host.json(&["events"]).to_string();
         let reported: Vec<_> = details[1..3]
             .iter()
-            .filter(|words| events.contains(**words))
+            .filter(|fragment| events.contains(**fragment))
             .collect();
         assert_eq!(reported, <[&&str; 0]>::default(), "{events}");
     }
@@ -283,8 +283,8 @@ fn a_foreign_object_is_reported_in_the_status() {
         let resource: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
         let conditions = resource["status"]["conditions"].as_array()?.clone();
         let degraded = conditions.iter().find(|c| c["type"] == "Degraded")?.clone();
-        let words = degraded["message"].as_str()?.contains("fake-rcl-config");
-        (degraded["status"] == "True" && words).then_some(())
+        let fragment = degraded["message"].as_str()?.contains("fake-rcl-config");
+        (degraded["status"] == "True" && fragment).then_some(())
     });
 }
 

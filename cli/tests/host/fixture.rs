@@ -111,9 +111,9 @@ impl Host {
     /// [`Host::start`] in a pseudo-terminal. Returns its input.
     pub fn start_in_terminal(&mut self, arguments: &[&str]) -> ChildStdin {
         let quorate = self.command("up");
-        let words = std::iter::once(quorate.get_program()).chain(quorate.get_args());
-        let words = words.map(|word| word.to_str().unwrap());
-        let line: Vec<_> = words.chain(arguments.iter().copied()).collect();
+        let command_line = std::iter::once(quorate.get_program()).chain(quorate.get_args());
+        let command_line = command_line.map(|word| word.to_str().unwrap());
+        let line: Vec<_> = command_line.chain(arguments.iter().copied()).collect();
         let log = fs::File::create(self.output()).unwrap();
         let mut terminal = Command::new("script")
             .args([

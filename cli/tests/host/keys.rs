@@ -14,8 +14,9 @@ fn the_help_and_quit_keys_work() {
     let mut keyboard =
         host.start_in_terminal(&["-f", manifest.to_str().unwrap(), "--image", &image]);
     let members = host.wait_running(3);
-    let printed =
-        |words: &'static str| move |host: &Host| host.up_output().contains(words).then_some(());
+    let printed = |fragment: &'static str| {
+        move |host: &Host| host.up_output().contains(fragment).then_some(())
+    };
     host.wait_for("hint", TIMEOUT, printed("?: help   q: quit"));
     keyboard.write_all(b"x?").unwrap();
     host.wait_for(

@@ -162,8 +162,8 @@ fn a_crash_looping_member_is_restarted_with_backoff() {
     assert_eq!(container["state"]["waiting"]["reason"], "CrashLoopBackOff");
     let ended = &container["lastState"]["terminated"];
     assert_eq!(ended["exitCode"], 3);
-    let words = ended["message"].as_str().unwrap();
-    assert!(words.ends_with("told to crash\n"), "{words}");
+    let message = ended["message"].as_str().unwrap();
+    assert!(message.ends_with("told to crash\n"), "{message}");
     assert!(host.ok("get", &["pods"]).contains("CrashLoopBackOff"));
     assert!(host.ok("logs", &["fake-rcl-0"]).contains("told to crash"));
     // The backoff is 0.5 s, then 1 s, then 2 s.

@@ -77,35 +77,38 @@ async fn an_invalid_admin_request_names_the_bad_field() {
             "{path} {body}: {response:?}"
         );
     }
-    let ask = async |method: &str, path: &str, headers: &[(&str, &str)], body: &str| {
+    let send_request = async |method: &str, path: &str, headers: &[(&str, &str)], body: &str| {
         send(member.at(7072), method, path, headers, body.to_owned())
             .await
             .unwrap()
     };
     for path in ["/admin/leader", "/admin/snapshot"] {
-        let untyped = ask("POST", path, &[], "{}").await;
+        let untyped = send_request("POST", path, &[], "{}").await;
         assert_eq!(untyped.json()["field"], "content-type", "{untyped:?}");
     }
     let json = [("content-type", "application/json; charset=utf-8")];
-    let large = ask("POST", "/admin/leader", &json, &" ".repeat(65 << 10)).await;
+    let large = send_request("POST", "/admin/leader", &json, &" ".repeat(65 << 10)).await;
     assert_eq!(
         (large.status.as_u16(), large.problem().as_str()),
         (413, "too-large")
     );
     let identity = member.status().await.unwrap().incarnation;
-    let sound = json!({"incarnation": identity});
-    let sound = member.admin("/admin/set-aside", &sound).await;
+    let valid_identity = json!({"incarnation": identity});
+    let valid_identity = member.admin("/admin/set-aside", &valid_identity).await;
     assert_eq!(
-        (sound.status.as_u16(), sound.problem().as_str()),
+        (
+            valid_identity.status.as_u16(),
+            valid_identity.problem().as_str()
+        ),
         (409, "not-set-aside")
     );
-    let nowhere = ask("GET", "/kv/a", &[], "").await;
-    assert_eq!(nowhere.problem(), "no-such-path");
+    let not_found = send_request("GET", "/kv/a", &[], "").await;
+    assert_eq!(not_found.problem(), "no-such-path");
     assert!(
-        nowhere.status_and_body().1.contains("/admin/members"),
-        "{nowhere:?}"
+        not_found.status_and_body().1.contains("/admin/members"),
+        "{not_found:?}"
     );
-    let how = ask("PUT", "/admin/members", &[], "").await;
+    let how = send_request("PUT", "/admin/members", &[], "").await;
     assert_eq!(how.problem(), "no-such-method");
     assert_eq!(how.header("allow"), "GET,HEAD,POST");
 }

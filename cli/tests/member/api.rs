@@ -265,11 +265,11 @@ async fn batches() {
         ),
         ("condition-failed", 404)
     );
-    let judged_before = format!(
+    let conditional_batch = format!(
         r#"{{"conditions": [{{"key": "Yw==", "exists": false}}], "operations": [{}]}}"#,
         put("Yw==")
     );
-    assert_eq!(batch(&judged_before).await.revision(), 2);
+    assert_eq!(batch(&conditional_batch).await.revision(), 2);
     let nothing = batch(r#"{"operations": [{"delete": {"key": "eg=="}}]}"#).await;
     assert_eq!(
         (
@@ -336,10 +336,10 @@ async fn an_oversized_request_still_gets_a_response() {
     let cluster = Cluster::group(1, &[]).await;
     let member = &cluster.members[0];
     let length = 4 << 20;
-    let told = format!("content-length: {length}");
+    let length_header = format!("content-length: {length}");
     // Without a content length, the limit is hit while reading.
     for (framing, size) in [
-        (told.as_str(), String::new()),
+        (length_header.as_str(), String::new()),
         ("transfer-encoding: chunked", format!("{length:x}\r\n")),
     ] {
         let mut stream = TcpStream::connect(member.at(7070)).await.unwrap();

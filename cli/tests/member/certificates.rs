@@ -59,7 +59,9 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
         .flags
         .push(format!("--tls-dir={}", root.join("member").display()));
     member.start();
-    let status = member.wait_until("the member serves its status", |_| true).await;
+    let status = member
+        .wait_until("the member serves its status", |_| true)
+        .await;
     assert!(!status.insecure);
 
     let body = serde_json::to_vec(&Bootstrap {
@@ -147,13 +149,13 @@ async fn tls_members_form_a_group_and_reload_certificates() {
     let index = status.groups[0].configuration.index;
     let add = serde_json::json!({"configurationIndex": index, "id": ids[1], "name": "m-1", "address": "m-1.peers.test:7071"});
     admin("/admin/members", add).await;
-    let heard = |status: &MemberStatus| {
+    let has_caught_up_learner = |status: &MemberStatus| {
         let mut groups = status.groups.iter();
         groups.any(|group| group.role == Role::Learner && group.caught_up)
     };
     let second = &cluster.members[1];
     second
-        .wait_until("the learner catches up over TLS", heard)
+        .wait_until("the learner catches up over TLS", has_caught_up_learner)
         .await;
 
     for at in 0..2 {

@@ -74,7 +74,9 @@ impl Cluster {
             member.start();
         }
         for member in &cluster.members {
-            member.wait_until("the member serves its status", |_| true).await;
+            member
+                .wait_until("the member serves its status", |_| true)
+                .await;
         }
         cluster
     }
@@ -347,14 +349,14 @@ impl Member {
     }
 
     /// Waits until its log contains all of these texts.
-    pub async fn wait_logged(&self, words: &[&str]) {
+    pub async fn wait_logged(&self, fragments: &[&str]) {
         let started = Instant::now();
         loop {
             let log = self.logged();
-            if words.iter().all(|words| log.contains(words)) {
+            if fragments.iter().all(|fragments| log.contains(fragments)) {
                 return;
             }
-            assert!(started.elapsed() < DEADLINE, "not logged: {words:?}");
+            assert!(started.elapsed() < DEADLINE, "not logged: {fragments:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

@@ -21,7 +21,7 @@ async fn unread_responses_do_not_block_writes() {
         201
     );
     let mut held = Vec::new();
-    let (mut taken, mut refused) = (0, 0);
+    let (mut accepted, mut refused) = (0, 0);
     for _ in 0..3 {
         let stream = TokioIo::new(TcpStream::connect(member.at(7070)).await.unwrap());
         let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
@@ -35,14 +35,18 @@ async fn unread_responses_do_not_block_writes() {
             let request = request.body(Full::<Bytes>::default()).unwrap();
             let answer = sender.send_request(request).await.unwrap();
             match answer.status().as_u16() {
-                200 => taken += 1,
+                200 => accepted += 1,
                 429 => refused += 1,
                 other => panic!("{other}"),
             }
             held.push(answer);
         }
     }
-    assert_eq!((taken, refused), (3, 57), "an eighth for each connection");
+    assert_eq!(
+        (accepted, refused),
+        (3, 57),
+        "an eighth for each connection"
+    );
     for key in 0..20 {
         let path = format!("/kv/{key}");
         let put = member.client("PUT", &path, &[], &large).await;
@@ -69,9 +73,9 @@ async fn clients_cannot_exhaust_file_descriptors() {
     let mut refused = 0;
     for _ in 0..300 {
         let mut stream = TcpStream::connect(member.at(7070)).await.unwrap();
-        let ask = b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n";
+        let request = b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n";
         let mut answer = [0; 4096];
-        let read = match stream.write_all(ask).await {
+        let read = match stream.write_all(request).await {
             Ok(()) => stream.read(&mut answer).await.unwrap_or_default(),
             Err(_) => 0,
         };

@@ -11,7 +11,9 @@ use crate::cluster::{Cluster, DEADLINE, Member, files};
 
 async fn until_damaged(member: &Member) -> MemberStatus {
     let is_damaged = |status: &MemberStatus| status.state == MemberState::Damaged;
-    member.wait_until("the member reports damage", is_damaged).await
+    member
+        .wait_until("the member reports damage", is_damaged)
+        .await
 }
 
 /// Flushes the state to SST files, stops the member, and returns those files.
@@ -90,19 +92,19 @@ async fn a_damaged_log_is_reported_and_not_served() {
     assert_eq!(read.status, 503, "{read:?}");
 
     assert!(status.can_quarantine);
-    let ask = serde_json::json!({"incarnation": identity});
-    let response = member.admin("/admin/set-aside", &ask).await;
+    let request = serde_json::json!({"incarnation": identity});
+    let response = member.admin("/admin/set-aside", &request).await;
     assert_eq!(response.status, 200, "{response:?}");
-    let says = |state| move |status: &MemberStatus| status.state == state;
+    let has_state = |state| move |status: &MemberStatus| status.state == state;
     member
-        .wait_until("the data is quarantined", says(MemberState::Removed))
+        .wait_until("the data is quarantined", has_state(MemberState::Removed))
         .await;
     member.stop(Signal::KILL).await;
     member.start();
-    let anew = member
-        .wait_until("the member is empty", says(MemberState::Empty))
+    let empty_status = member
+        .wait_until("the member is empty", has_state(MemberState::Empty))
         .await;
-    assert_ne!(anew.incarnation, identity);
+    assert_ne!(empty_status.incarnation, identity);
     let kept = member.dir.join(format!("removed-{identity}"));
     assert!(kept.join("log").is_dir() && kept.join("state").is_dir());
 }
@@ -256,17 +258,17 @@ async fn a_log_that_cannot_be_written_ends_the_process() {
     std::fs::remove_dir_all(member.dir.join("log")).unwrap();
     // A segment holds 64 MiB, and the next one cannot be created.
     let value = "v".repeat(8 << 20);
-    let mut answers = vec![];
+    let mut responses = vec![];
     for _ in 0..10 {
         let response = send(member.at(7070), "PUT", "/kv/a", &[], value.clone()).await;
-        answers.push(response.map_or(0, |response| response.status.as_u16()));
-        if !matches!(answers.last(), Some(200 | 201)) {
+        responses.push(response.map_or(0, |response| response.status.as_u16()));
+        if !matches!(responses.last(), Some(200 | 201)) {
             break;
         }
     }
     assert!(
-        matches!(answers.last(), Some(0 | 504)),
-        "expected a closed connection or 504: {answers:?}"
+        matches!(responses.last(), Some(0 | 504)),
+        "expected a closed connection or 504: {responses:?}"
     );
     let ended = member.wait_exit().await;
     let reported = member.logged();
@@ -320,7 +322,9 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
         format!("http://{}", member.at(7070))
     );
     let status = member
-        .wait_until("the status reports the fault", |status| !status.problems.is_empty())
+        .wait_until("the status reports the fault", |status| {
+            !status.problems.is_empty()
+        })
         .await;
     assert_eq!(status.problems[0].code, DISK_FULL);
     assert_eq!(

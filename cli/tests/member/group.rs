@@ -145,9 +145,9 @@ async fn without_a_quorum_only_stale_reads_succeed() {
         .await
         .client("PUT", "/kv/a", &[], "v")
         .await;
-    let asked = cluster.members[0].client("GET", "/kv/a", &[], "").await;
+    let response = cluster.members[0].client("GET", "/kv/a", &[], "").await;
     assert_eq!(
-        asked.status_and_body(),
+        response.status_and_body(),
         (200, "v"),
         "so that there is a bound"
     );
@@ -187,7 +187,8 @@ async fn without_a_quorum_only_stale_reads_succeed() {
     cluster.members[0].stop(Signal::TERM).await;
     cluster.members[0].start();
     let left = &cluster.members[0];
-    left.wait_until("the member serves its status", |_| true).await;
+    left.wait_until("the member serves its status", |_| true)
+        .await;
     let stale = left.client("GET", "/kv/a?consistency=stale", &[], "").await;
     assert!(
         stale.status == 200 && stale.headers.get("quorate-max-age-ms").is_none(),
@@ -208,21 +209,21 @@ async fn without_a_quorum_only_stale_reads_succeed() {
 
 /// Writes distinct keys until stopped, and returns the status of each write.
 async fn write_until(stop: Arc<AtomicBool>, to: SocketAddr, name: String) -> Vec<(String, u16)> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
             break;
         }
         let key = format!("{name}-{number}");
         // 0 is a closed connection: the outcome is unknown, as with 504.
-        let answered = send(to, "PUT", &format!("/kv/{key}"), &[], "v")
+        let outcome = send(to, "PUT", &format!("/kv/{key}"), &[], "v")
             .await
             .map_or(0, |answer| answer.status.as_u16());
-        answers.push((key, answered));
-        let pause = if answered == 201 { 2 } else { 20 };
+        responses.push((key, outcome));
+        let pause = if outcome == 201 { 2 } else { 20 };
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
-    answers
+    responses
 }
 
 /// All keys, page by page. They need no encoding.
@@ -266,18 +267,18 @@ async fn acknowledged_writes_are_applied_and_rejected_ones_are_not() {
             .await;
     }
     stop.store(true, Ordering::Relaxed);
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for writer in writers {
-        answers.extend(writer.await.unwrap());
+        responses.extend(writer.await.unwrap());
     }
     let keys = all_keys(cluster.leader().await).await;
     let mut counts = BTreeMap::new();
-    for (key, answered) in &answers {
-        *counts.entry(*answered).or_insert(0) += 1;
+    for (key, outcome) in &responses {
+        *counts.entry(*outcome).or_insert(0) += 1;
         let there = keys.contains(key);
-        match answered {
+        match outcome {
             201 => assert!(there, "{key} was acknowledged and is lost"),
-            429 | 503 => assert!(!there, "{key} was refused with {answered} and is there"),
+            429 | 503 => assert!(!there, "{key} was refused with {outcome} and is there"),
             0 | 504 => {}
             other => panic!("{key}: {other}"),
         }
@@ -308,7 +309,8 @@ async fn a_lagging_member_catches_up_from_a_snapshot() {
     }
     cluster.members[away].start();
     let back = &cluster.members[away];
-    back.wait_until("the member has rejoined", |status| status.ready).await;
+    back.wait_until("the member has rejoined", |status| status.ready)
+        .await;
     for (key, status) in [("/kv/0", 200), ("/kv/299", 200), ("/kv/old", 404)] {
         let read = back.client("GET", key, &[], "").await;
         assert_eq!(read.status, status, "{key}: {read:?}");
@@ -379,10 +381,10 @@ async fn the_leader_rejects_unsafe_membership_changes() {
         status.groups[0].configuration.index
     };
     let leader = cluster.leader().await;
-    let nobody = "00000000000000ff";
+    let unknown_member = "00000000000000ff";
     let add = AddLearner {
         configuration_index: index(leader).await,
-        id: nobody.into(),
+        id: unknown_member.into(),
         name: "m-9".into(),
         address: "m-9.peers.test:7071".into(),
     };
@@ -391,7 +393,10 @@ async fn the_leader_rejects_unsafe_membership_changes() {
         configuration_index: index(leader).await,
     };
     let promoted = leader
-        .admin(&format!("/admin/members/{nobody}/promote"), &decided)
+        .admin(
+            &format!("/admin/members/{unknown_member}/promote"),
+            &decided,
+        )
         .await;
     assert_eq!(
         (promoted.status.as_u16(), promoted.problem().as_str()),
@@ -419,7 +424,9 @@ async fn the_leader_rejects_unsafe_membership_changes() {
     loop {
         let leader = cluster.leader().await;
         leader
-            .wait_until("the stopped member is detected", |status| !counted_on(status))
+            .wait_until("the stopped member is detected", |status| {
+                !counted_on(status)
+            })
             .await;
         let leader = cluster.leader().await;
         let decided = ChangeMember {
@@ -469,10 +476,10 @@ async fn the_admin_api_changes_the_group() {
         ),
         (503, Some(leader.name.as_str()))
     );
-    let nobody = leader
+    let unknown_member = leader
         .admin("/admin/members/00000000000000ff/promote", &change(index))
         .await;
-    assert_eq!(nobody.problem(), "no-such-member");
+    assert_eq!(unknown_member.problem(), "no-such-member");
     assert_eq!(
         leader
             .admin("/admin/members/x/promote", &change(index))

@@ -52,7 +52,7 @@ fn all_invalid_settings_are_reported_at_once() {
         .unwrap();
     let message = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(64), "{message}");
-    for words in [
+    for fragment in [
         "--client-port (QUORATE_CLIENT_PORT, file key clientPort)",
         "'--colour'",
         "--bind-address",
@@ -60,7 +60,10 @@ fn all_invalid_settings_are_reported_at_once() {
         "--data-dir",
         "--peer-address",
     ] {
-        assert!(message.contains(words), "{words} is not in\n{message}");
+        assert!(
+            message.contains(fragment),
+            "{fragment} is not in\n{message}"
+        );
     }
 }
 
@@ -136,7 +139,7 @@ async fn a_folder_that_cannot_be_used() {
 }
 
 #[tokio::test]
-async fn certificates_that_are_not_there() {
+async fn missing_certificates_are_reported() {
     let mut cluster = Cluster::prepare(1, &["--tls-dir=/nowhere"]);
     let (code, message) = refused(&mut cluster.members[0]).await;
     assert!(

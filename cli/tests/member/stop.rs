@@ -18,9 +18,12 @@ async fn a_second_signal_ends_the_process_at_once() {
     let mut slow = TcpStream::connect(member.at(7070)).await.unwrap();
     let head = "PUT /kv/slow HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 2\r\n\r\n";
     slow.write_all(head.as_bytes()).await.unwrap();
-    let mut go_on = [0; 12];
-    slow.read_exact(&mut go_on).await.unwrap();
-    assert_eq!(&go_on, b"HTTP/1.1 100", "the request is under way");
+    let mut continue_response = [0; 12];
+    slow.read_exact(&mut continue_response).await.unwrap();
+    assert_eq!(
+        &continue_response, b"HTTP/1.1 100",
+        "the request is under way"
+    );
     member.signal(Signal::TERM);
     member
         .wait_logged(&["a second signal ends the process at once"])

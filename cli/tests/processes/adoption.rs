@@ -54,7 +54,9 @@ fn claims_of_every_kind_are_adopted_and_later_edits_take_effect() -> Result<()> 
         DEADLINE,
         || {
             let limiter = up.get("ratelimiter", "demo")?;
-            let members = limiter["status"]["members"].as_array().context("no members")?;
+            let members = limiter["status"]["members"]
+                .as_array()
+                .context("no members")?;
             Ok(members
                 .iter()
                 .all(|it| it["rulesVersion"].as_u64() > Some(1)))

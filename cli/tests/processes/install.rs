@@ -25,7 +25,9 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
 
     let folder = tempfile::tempdir()?;
     run(shell(folder.path(), r#"tar -xzf "$1.tar.gz""#).arg(stem))?;
-    let top = Path::new(stem).file_name().context("the tarball has no name")?;
+    let top = Path::new(stem)
+        .file_name()
+        .context("the tarball has no name")?;
     let top = folder.path().join(top);
 
     let version = env!("CARGO_PKG_VERSION");

@@ -70,8 +70,8 @@ pub fn reasons(list: &str) -> Result<Vec<Reason<'_>>> {
 /// The known failures on a server.
 pub fn known_failures(list: &str, on: Server) -> Result<BTreeSet<&str>> {
     let reasons = reasons(list)?.into_iter();
-    let meant = reasons.filter(|(reason, _)| on.expects_failure(reason));
-    Ok(meant.flat_map(|(_, names)| names).collect())
+    let applicable = reasons.filter(|(reason, _)| on.expects_failure(reason));
+    Ok(applicable.flat_map(|(_, names)| names).collect())
 }
 
 /// [`check_failures`] for a suite that ran on our server and on the named reference server.

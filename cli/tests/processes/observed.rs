@@ -148,16 +148,18 @@ fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
         )?)?)
     };
     let (targets, rules) = (read("scraped.json")?, read("rules.json")?);
-    let hasty = folder.path().join("hasty");
-    std::fs::create_dir(&hasty)?;
-    let prometheus = Prometheus::start(&hasty, FAST_PROMETHEUS, &targets, rules)?;
+    let fast_prometheus = folder.path().join("hasty");
+    std::fs::create_dir(&fast_prometheus)?;
+    let prometheus = Prometheus::start(&fast_prometheus, FAST_PROMETHEUS, &targets, rules)?;
     let watched = Monitored { up, prometheus };
-    watched.up.wait("Prometheus sees the members", DEADLINE, || {
-        let seen = watched
-            .prometheus
-            .query("query?query=quorate:requests:rate5m")?;
-        Ok(seen["result"].as_array().is_some_and(|all| all.len() > 4))
-    })?;
+    watched
+        .up
+        .wait("Prometheus sees the members", DEADLINE, || {
+            let seen = watched
+                .prometheus
+                .query("query?query=quorate:requests:rate5m")?;
+            Ok(seen["result"].as_array().is_some_and(|all| all.len() > 4))
+        })?;
     watched.wait_quiet()?;
     check_paging_alerts(&watched, &disk)?;
     drop(clients);
@@ -194,19 +196,19 @@ fn check_paging_alerts(watched: &Monitored, disk: &CrashFs) -> Result<()> {
         heal_disk,
     )?;
     // New clients are refused while these connections are open.
-    let crowd = RefCell::new(Vec::new());
+    let connections = RefCell::new(Vec::new());
     watched.expect_alerts(
         &["QuorateClientsRefused"],
         || {
             let endpoint = watched.up.endpoints("caches", "demo")?.remove(0);
             let address = endpoint.trim_start_matches("redis://");
             for _ in 0..MAX_CLIENTS {
-                crowd.borrow_mut().push(TcpStream::connect(address)?);
+                connections.borrow_mut().push(TcpStream::connect(address)?);
             }
             Ok(())
         },
         || {
-            crowd.borrow_mut().clear();
+            connections.borrow_mut().clear();
             Ok(())
         },
     )?;

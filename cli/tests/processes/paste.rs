@@ -10,8 +10,8 @@ use crate::turn::quorate;
 /// Runs these lines in `folder`, whose `state` subfolder belongs to an `up`. Returns their standard output.
 pub fn paste(folder: &Path, lines: &[&str]) -> Result<String> {
     let program = quorate();
-    let beside = program.parent().context("no parent folder")?.display();
-    let path = format!("{beside}:{}", std::env::var("PATH")?);
+    let bin_dir = program.parent().context("no parent folder")?.display();
+    let path = format!("{bin_dir}:{}", std::env::var("PATH")?);
     let output = Command::new("sh")
         .args(["-c", &format!("set -e\n{}", lines.join("\n"))])
         .current_dir(folder)

@@ -182,7 +182,7 @@ fn upgrade_from(
         new_image: NEW_IMAGE,
         members,
     };
-    upgrade.run(|step, run| load.window(step, Expect::Service, run).map(drop))?;
+    upgrade.run(|step, run| load.measure_fault(step, Expect::Service, run).map(drop))?;
     let current = quorate().with_file_name(binary).canonicalize()?;
     for member in up.members()? {
         let runs = std::fs::read_link(format!("/proc/{}/exe", member.pid))?;

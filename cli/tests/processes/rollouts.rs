@@ -29,8 +29,8 @@ fn bad_builds_are_rolled_back_and_a_good_one_is_promoted() -> Result<()> {
 #[test]
 #[ignore = "a quarter of an hour: make soak PART=rollouts"]
 fn each_bad_build_is_rolled_back_whenever_the_operator_is_killed() -> Result<()> {
-    let mut moments = KillPoint::ALL.into_iter();
-    moments.try_for_each(|kills| try_builds(&BAD, kills))
+    let mut kill_points = KillPoint::ALL.into_iter();
+    kill_points.try_for_each(|kills| try_builds(&BAD, kills))
 }
 
 fn try_builds(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
@@ -40,7 +40,7 @@ fn try_builds(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
         pause: 2 * CLIENT_PAUSE,
         ..ClientOptions::default()
     })?;
-    load.window("all builds", Expect::Service, || {
+    load.measure_fault("all builds", Expect::Service, || {
         let (site, load) = (&mut fixture, &load);
         for bad in bad {
             Canary {
@@ -116,7 +116,7 @@ fn a_rate_limiter_canary_receives_traffic() -> Result<()> {
 fn promote_then_roll_back(mut fixture: RolloutFixture, clients: impl Workload) -> Result<()> {
     let load = fixture.load(clients)?;
     let rollout = json!({ "steps": [{ "members": 1, "analyseSeconds": 15, "pause": true }] });
-    load.window("upgraded by steps", Expect::Service, || {
+    load.measure_fault("upgraded by steps", Expect::Service, || {
         fixture.patch(
             &json!({ "image": image(GOOD), "rollout": rollout, "slo": { "latency": "95%" } }),
         )?;
@@ -126,7 +126,7 @@ fn promote_then_roll_back(mut fixture: RolloutFixture, clients: impl Workload) -
         fixture.up.run(&["rollout", "promote", &target])?;
         fixture.up.wait_ready(&fixture.kind, NAME, DEADLINE)
     })?;
-    load.window("a broken build, and back", Expect::Service, || {
+    load.measure_fault("a broken build, and back", Expect::Service, || {
         fixture.patch(&json!({ "image": image("broken") }))?;
         println!("{}", fixture.wait_halted()?);
         fixture.up.wait("no pod has it", DEADLINE, || {
@@ -188,20 +188,21 @@ impl RolloutFixture {
     /// Waits until the rollout is paused or rolled back, and returns its message.
     fn wait_halted(&self) -> Result<String> {
         let mut message = None;
-        self.up.wait("the rollout is paused or rolled back", DEADLINE, || {
-            let status = &self.resource()?["status"];
-            let words = status["rollout"]["progress"]["message"].as_str();
-            message = Some(words.with_context(|| status.to_string())?.to_owned());
-            Ok(true)
-        })?;
+        self.up
+            .wait("the rollout is paused or rolled back", DEADLINE, || {
+                let status = &self.resource()?["status"];
+                let words = status["rollout"]["progress"]["message"].as_str();
+                message = Some(words.with_context(|| status.to_string())?.to_owned());
+                Ok(true)
+            })?;
         message.context("no rollout message")
     }
 
     /// Whether a member reports a feature level above that of the shipped build.
     fn is_feature_level_raised(&self) -> Result<bool> {
         let address = self.up.members()?.first().context("no member")?.address;
-        let ask = format!("curl -fsS http://{address}:7073/status");
-        let status: Value = serde_json::from_str(&paste(self.folder.path(), &[&ask])?)?;
+        let command = format!("curl -fsS http://{address}:7073/status");
+        let status: Value = serde_json::from_str(&paste(self.folder.path(), &[&command])?)?;
         Ok(status["groups"][0]["featureLevel"].as_u64() > Some(1))
     }
 }

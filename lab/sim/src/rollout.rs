@@ -25,9 +25,9 @@ pub(crate) struct RequestStats {
 
 impl RequestStats {
     /// Adds 200 ms of traffic, which is equal for all members.
-    pub fn add_traffic(&mut self, errs: bool) {
+    pub fn add_traffic(&mut self, returns_errors: bool) {
         self.requests += 10;
-        self.errors += if errs { 2 } else { 0 };
+        self.errors += if returns_errors { 2 } else { 0 };
     }
 }
 

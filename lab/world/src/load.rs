@@ -112,7 +112,7 @@ impl Load {
     ///
     /// # Errors
     /// `inject` fails, or no write is acknowledged for too long.
-    pub fn window(
+    pub fn measure_fault(
         &self,
         fault: &str,
         expect: Expect,

@@ -66,10 +66,13 @@ impl Prometheus {
 
     /// The names of the firing alerts with one of these severities.
     pub fn firing(&self, severities: &[&str]) -> Result<Vec<String>> {
-        let told = self.query("alerts")?;
-        let told = told["alerts"].as_array().context("the response has no alert list")?.iter();
-        let is_such = |it: &Value| severities.iter().any(|of| it["labels"]["severity"] == *of);
-        let firing = told.filter(|it| it["state"] == "firing" && is_such(it));
+        let alerts = self.query("alerts")?;
+        let alerts = alerts["alerts"]
+            .as_array()
+            .context("the response has no alert list")?
+            .iter();
+        let has_severity = |it: &Value| severities.iter().any(|of| it["labels"]["severity"] == *of);
+        let firing = alerts.filter(|it| it["state"] == "firing" && has_severity(it));
         let names = firing.filter_map(|it| it["labels"]["alertname"].as_str());
         Ok(names.map(str::to_owned).collect())
     }
@@ -92,11 +95,11 @@ pub fn query_prometheus(address: &str, path: &str, parameters: &[(&str, &str)]) 
         .args(parameters)
         .arg(format!("http://{address}/api/v1/{path}"))
         .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{address}: {said}");
-    let mut answer: Value = serde_json::from_slice(&output.stdout)?;
-    ensure!(answer["status"] == "success", "{answer}");
-    Ok(answer["data"].take())
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{address}: {stderr}");
+    let mut response: Value = serde_json::from_slice(&output.stdout)?;
+    ensure!(response["status"] == "success", "{response}");
+    Ok(response["data"].take())
 }
 
 /// Divides every duration in the rules by `SPEEDUP`.

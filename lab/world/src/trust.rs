@@ -25,8 +25,12 @@ impl Trust {
     /// # Errors
     /// The URL is not `https://HOST:PORT`.
     pub fn curl_args(&self, endpoint: &str) -> Result<([String; 4], String)> {
-        let address = endpoint.strip_prefix("https://").context("the endpoint is not an https:// URL")?;
-        let (host, port) = address.rsplit_once(':').context("the endpoint has no port")?;
+        let address = endpoint
+            .strip_prefix("https://")
+            .context("the endpoint is not an https:// URL")?;
+        let (host, port) = address
+            .rsplit_once(':')
+            .context("the endpoint has no port")?;
         let options = [
             "--cacert".into(),
             self.authorities.display().to_string(),

@@ -92,10 +92,10 @@ impl Up {
             .env("QUORATE_STATE_DIR", &self.state)
             .output()
             .with_context(|| format!("cannot run {}", self.quorate.display()))?;
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
-            "quorate {}: {} ({said})",
+            "quorate {}: {} ({stderr})",
             arguments.join(" "),
             output.status
         );
@@ -150,12 +150,15 @@ impl Up {
     ) -> Result<()> {
         let end = Instant::now() + deadline;
         loop {
-            let answer = holds();
-            if matches!(answer, Ok(true)) {
+            let outcome = holds();
+            if matches!(outcome, Ok(true)) {
                 return Ok(());
             }
             if Instant::now() > end {
-                let why = answer.err().map(|e| format!(": {e:#}")).unwrap_or_default();
+                let why = outcome
+                    .err()
+                    .map(|e| format!(": {e:#}"))
+                    .unwrap_or_default();
                 bail!(
                     "not within {deadline:?}: {what}{why}; its output is in {}",
                     self.log.display()
@@ -202,7 +205,10 @@ impl Up {
 
     /// Simulates a power loss: kills all members, drops unsynced data and waits for the restarts. Returns the unsynced bytes.
     pub fn lose_power(&self, disk: &CrashFs, crash: Crash, deadline: Duration) -> Result<u64> {
-        let (up, members) = (self.pid().context("`quorate up` is not running")?, self.members()?);
+        let (up, members) = (
+            self.pid().context("`quorate up` is not running")?,
+            self.members()?,
+        );
         let pids: Vec<i32> = members.iter().map(|member| member.pid).collect();
         // Pause `up`, so that it restarts no member before the data is dropped.
         signal(up, Signal::STOP)?;
@@ -245,11 +251,12 @@ fn is_ready(resource: &Value) -> bool {
 
 /// The conditions on one line, for error messages.
 fn conditions(resource: &Value) -> String {
-    let words = ["Ready", "Progressing", "Degraded"].map(|kind| match condition(resource, kind) {
-        Some((status, reason, message)) => format!("{kind}={status} {reason}: {message}"),
-        None => format!("{kind} is not observed"),
-    });
-    words.join("; ")
+    let summaries =
+        ["Ready", "Progressing", "Degraded"].map(|kind| match condition(resource, kind) {
+            Some((status, reason, message)) => format!("{kind}={status} {reason}: {message}"),
+            None => format!("{kind} is not observed"),
+        });
+    summaries.join("; ")
 }
 
 impl Drop for Up {

@@ -121,31 +121,31 @@ fn clients_need_a_name_of_their_own() {
 #[test]
 fn an_invalid_file_is_named() {
     let ours = authority("ours");
-    let spoiled = |spoil: &dyn Fn(&mut Files)| {
+    let corrupted = |corrupt: &dyn Fn(&mut Files)| {
         let mut files = issue(&[PEERS, CLIENTS], &ours, &ours);
-        spoil(&mut files);
+        corrupt(&mut files);
         validate_on(&files, "2026-06-01")
     };
     let nothing = || "nothing".to_owned();
     let parts = ["tls.crt holds no certificate"];
     expect(
-        spoiled(&|files| files.certificate = nothing()),
+        corrupted(&|files| files.certificate = nothing()),
         true,
         &parts,
     );
     expect(
-        spoiled(&|files| files.key = nothing()),
+        corrupted(&|files| files.key = nothing()),
         true,
         &["tls.key holds no private key"],
     );
     expect(
-        spoiled(&|files| files.authority = nothing()),
+        corrupted(&|files| files.authority = nothing()),
         true,
         &["ca.crt holds no certificate"],
     );
     let other = || KeyPair::generate().unwrap().serialize_pem();
     expect(
-        spoiled(&|files| files.key = other()),
+        corrupted(&|files| files.key = other()),
         true,
         &["tls.key and tls.crt do not fit together"],
     );

@@ -118,11 +118,11 @@ impl Credentials {
     fn missing_client_name_warning(&self, names: &CertificateNames) -> Option<String> {
         let domains = names.members.iter().filter_map(|name| name.split_once('.'));
         let domains: Vec<_> = domains.map(|(_, domain)| domain).collect();
-        let is_members = |name: &String| {
+        let is_member_name = |name: &String| {
             domains.iter().any(|domain| name.ends_with(domain)) || names.members.contains(name)
         };
         let wanted = names.clients.first()?;
-        self.names.iter().all(is_members).then(|| {
+        self.names.iter().all(is_member_name).then(|| {
             let whose = self.describe();
             format!(
                 "{whose} has no DNS name for clients: issue a certificate that also covers {wanted}"

@@ -50,7 +50,7 @@ async fn listener() -> (TcpListener, u16) {
 }
 
 fn local(name: &'static str) -> Resolver {
-    Resolver::table(move |asked| (asked == name).then_some(IpAddr::V4(Ipv4Addr::LOCALHOST)))
+    Resolver::table(move |queried| (queried == name).then_some(IpAddr::V4(Ipv4Addr::LOCALHOST)))
 }
 
 fn plain() -> Client {
@@ -74,11 +74,11 @@ async fn a_change_carries_its_body_to_the_resolved_address() {
             configuration_index: 7,
         },
     };
-    let answered = plain()
+    let response = plain()
         .admin_request(&format!("a-0.a-peers:{port}"), &request.into())
         .await
         .unwrap();
-    assert_eq!(answered["index"], 7);
+    assert_eq!(response["index"], 7);
     let request = server.await.unwrap();
     assert!(
         request.starts_with("POST /admin/members/00000000000000aa/promote HTTP/1.1\r\n"),

@@ -115,11 +115,11 @@ async fn unusable_files_are_named_before_any_query() {
 #[tokio::test]
 async fn a_warning_makes_the_results_incomplete() {
     let (prometheus, _folder) = serve().await;
-    let answers = QueryCache::default();
-    let read = || answers.read(|results, is_complete| Some((results.concat().len(), is_complete)));
-    answers.refresh(&prometheus, &["up", "up"]).await.unwrap();
+    let cache = QueryCache::default();
+    let read = || cache.read(|results, is_complete| Some((results.concat().len(), is_complete)));
+    cache.refresh(&prometheus, &["up", "up"]).await.unwrap();
     assert_eq!(read(), Some((2, true)));
-    let warning = answers.refresh(&prometheus, &["partial", "up"]).await;
+    let warning = cache.refresh(&prometheus, &["partial", "up"]).await;
     assert!(warning.unwrap_err().contains("a store is down"));
     assert_eq!(read(), Some((2, false)));
 }

@@ -88,8 +88,8 @@ fn has_timer(
     // The resync happens at the first poll after its interval.
     let horizon = RESYNC_INTERVAL + 2 * MAX_DELAY;
     let mut later = observed.clone();
-    for answer in later.members.values_mut() {
-        answer.at += horizon;
+    for response in later.members.values_mut() {
+        response.at += horizon;
     }
     let decision = desired.decide(&later, now + horizon);
     fingerprint(&later, &decision, volatile) != outcome

@@ -142,10 +142,10 @@ impl Expectations {
             }
             is_stale
         });
-        let answers = &seen.observed.members;
-        self.requested_at.retain(|uid, asked| {
-            let answer = answers.values().find(|answer| answer.pod_uid == *uid);
-            let is_stale = answer.is_some_and(|answer| answer.at <= *asked);
+        let responses = &seen.observed.members;
+        self.requested_at.retain(|uid, request_time| {
+            let response = responses.values().find(|response| response.pod_uid == *uid);
+            let is_stale = response.is_some_and(|response| response.at <= *request_time);
             if is_stale {
                 unseen.push(format!("the effect of the request to pod {uid}"));
             }
@@ -331,24 +331,24 @@ mod tests {
         let mut expectations = Expectations::default();
         let at = |second| Timestamp::from_second(second).unwrap();
         let request = MemberRequest::new("Do", "do", &());
-        let ask = Action::AdminRequest {
+        let admin_action = Action::AdminRequest {
             pod: "a-0".into(),
             pod_uid: "p".into(),
             request,
         };
-        expectations.before_action(&ask, at(10));
-        let said = |second| {
-            let answer = StatusResponse {
+        expectations.before_action(&admin_action, at(10));
+        let observed_at = |second| {
+            let response = StatusResponse {
                 pod_uid: "p".into(),
                 at: at(second),
                 status: Err("it does not matter what".into()),
             };
             let mut observed = observed(1);
-            observed.members.insert("a-0".into(), answer);
+            observed.members.insert("a-0".into(), response);
             snapshot(json!({}), observed)
         };
-        assert_eq!(expectations.unobserved_writes(&said(10)).len(), 1);
-        assert_eq!(expectations.unobserved_writes(&said(11)).len(), 0);
+        assert_eq!(expectations.unobserved_writes(&observed_at(10)).len(), 1);
+        assert_eq!(expectations.unobserved_writes(&observed_at(11)).len(), 0);
     }
 
     #[test]

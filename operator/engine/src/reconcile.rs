@@ -178,8 +178,8 @@ fn set_failure_conditions(
             generation,
             now,
         );
-        if let Some(blamed) = condition(&conditions, type_) {
-            current.clone_from(blamed);
+        if let Some(failure_condition) = condition(&conditions, type_) {
+            current.clone_from(failure_condition);
         }
     }
 }

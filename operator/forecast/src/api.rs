@@ -167,18 +167,19 @@ impl FakeApi {
         let mut deleted = Vec::new();
         for change in outcome.changes {
             let uid = self.serial();
-            let born = |metadata: &mut ObjectMeta, what: &str| {
+            let init_metadata = |metadata: &mut ObjectMeta, what: &str| {
                 metadata.uid = Some(format!("{what}-{uid}"));
                 metadata.creation_timestamp = Some(Time(now));
                 metadata.name.clone().unwrap_or_default()
             };
             match change {
                 Change::CreateClaim(mut claim) => {
-                    let name = born(&mut claim.metadata, "claim");
+                    let name = init_metadata(&mut claim.metadata, "claim");
                     self.claims.insert(name, claim);
                 }
                 Change::CreatePod(mut pod) => {
-                    self.pods.insert(born(&mut pod.metadata, "pod"), *pod);
+                    self.pods
+                        .insert(init_metadata(&mut pod.metadata, "pod"), *pod);
                 }
                 Change::DeletePod { name, .. } => deleted.push(name),
                 Change::UpdateClaim(_) => {}
@@ -248,6 +249,8 @@ impl FakeApi {
 
 /// Whether applying `wanted` would change nothing.
 fn is_up_to_date(live: &StatefulSet, wanted: &StatefulSet) -> bool {
-    let (is, shall) = (&live.metadata, &wanted.metadata);
-    live.spec == wanted.spec && is.annotations == shall.annotations && is.labels == shall.labels
+    let (current, desired) = (&live.metadata, &wanted.metadata);
+    live.spec == wanted.spec
+        && current.annotations == desired.annotations
+        && current.labels == desired.labels
 }

@@ -83,13 +83,13 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
         name: text("name").unwrap_or_default().to_owned(),
     };
     let (mut expectations, mut idle_rounds) = (Expectations::default(), 0);
-    let mut standing = Vec::new();
+    let mut active_refusals = Vec::new();
     for _ in 0..MAX_ROUNDS {
-        let moves = world.changes;
+        let changes_before = world.changes;
         let mut host = FakeHost::new(world);
         let round = block_on(reconcile(&mut host, kind, &key, &mut expectations));
         if let Ok(ReconcileOutcome::Done { refusals, .. }) = round {
-            standing = refusals;
+            active_refusals = refusals;
         }
         world.fill_reasons();
         if let ("Adopting", message) = world.progress() {
@@ -99,7 +99,7 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
         }
         promote(world);
         world.advance(if idle_rounds < QUICK_ROUNDS { 1 } else { 30 })?;
-        idle_rounds = if world.changes > moves {
+        idle_rounds = if world.changes > changes_before {
             0
         } else {
             idle_rounds + 1
@@ -112,9 +112,9 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
         }
     }
     // Report only the last refusals. Earlier ones were transient.
-    for refused in standing {
-        let doing = ActionKind::Refuse(refused.refusal.name().to_owned());
-        world.record(doing, None, &refused.message);
+    for refused in active_refusals {
+        let action_kind = ActionKind::Refuse(refused.refusal.name().to_owned());
+        world.record(action_kind, None, &refused.message);
     }
     Ok(())
 }
@@ -236,9 +236,12 @@ mod tests {
         result.unwrap_or_else(|error| panic!("{error}"))
     }
 
-    fn targets(forecast: &DryRunResult, doing: &ActionKind) -> Vec<String> {
-        let acts = forecast.actions.iter().filter(|act| act.kind == *doing);
-        acts.filter_map(|act| act.target.clone()).collect()
+    fn targets(forecast: &DryRunResult, action_kind: &ActionKind) -> Vec<String> {
+        let actions = forecast
+            .actions
+            .iter()
+            .filter(|action| action.kind == *action_kind);
+        actions.filter_map(|action| action.target.clone()).collect()
     }
 
     #[test]
@@ -254,7 +257,7 @@ mod tests {
                 usize::try_from(wanted).unwrap()
             );
             assert!(result.objects.iter().all(|changed| changed.is_new));
-            let refuses = |act: &PlannedAction| matches!(act.kind, ActionKind::Refuse(_));
+            let refuses = |action: &PlannedAction| matches!(action.kind, ActionKind::Refuse(_));
             assert!(!result.actions.iter().any(refuses), "{name}: {result:#?}");
             let sets = result.objects.iter();
             let sets = sets.filter(|changed| changed.object.starts_with("StatefulSet "));
@@ -300,25 +303,26 @@ mod tests {
             let mut paused = next.clone();
             paused["spec"]["paused"] = json!(true);
             let result = of(kind, paused, before.clone());
-            let is_paused = |act: &PlannedAction| act.kind == ActionKind::Refuse("Paused".into());
+            let is_paused =
+                |action: &PlannedAction| action.kind == ActionKind::Refuse("Paused".into());
             assert!(result.actions.iter().all(is_paused) && result.actions.len() == 1);
             assert_eq!(result.objects, vec![], "{}", kind.names().kind);
 
             // One member of each pool is down, so no other may restart.
             let Observed {
-                members: mut answers,
+                members: mut responses,
                 ..
             } = before.observed.clone();
             for set in kind.set_names("a") {
                 let pod = format!("{set}-0");
-                answers.get_mut(&pod).unwrap().status = Err("it is away".into());
+                responses.get_mut(&pod).unwrap().status = Err("it is away".into());
             }
             let mut before = before;
-            before.observed.members = answers;
+            before.observed.members = responses;
             let result = of(kind, next, before);
-            let refuses = |act: &&PlannedAction| matches!(act.kind, ActionKind::Refuse(_));
+            let refuses = |action: &&PlannedAction| matches!(action.kind, ActionKind::Refuse(_));
             assert!(
-                result.actions.iter().any(|act| refuses(&act)),
+                result.actions.iter().any(|action| refuses(&action)),
                 "{result:#?}"
             );
             assert!(
@@ -346,8 +350,12 @@ mod tests {
             on["spec"]["image"] = json!("member:3");
 
             let result = of(kind, on, before.clone());
-            let burns = |act: &PlannedAction| act.kind == ActionKind::Refuse("BudgetBurns".into());
-            assert!(result.actions.iter().any(burns), "{name}: {result:#?}");
+            let is_budget_refusal =
+                |action: &PlannedAction| action.kind == ActionKind::Refuse("BudgetBurns".into());
+            assert!(
+                result.actions.iter().any(is_budget_refusal),
+                "{name}: {result:#?}"
+            );
             assert!(
                 targets(&result, &ActionKind::Restart).is_empty(),
                 "{name}: {result:#?}"
@@ -355,11 +363,11 @@ mod tests {
 
             let result = of(kind, back, before);
             assert!(result.final_state.is_ready, "{name}: {result:#?}");
-            let asks = result
+            let awaits_approval = result
                 .actions
                 .iter()
-                .any(|act| act.kind == ActionKind::AwaitApproval);
-            assert!(!asks, "{name}: {result:#?}");
+                .any(|action| action.kind == ActionKind::AwaitApproval);
+            assert!(!awaits_approval, "{name}: {result:#?}");
         }
     }
 
@@ -373,17 +381,22 @@ mod tests {
             let result = of(kind, next, before);
             let name = &kind.names().kind;
             assert!(result.final_state.is_ready, "{name}: {result:#?}");
-            let is_explained = result.actions.iter().all(|act| !act.reason.is_empty());
-            assert!(is_explained, "{name}: {result:#?}");
-            let asked = result
+            let is_explained = result
                 .actions
                 .iter()
-                .position(|act| act.kind == ActionKind::AwaitApproval);
-            let restarts = |acts: &[PlannedAction]| {
-                let restarts = acts.iter().filter(|act| act.kind == ActionKind::Restart);
+                .all(|action| !action.reason.is_empty());
+            assert!(is_explained, "{name}: {result:#?}");
+            let approval_index = result
+                .actions
+                .iter()
+                .position(|action| action.kind == ActionKind::AwaitApproval);
+            let restarts = |actions: &[PlannedAction]| {
+                let restarts = actions
+                    .iter()
+                    .filter(|action| action.kind == ActionKind::Restart);
                 restarts.count()
             };
-            let (early, late) = result.actions.split_at(asked.unwrap());
+            let (early, late) = result.actions.split_at(approval_index.unwrap());
             assert!(
                 restarts(early) >= 1 && restarts(late) >= 1,
                 "{name}: {result:#?}"

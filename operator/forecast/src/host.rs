@@ -28,8 +28,8 @@ impl<'w> FakeHost<'w> {
 
     pub fn observed(&self) -> Observed {
         let world = &*self.world;
-        let answers = world.api.pods.iter().map(|(name, pod)| {
-            let answer = StatusResponse {
+        let responses = world.api.pods.iter().map(|(name, pod)| {
+            let response = StatusResponse {
                 pod_uid: pod.metadata.uid.clone().unwrap_or_default(),
                 at: world.now,
                 status: world
@@ -37,7 +37,7 @@ impl<'w> FakeHost<'w> {
                     .status(name)
                     .ok_or_else(|| "it does not answer".to_owned()),
             };
-            (name.clone(), answer)
+            (name.clone(), response)
         });
         let shown = world
             .api
@@ -45,7 +45,7 @@ impl<'w> FakeHost<'w> {
             .keys()
             .filter(|_| is_analysed(&world.api.resource));
         Observed {
-            members: answers.collect(),
+            members: responses.collect(),
             metrics: shown
                 .filter_map(|pod| Some((pod.clone(), world.metrics(pod)?)))
                 .collect(),
@@ -59,13 +59,17 @@ impl<'w> FakeHost<'w> {
         }
     }
 
-    fn ask(&mut self, pod: &str, request: &MemberRequest) -> Result<(), HostError> {
+    fn handle_admin_request(
+        &mut self,
+        pod: &str,
+        request: &MemberRequest,
+    ) -> Result<(), HostError> {
         let members = &mut self.world.members;
-        let Some(asked) = GroupRequest::parse(&request.path, &request.body) else {
+        let Some(group_request) = GroupRequest::parse(&request.path, &request.body) else {
             members.handle_kind_request(&request.path, &request.body);
             return Ok(());
         };
-        let done = members.handle_request(pod, &asked);
+        let done = members.handle_request(pod, &group_request);
         done.map_err(|refused| HostError::Refused(format!("{refused:?}")))
     }
 }
@@ -112,7 +116,7 @@ impl Host for FakeHost<'_> {
 
     async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
         let (why, now) = (std::mem::take(&mut self.last_event), Time(self.world.now));
-        let doing = ActionKind::Action(action.name().to_owned());
+        let action_kind = ActionKind::Action(action.name().to_owned());
         let api = &mut self.world.api;
         match action {
             Action::DeletePod { name, .. } => self.world.delete_pod(name, &why),
@@ -137,13 +141,13 @@ impl Host for FakeHost<'_> {
                     let requests = resources.requests.get_or_insert_default();
                     requests.insert("storage".to_owned(), Quantity(size.clone()));
                 }
-                self.world.record(doing, Some(name), &why);
+                self.world.record(action_kind, Some(name), &why);
             }
             Action::DeleteClaim { name, .. } => {
                 if let Some(claim) = api.claims.get_mut(name) {
                     claim.metadata.deletion_timestamp.get_or_insert(now);
                 }
-                self.world.record(doing, Some(name), &why);
+                self.world.record(action_kind, Some(name), &why);
             }
             Action::OwnPod { name, owned, .. } => {
                 let owner = co_owner_reference(&api.resource);
@@ -157,11 +161,11 @@ impl Host for FakeHost<'_> {
             }
             Action::OrphanSet { name, .. } => {
                 api.orphan(name);
-                self.world.record(doing, Some(name), &why);
+                self.world.record(action_kind, Some(name), &why);
             }
             Action::AdminRequest { pod, request, .. } => {
-                self.ask(pod, request)?;
-                self.world.record(doing, Some(pod), &why);
+                self.handle_admin_request(pod, request)?;
+                self.world.record(action_kind, Some(pod), &why);
             }
         }
         self.last_event = why;
@@ -178,8 +182,8 @@ impl Host for FakeHost<'_> {
         let before = (before.0.to_owned(), before.1.to_owned());
         let version = self.world.api.set_status(status);
         let after = self.world.progress();
-        let is_news = (before.0.as_str(), before.1.as_str()) != after;
-        self.world.changes += u64::from(is_news);
+        let is_new_event = (before.0.as_str(), before.1.as_str()) != after;
+        self.world.changes += u64::from(is_new_event);
         Ok(version)
     }
 }

@@ -73,7 +73,7 @@ impl World {
             objects,
             certificate_fault: secret,
             budget,
-            members: answers,
+            members: responses,
             ..
         } = before.observed;
         let mut silent = BTreeSet::new();
@@ -81,10 +81,10 @@ impl World {
             let pod_uid = pod.metadata.uid.clone().unwrap_or_default();
             let claim = claims.get(&format!("data-{name}"));
             let disk = claim.and_then(|claim| claim.metadata.uid.clone());
-            let answer = answers
+            let response = responses
                 .get(name)
-                .and_then(|answer| answer.status.as_ref().ok());
-            match answer {
+                .and_then(|response| response.status.as_ref().ok());
+            match response {
                 Some(status) => members.restore_from(name, &disk.unwrap_or(pod_uid), status),
                 None => drop(silent.insert(pod_uid)),
             }
@@ -142,10 +142,10 @@ impl World {
         )
     }
 
-    pub fn record(&mut self, doing: ActionKind, to: Option<&str>, why: &str) {
+    pub fn record(&mut self, action_kind: ActionKind, to: Option<&str>, why: &str) {
         self.changes += 1;
         self.actions.push(PlannedAction {
-            kind: doing,
+            kind: action_kind,
             target: to.map(str::to_owned),
             reason: why.to_owned(),
         });
@@ -154,23 +154,27 @@ impl World {
     /// Gives actions without an event the `Progressing` message as their reason.
     pub fn fill_reasons(&mut self) {
         let why = self.progress().1.to_owned();
-        for act in self.actions.iter_mut().filter(|act| act.reason.is_empty()) {
-            act.reason.clone_from(&why);
+        for action in self
+            .actions
+            .iter_mut()
+            .filter(|action| action.reason.is_empty())
+        {
+            action.reason.clone_from(&why);
         }
     }
 
     /// Deletes a pod, and records a restart or a removal.
     pub fn delete_pod(&mut self, pod: &str, why: &str) {
-        let is_going =
+        let is_terminating =
             |pod: &k8s_openapi::api::core::v1::Pod| pod.metadata.deletion_timestamp.is_some();
-        if self.api.pods.get(pod).is_none_or(is_going) {
+        if self.api.pods.get(pod).is_none_or(is_terminating) {
             return;
         }
         let set = set_of(pod);
         let replicas = self.api.sets.get(set);
         let replicas = replicas.and_then(|set| set.spec.as_ref()?.replicas);
         let stays = ordinal(set, pod) < replicas;
-        let doing = if stays {
+        let action_kind = if stays {
             ActionKind::Restart
         } else {
             ActionKind::Leave
@@ -178,7 +182,7 @@ impl World {
         if stays {
             self.restarting.insert(pod.to_owned());
         }
-        self.record(doing, Some(pod), why);
+        self.record(action_kind, Some(pod), why);
         self.api.delete_pod(pod, self.now);
     }
 
@@ -217,9 +221,9 @@ impl World {
     }
 
     fn stop_terminating(&mut self) {
-        let going = self.api.pods.iter();
-        let going = going.filter(|(_, pod)| pod.metadata.deletion_timestamp.is_some());
-        for pod in going.map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
+        let terminating = self.api.pods.iter();
+        let terminating = terminating.filter(|(_, pod)| pod.metadata.deletion_timestamp.is_some());
+        for pod in terminating.map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
             self.members.hand_over(&pod);
             self.members.stop(&pod);
             self.api.pods.remove(&pod);

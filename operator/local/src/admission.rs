@@ -107,11 +107,11 @@ pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError
 /// # Errors
 /// When it is not valid.
 pub(crate) fn desired_object(
-    sorts: &ResourceTypes,
+    types: &ResourceTypes,
     document: &Value,
     old: Option<&Value>,
 ) -> Result<Value, StoreError> {
-    let resource = sorts.writable_type(document)?;
+    let resource = types.writable_type(document)?;
     let mut document = document.clone();
     if let Some(fields) = document.as_object_mut() {
         fields.remove("status");
@@ -230,8 +230,8 @@ fn admit(
                 .validate(&candidate, &env())
                 .map_err(|rejected| StoreError::Invalid(rejected.to_string()))?;
             check_supported(&*desired)?;
-            let unchangeable = old.map_or(Ok(()), |old| kind.validate_update(old, &object));
-            unchangeable.map_err(|faults| {
+            let update_check = old.map_or(Ok(()), |old| kind.validate_update(old, &object));
+            update_check.map_err(|faults| {
                 StoreError::Invalid(
                     faults
                         .iter()

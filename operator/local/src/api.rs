@@ -46,10 +46,10 @@ pub(crate) async fn serve(listener: UnixListener, node: Arc<Node>) {
 /// Adds a `Warning` header while the store cannot write to disk. The CLI prints it.
 async fn warn(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    if let Some(trouble) = node.store.write_error() {
+    if let Some(write_error) = node.store.write_error() {
         let text = format!(
             "299 - \"the data shown may be stale: {}\"",
-            trouble.escape_default()
+            write_error.escape_default()
         );
         if let Ok(value) = HeaderValue::try_from(text) {
             response.headers_mut().insert(header::WARNING, value);
@@ -87,8 +87,8 @@ async fn handle(
         let version = concat!("v", env!("CARGO_PKG_VERSION"));
         return axum::Json(json!({ "gitVersion": version })).into_response();
     }
-    let mut sorts = node.store.types.iter();
-    let found = sorts.find_map(|resource| Some((resource, target(resource, uri.path())?)));
+    let mut types = node.store.types.iter();
+    let found = types.find_map(|resource| Some((resource, target(resource, uri.path())?)));
     let Some((resource, target)) = found else {
         return status_response(
             StatusCode::NOT_FOUND,

@@ -15,8 +15,8 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     /// The delay before the next start, after a process that ran for `uptime` (zero when it could not be started).
-    pub fn after(&mut self, lived: Duration) -> Duration {
-        if lived >= RESET_AFTER {
+    pub fn after(&mut self, uptime: Duration) -> Duration {
+        if uptime >= RESET_AFTER {
             self.failures = 0;
             return Duration::ZERO;
         }

@@ -190,8 +190,8 @@ impl Control {
         let key = ObjectKey::of(&resource.plural, document)?;
         let path = resource.path(Some(&key.namespace));
         let path = format!("{path}/{}/forecast", key.name);
-        let told = self.json(Method::PATCH, &path, Some((JSON, document)));
-        serde_json::from_value(told.await?.1).map_err(connection_error)
+        let response = self.json(Method::PATCH, &path, Some((JSON, document)));
+        serde_json::from_value(response.await?.1).map_err(connection_error)
     }
 
     /// Sets a resource's replica count and returns what changed.
@@ -231,8 +231,8 @@ impl Control {
         let path = format!("{}/{name}", resource.path(Some(namespace)));
         let patch = json!({ "metadata": { "annotations": { annotation: text } } });
         let body = Some((MERGE, &patch));
-        let answer = self.json(Method::PATCH, &path, body).await;
-        answer.map(|(_, object)| object)
+        let response = self.json(Method::PATCH, &path, body).await;
+        response.map(|(_, object)| object)
     }
 
     /// Applies a JSON merge patch to the spec of a resource, and returns what changed.

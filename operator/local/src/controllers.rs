@@ -205,15 +205,15 @@ fn apply_change(node: &Node, namespace: &str, change: Change) -> anyhow::Result<
 /// Removes terminating claims that no pod uses. The data is deleted before the object, so a removed claim leaves nothing behind.
 fn finalize_claims(node: &Node) {
     let claims = node.store.list("persistentvolumeclaims", None);
-    let going: Vec<_> = claims
+    let terminating: Vec<_> = claims
         .iter()
         .filter(|claim| !claim["metadata"]["deletionTimestamp"].is_null())
         .collect();
-    if going.is_empty() {
+    if terminating.is_empty() {
         return;
     }
     let pods = node.store.list("pods", None);
-    for claim in going {
+    for claim in terminating {
         let (namespace, name, uid) = identity(claim);
         let used = pods
             .iter()

@@ -62,11 +62,11 @@ impl Difference {
             names.sort();
             names.dedup();
             for name in names {
-                let beneath = match path {
+                let child_path = match path {
                     "" => name.clone(),
                     path => format!("{path}.{name}"),
                 };
-                self.compare(resource, &beneath, &before[name], &after[name]);
+                self.compare(resource, &child_path, &before[name], &after[name]);
             }
             return;
         }
@@ -132,12 +132,13 @@ mod tests {
 
     #[test]
     fn lists_changed_fields_and_warns_on_scale_in() {
-        let sort = resource_types()
+        let resource_type = resource_types()
             .iter()
-            .find(|sort| sort.custom.is_some())
+            .find(|resource_type| resource_type.custom.is_some())
             .unwrap();
         let object = |members: u8, policy: &str| json!({ "spec": { "members": members, "storage": { "retention": { "whenScaled": policy } } } });
-        let between = |before: &Value, after: &Value| Difference::between(sort, before, after);
+        let between =
+            |before: &Value, after: &Value| Difference::between(resource_type, before, after);
         let less = between(&object(5, "Retain"), &object(3, "Retain"));
         assert_eq!(less.fields, ["members 5 -> 3"]);
         assert_eq!(

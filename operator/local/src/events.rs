@@ -26,8 +26,8 @@ pub(crate) fn emit(
     let usual = is_startup_noise(event, resource, node.started_at(), Timestamp::now());
     if usual || record(&node.store, key, resource, event)? {
         let kind = resource["kind"].as_str().unwrap_or_default();
-        let sort = node.store.types.named(kind);
-        let singular = sort.map_or(kind, |sort| sort.singular.as_str());
+        let resource_type = node.store.types.named(kind);
+        let singular = resource_type.map_or(kind, |resource_type| resource_type.singular.as_str());
         let text = format!(
             "{singular}/{}: {}: {}",
             key.name, event.reason, event.message
@@ -38,18 +38,25 @@ pub(crate) fn emit(
 }
 
 /// Whether the event is a routine wait during startup. It is not if startup takes long or the resource has been Ready.
-fn is_startup_noise(event: &Event, resource: &Value, begun: Timestamp, now: Timestamp) -> bool {
+fn is_startup_noise(
+    event: &Event,
+    resource: &Value,
+    started_at: Timestamp,
+    now: Timestamp,
+) -> bool {
     let waits = Refusal::OF_BOTH
         .iter()
         .any(|refusal| refusal.name() == event.reason && !refusal.needs_attention());
     let created = resource["metadata"]["creationTimestamp"].as_str();
-    let created = created.and_then(|time| time.parse().ok()).unwrap_or(begun);
+    let created = created
+        .and_then(|time| time.parse().ok())
+        .unwrap_or(started_at);
     let conditions = resource["status"]["conditions"].as_array();
     let ready = conditions
         .into_iter()
         .flatten()
         .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-    waits && !ready && now.duration_since(begun.max(created)) < STARTUP_GRACE
+    waits && !ready && now.duration_since(started_at.max(created)) < STARTUP_GRACE
 }
 
 /// Stores an event and returns whether it should be printed.
@@ -103,7 +110,7 @@ mod tests {
 
     #[test]
     fn startup_waits_are_reported_only_if_slow_or_after_ready() {
-        let begun: Timestamp = "2026-11-23T12:00:00Z".parse().unwrap();
+        let started_at: Timestamp = "2026-11-23T12:00:00Z".parse().unwrap();
         let event = |reason, warning| Event {
             warning,
             reason,
@@ -111,8 +118,8 @@ mod tests {
         };
         let resource = |ready: &str| json!({ "metadata": { "creationTimestamp": "2026-11-23T11:00:00Z" }, "status": { "conditions": [{ "type": "Ready", "status": ready }] } });
         let quiet = |reason, ready, seconds: i64| {
-            let now = begun + SignedDuration::from_secs(seconds);
-            is_startup_noise(&event(reason, false), &resource(ready), begun, now)
+            let now = started_at + SignedDuration::from_secs(seconds);
+            is_startup_noise(&event(reason, false), &resource(ready), started_at, now)
         };
         for reason in ["MemberSilent", "CachesBehind", "ChangeInFlight"] {
             assert!(quiet(reason, "Unknown", 29), "{reason}");
@@ -125,11 +132,11 @@ mod tests {
         // A resource that is applied later has its own startup period.
         let mut late = resource("False");
         late["metadata"]["creationTimestamp"] = json!("2026-11-23T13:00:00Z");
-        let now = begun + SignedDuration::from_secs(3605);
+        let now = started_at + SignedDuration::from_secs(3605);
         assert!(is_startup_noise(
             &event("MemberSilent", false),
             &late,
-            begun,
+            started_at,
             now
         ));
     }
@@ -143,7 +150,7 @@ mod tests {
         });
         let demo = store.create("raftclusters", resource).unwrap();
         let key = ObjectKey::new("raftclusters", "default", "demo");
-        let say = |message: String| {
+        let emit_message = |message: String| {
             let event = Event {
                 warning: true,
                 reason: "MemberDamaged",
@@ -151,9 +158,9 @@ mod tests {
             };
             record(&store, &key, &demo, &event).unwrap()
         };
-        assert!(say("the log is torn".into()));
-        assert!(say("nothing answers".into()));
-        assert!(!say("the log is torn".into()));
+        assert!(emit_message("the log is torn".into()));
+        assert!(emit_message("nothing answers".into()));
+        assert!(!emit_message("the log is torn".into()));
         let events = store.list("events", None);
         let count = |message: &str| {
             let event = events.iter().find(|event| event["message"] == message);
@@ -163,7 +170,7 @@ mod tests {
         assert_eq!(count("nothing answers"), Some(1));
 
         for number in 0..MAX_EVENTS {
-            say(format!("number {number}"));
+            emit_message(format!("number {number}"));
         }
         let events = store.list("events", None);
         assert_eq!(events.len(), MAX_EVENTS);

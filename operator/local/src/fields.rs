@@ -202,17 +202,17 @@ fn walk(rules: &Rules, path: String, value: &Value, audit: &mut Audit) {
         audit.ignored.insert(path);
         return;
     }
-    let leads_on = rules.honoured.iter().chain(rules.ignored).any(|rule| {
+    let is_rule_prefix = rules.honoured.iter().chain(rules.ignored).any(|rule| {
         path.is_empty()
             || rule
                 .strip_prefix(path.as_str())
                 .is_some_and(|rest| rest.starts_with('.'))
     });
     match value {
-        Value::Array(items) if leads_on => items
+        Value::Array(items) if is_rule_prefix => items
             .iter()
             .for_each(|item| walk(rules, path.clone(), item, audit)),
-        Value::Object(fields) if leads_on => {
+        Value::Object(fields) if is_rule_prefix => {
             for (name, field) in fields {
                 let path = if path.is_empty() {
                     name.clone()
@@ -264,8 +264,8 @@ mod tests {
         );
         let refusal = audit.refusal("StatefulSet a").unwrap();
         let second = "spec.template.spec.containers.b (it runs one program per pod)";
-        let said = format!("StatefulSet a: this host does not know {second};");
-        assert!(refusal.starts_with(&said), "{refusal}");
+        let expected = format!("StatefulSet a: this host does not know {second};");
+        assert!(refusal.starts_with(&expected), "{refusal}");
         assert_eq!(
             audit.unknown,
             set(&[

@@ -42,15 +42,18 @@ impl Drop for Prober {
 
 impl Prober {
     /// Starts probing. `known` is the last recorded health of an adopted process.
-    pub fn start(blueprint: &ProcessSpec, known: Option<Health>) -> Self {
+    pub fn start(process_spec: &ProcessSpec, known: Option<Health>) -> Self {
         let initial = known.unwrap_or(Health {
             started: false,
             ready: false,
             alive: true,
         });
         let (sender, health) = watch::channel(initial);
-        let (address, startup) = (blueprint.address, blueprint.startup.clone());
-        let (liveness, readiness) = (blueprint.liveness.clone(), blueprint.readiness.clone());
+        let (address, startup) = (process_spec.address, process_spec.startup.clone());
+        let (liveness, readiness) = (
+            process_spec.liveness.clone(),
+            process_spec.readiness.clone(),
+        );
         let task = tokio::spawn(async move {
             if let Some(spec) = startup.filter(|_| !initial.started) {
                 let started = first_success(address, &spec).await;

@@ -79,7 +79,7 @@ impl LocalHost {
         let claims = store
             .list("persistentvolumeclaims", Some(namespace))
             .into_iter();
-        let answer = |name: &String| {
+        let response = |name: &String| {
             let key = ObjectKey::new("pods", namespace, name);
             Some((name.clone(), self.node.members.latest_status(&key)?))
         };
@@ -91,7 +91,7 @@ impl LocalHost {
             "poddisruptionbudgets",
         ];
         Observed {
-            members: pods.keys().filter_map(answer).collect(),
+            members: pods.keys().filter_map(response).collect(),
             stateful_sets,
             pods,
             claims: named(
@@ -118,8 +118,8 @@ impl LocalHost {
             None => None,
             Some(name) => Some(self.client_certificate(&key.namespace, name)?),
         };
-        if let Some((made_with, client)) = &self.client
-            && *made_with == identity
+        if let Some((cached_identity, client)) = &self.client
+            && *cached_identity == identity
         {
             return Ok(client.clone());
         }
@@ -182,8 +182,8 @@ impl LocalHost {
             HostError::Unavailable(format!("pod {pod_name} has no name or no port `admin`"))
         })?;
         let client = self.client()?;
-        let answer = client.admin_request(&admin, request).await;
-        answer
+        let response = client.admin_request(&admin, request).await;
+        response
             .map(drop)
             .map_err(|error| HostError::of_member(pod_name, error.problem(), &error))
     }
@@ -223,10 +223,10 @@ impl Host for LocalHost {
             claims: &observed.claims,
         };
         kind.migrate(&mut resource, stored);
-        let whose = &kind.names().kind;
+        let owner_kind = &kind.names().kind;
         let objectives = &self.node.objectives;
         observed.budget = objectives.read(|results, is_complete| {
-            budget(whose, &key.namespace, &key.name, results, is_complete)
+            budget(owner_kind, &key.namespace, &key.name, results, is_complete)
         });
         let version = |set: &Option<String>| json!(set);
         self.sets = observed
@@ -256,8 +256,8 @@ impl Host for LocalHost {
         let mut value = serde_json::to_value(&object)
             .map_err(|error| HostError::Unavailable(error.to_string()))?;
         let (kind, name) = (object.kind(), object.name().to_owned());
-        let sorts = self.node.store.types;
-        let resource = sorts
+        let types = self.node.store.types;
+        let resource = types
             .of_object(&value)
             .ok_or_else(|| HostError::Unavailable(format!("this host does not support {kind}")))?;
         let found = audit(&value);

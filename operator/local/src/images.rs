@@ -84,12 +84,12 @@ impl Images {
                 }),
             };
         }
-        let places = self
+        let search_dirs = self
             .beside
             .iter()
             .cloned()
             .chain(std::env::split_paths(&self.search));
-        places
+        search_dirs
             .map(|folder| folder.join(binary))
             .find(|path| is_program(path))
             .ok_or_else(|| ImageError::NotFound {

@@ -40,10 +40,10 @@ pub(crate) fn termination_message(log: &Path, began: u64) -> String {
         file.seek(SeekFrom::Start(
             began.max(end.saturating_sub(TERMINATION_MESSAGE_BYTES)),
         ))?;
-        let mut words = Vec::new();
+        let mut output = Vec::new();
         file.take(TERMINATION_MESSAGE_BYTES)
-            .read_to_end(&mut words)?;
-        Ok(words)
+            .read_to_end(&mut output)?;
+        Ok(output)
     };
     String::from_utf8_lossy(&read().unwrap_or_default()).into_owned()
 }
@@ -160,8 +160,8 @@ mod tests {
         assert_eq!(termination_message(&log, 7), "now\n");
         assert_eq!(termination_message(&log, 99), "before\nnow\n", "it was cut");
         fs::write(&log, "x".repeat(5000) + "end").unwrap();
-        let words = termination_message(&log, 0);
-        assert!(words.len() == 2048 && words.ends_with("xend"));
+        let output = termination_message(&log, 0);
+        assert!(output.len() == 2048 && output.ends_with("xend"));
         assert_eq!(termination_message(&temp.path().join("none"), 0), "");
     }
 

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(crate) struct Members {
     client: Client,
-    answers: Mutex<BTreeMap<ObjectKey, StatusResponse>>,
+    responses: Mutex<BTreeMap<ObjectKey, StatusResponse>>,
     changed: watch::Sender<u64>,
 }
 
@@ -35,7 +35,7 @@ impl Members {
         let client = Client::new(Resolver::System, None, timeouts)?;
         Ok(Self {
             client,
-            answers: Mutex::default(),
+            responses: Mutex::default(),
             changed: watch::Sender::new(0),
         })
     }
@@ -47,7 +47,7 @@ impl Members {
 
     /// The latest status of a pod's member.
     pub fn latest_status(&self, key: &ObjectKey) -> Option<StatusResponse> {
-        self.answers
+        self.responses
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .get(key)
@@ -65,20 +65,20 @@ impl Members {
     }
 
     pub fn forget(&self, key: &ObjectKey) {
-        self.answers
+        self.responses
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(key);
         self.changed.send_modify(|count| *count += 1);
     }
 
-    fn record(&self, key: &ObjectKey, answer: StatusResponse) {
+    fn record(&self, key: &ObjectKey, response: StatusResponse) {
         let old = self
-            .answers
+            .responses
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .insert(key.clone(), answer.clone());
-        if old.is_none_or(|old| old.status != answer.status || old.pod_uid != answer.pod_uid) {
+            .insert(key.clone(), response.clone());
+        if old.is_none_or(|old| old.status != response.status || old.pod_uid != response.pod_uid) {
             self.changed.send_modify(|count| *count += 1);
         }
     }

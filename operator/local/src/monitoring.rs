@@ -44,11 +44,11 @@ impl MonitoredResource {
 #[must_use]
 pub fn monitored_resources(node: &Node) -> Vec<MonitoredResource> {
     let resources = node.resources().into_iter();
-    let valid = resources.filter_map(|(sort, resource)| {
-        let desired = sort.custom?.validate(&resource, &env()).ok()?;
+    let valid = resources.filter_map(|(resource_type, resource)| {
+        let desired = resource_type.custom?.validate(&resource, &env()).ok()?;
         let text = |field: &str| resource["metadata"][field].as_str().map(str::to_owned);
         Some(MonitoredResource {
-            kind: sort.kind.clone(),
+            kind: resource_type.kind.clone(),
             namespace: text("namespace")?,
             name: text("name")?,
             slo: desired.slo(),
@@ -83,12 +83,12 @@ pub async fn fired_alerts(
     let firing = format!("timestamp(ALERTS{{alertstate=\"firing\",{labels}}})");
     let seconds = within.as_secs() + 1;
     let ago = format!("time() - min by (alertname) (min_over_time({firing}[{seconds}s:1s]))");
-    let told = prometheus.query(&ago).await?.samples.into_iter();
-    let told = told.filter_map(|(mut labels, seconds)| {
+    let samples = prometheus.query(&ago).await?.samples.into_iter();
+    let samples = samples.filter_map(|(mut labels, seconds)| {
         let ago = Duration::try_from_secs_f64(seconds).ok()?;
         Some((labels.remove("alertname")?, ago))
     });
-    Ok(told.collect())
+    Ok(samples.collect())
 }
 
 /// The members' metrics endpoints in `file_sd_configs` format, with the labels that Kubernetes discovery would add.

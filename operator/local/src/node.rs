@@ -82,14 +82,14 @@ impl Hosts {
 impl Node {
     pub(crate) fn new(
         dir: StateDir,
-        sorts: &'static ResourceTypes,
+        types: &'static ResourceTypes,
         images: Images,
         launcher: Vec<PathBuf>,
         subnet: Subnet,
         notices: UnboundedSender<Notice>,
     ) -> anyhow::Result<Self> {
         Ok(Self {
-            store: Store::open(&dir.objects(), sorts)?,
+            store: Store::open(&dir.objects(), types)?,
             members: Arc::new(Members::new()?),
             hosts: Arc::default(),
             objectives: QueryCache::default(),
@@ -119,8 +119,8 @@ impl Node {
     }
 
     fn send_notice_once(&self, text: String, detail: bool) {
-        let mut told = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.insert(text.clone()) {
+        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        if reported.insert(text.clone()) {
             self.send_notice(text, detail);
         }
     }

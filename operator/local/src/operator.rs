@@ -151,16 +151,16 @@ impl Reconcilers {
 }
 
 async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: Key) {
-    let (mut host, mut memory) = (LocalHost::new(&node), Expectations::with_backoff());
+    let (mut host, mut expectations) = (LocalHost::new(&node), Expectations::with_backoff());
     let (mut objects, mut members) = (node.store.changes(), node.members.changes());
     loop {
         objects.mark_unchanged();
         members.mark_unchanged();
-        let begun = Instant::now();
-        let pause = match reconcile(&mut host, kind, &key, &mut memory).await {
+        let started_at = Instant::now();
+        let pause = match reconcile(&mut host, kind, &key, &mut expectations).await {
             Ok(ReconcileOutcome::Gone) => return,
-            Ok(ReconcileOutcome::Rejected(words)) => {
-                node.notify_once(format!("{}: {words}", key.name));
+            Ok(ReconcileOutcome::Rejected(message)) => {
+                node.notify_once(format!("{}: {message}", key.name));
                 RESYNC_INTERVAL
             }
             Ok(ReconcileOutcome::Done { requeue_after, .. }) => requeue_after.min(RESYNC_INTERVAL),
@@ -171,7 +171,7 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
                 RETRY_INTERVAL
             }
         };
-        sleep_until(begun + MIN_RECONCILE_INTERVAL).await;
+        sleep_until(started_at + MIN_RECONCILE_INTERVAL).await;
         tokio::select! {
             () = sleep(pause) => {}
             _ = objects.changed() => {}

@@ -101,11 +101,11 @@ fn merge(live: &mut Value, wanted: &Value, before: &Value) {
         *live = without_nulls(wanted);
         return;
     };
-    for (name, beneath) in before.as_object().into_iter().flatten() {
+    for (name, children) in before.as_object().into_iter().flatten() {
         if let Some(name) = name.strip_prefix("f:")
             && !wanted.contains_key(name)
         {
-            remove_owned(fields, name, beneath);
+            remove_owned(fields, name, children);
         }
     }
     for (name, value) in wanted {
@@ -131,11 +131,11 @@ fn without_nulls(value: &Value) -> Value {
 }
 
 /// Removes the previously owned parts of a field, and the field itself if it becomes empty.
-fn remove_owned(fields: &mut Map<String, Value>, name: &str, beneath: &Value) {
-    let parts = beneath.as_object().filter(|parts| !parts.is_empty());
+fn remove_owned(fields: &mut Map<String, Value>, name: &str, children: &Value) {
+    let parts = children.as_object().filter(|parts| !parts.is_empty());
     if let (Some(Value::Object(field)), Some(parts)) = (fields.get_mut(name), parts) {
-        for (part, beneath) in parts {
-            remove_owned(field, part.trim_start_matches("f:"), beneath);
+        for (part, children) in parts {
+            remove_owned(field, part.trim_start_matches("f:"), children);
         }
         if !field.is_empty() {
             return;
@@ -153,9 +153,9 @@ mod tests {
     }
 
     /// The spec after a first apply, an external change and a second apply.
-    fn after(first: Value, hand: impl FnOnce(&mut Value), second: Value) -> Value {
+    fn after(first: Value, external_edit: impl FnOnce(&mut Value), second: Value) -> Value {
         let mut live = merged(&document(first), None);
-        hand(&mut live["spec"]);
+        external_edit(&mut live["spec"]);
         merged(&document(second), Some(&live))["spec"].take()
     }
 
@@ -183,10 +183,10 @@ mod tests {
 
     #[test]
     fn fields_dropped_from_the_manifest_are_removed() {
-        let nobody = |_: &mut Value| {};
+        let no_edit = |_: &mut Value| {};
         for second in [json!({ "b": 1 }), json!({ "b": 1, "a": null })] {
             assert_eq!(
-                after(json!({ "a": 1, "b": 1 }), nobody, second),
+                after(json!({ "a": 1, "b": 1 }), no_edit, second),
                 json!({ "b": 1 })
             );
         }
@@ -198,7 +198,7 @@ mod tests {
             );
         }
         assert_eq!(
-            after(json!({ "limits": { "a": 1 } }), nobody, json!({})),
+            after(json!({ "limits": { "a": 1 } }), no_edit, json!({})),
             json!({})
         );
         let list = |spec: &mut Value| spec["list"] = json!([1, 2]);

@@ -23,9 +23,9 @@ use crate::store::{ObjectKey, StoreError};
 /// # Errors
 /// If the document is invalid. The error names the field.
 pub fn predict_creation(document: &Value) -> Result<DryRunResult, StoreError> {
-    let sort = resource_types().writable_type(document)?;
-    let at = ObjectKey::of(&sort.plural, document)?;
-    let Some(kind) = sort.custom else {
+    let resource_type = resource_types().writable_type(document)?;
+    let at = ObjectKey::of(&resource_type.plural, document)?;
+    let Some(kind) = resource_type.custom else {
         return predict_data_object(resource_types(), &at, document, None);
     };
     let resource = desired_object(resource_types(), document, None)?;
@@ -44,11 +44,11 @@ pub(crate) async fn predict_on_node(
     node: &Arc<Node>,
     document: &Value,
 ) -> Result<DryRunResult, StoreError> {
-    let sorts = node.store.types;
-    let sort = sorts.writable_type(document)?;
-    let at = ObjectKey::of(&sort.plural, document)?;
-    let Some(kind) = sort.custom else {
-        return predict_data_object(sorts, &at, document, node.store.get(&at).as_ref());
+    let types = node.store.types;
+    let resource_type = types.writable_type(document)?;
+    let at = ObjectKey::of(&resource_type.plural, document)?;
+    let Some(kind) = resource_type.custom else {
+        return predict_data_object(types, &at, document, node.store.get(&at).as_ref());
     };
     let key = Key {
         namespace: at.namespace.clone(),
@@ -71,10 +71,11 @@ pub(crate) async fn predict_on_node(
         revisions: revisions.collect::<BTreeMap<_, _>>(),
         observed,
     };
-    let resource = with_server_fields(desired_object(sorts, document, old.as_ref())?, old.as_ref());
+    let resource = with_server_fields(desired_object(types, document, old.as_ref())?, old.as_ref());
     // This takes as long as hundreds of reconciles, and must not block the operator.
-    let told = tokio::task::spawn_blocking(move || predict(kind, resource, before));
-    told.await
+    let prediction = tokio::task::spawn_blocking(move || predict(kind, resource, before));
+    prediction
+        .await
         .map_err(|error| StoreError::Invalid(format!("the dry run failed: {error}")))?
 }
 
@@ -83,22 +84,22 @@ fn predict(
     resource: Value,
     before: InitialState,
 ) -> Result<DryRunResult, StoreError> {
-    let told = quorate_forecast::dry_run(kind, resource, before, env(), Timestamp::now());
-    told.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
+    let prediction = quorate_forecast::dry_run(kind, resource, before, env(), Timestamp::now());
+    prediction.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
 }
 
 /// The prediction for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
 fn predict_data_object(
-    sorts: &ResourceTypes,
+    types: &ResourceTypes,
     at: &ObjectKey,
     document: &Value,
     old: Option<&Value>,
 ) -> Result<DryRunResult, StoreError> {
-    let sort = sorts.writable_type(document)?;
-    let new = desired_object(sorts, document, old)?;
-    let difference = Difference::between(sort, old.unwrap_or(&Value::Null), &new);
+    let resource_type = types.writable_type(document)?;
+    let new = desired_object(types, document, old)?;
+    let difference = Difference::between(resource_type, old.unwrap_or(&Value::Null), &new);
     let changed = (old.is_none() || !difference.is_empty()).then(|| ObjectDiff {
-        object: format!("{} {}", sort.kind, at.name),
+        object: format!("{} {}", resource_type.kind, at.name),
         is_new: old.is_none(),
         lines: difference.fields.join("\n"),
     });

@@ -69,7 +69,7 @@ pub(crate) fn port_of(port: &IntOrString, container: &Container) -> Option<u16> 
 #[derive(Clone, Debug)]
 pub(crate) struct ProbeState {
     healthy: bool,
-    contrary: u32,
+    opposite_results: u32,
     to_healthy: u32,
     to_unhealthy: u32,
 }
@@ -78,27 +78,27 @@ impl ProbeState {
     pub fn new(spec: &ProbeSpec, healthy: bool) -> Self {
         Self {
             healthy,
-            contrary: 0,
+            opposite_results: 0,
             to_healthy: spec.success_threshold,
             to_unhealthy: spec.failure_threshold,
         }
     }
 
     /// Records a result and returns whether the process is healthy.
-    pub fn record(&mut self, answer: bool) -> bool {
-        if answer == self.healthy {
-            self.contrary = 0;
+    pub fn record(&mut self, success: bool) -> bool {
+        if success == self.healthy {
+            self.opposite_results = 0;
         } else {
-            self.contrary += 1;
-            if self.contrary
-                >= if answer {
+            self.opposite_results += 1;
+            if self.opposite_results
+                >= if success {
                     self.to_healthy
                 } else {
                     self.to_unhealthy
                 }
             {
-                self.healthy = answer;
-                self.contrary = 0;
+                self.healthy = success;
+                self.opposite_results = 0;
             }
         }
         self.healthy
@@ -189,10 +189,10 @@ mod tests {
         ]
         .repeat(20)
         {
-            let answer = async {
+            let success = async {
                 let (mut stream, _) = listener.accept().await.unwrap();
-                let asked = stream.read(&mut [0; 1024]).await.unwrap();
-                assert!(asked > 0);
+                let request = stream.read(&mut [0; 1024]).await.unwrap();
+                assert!(request > 0);
                 stream
                     .write_all(
                         format!(
@@ -203,7 +203,7 @@ mod tests {
                     .await
                     .unwrap();
             };
-            let (passed, ()) = tokio::join!(http_probe(Ipv4Addr::LOCALHOST, &spec), answer);
+            let (passed, ()) = tokio::join!(http_probe(Ipv4Addr::LOCALHOST, &spec), success);
             assert_eq!(passed, passes, "{status}");
         }
         drop(listener);
@@ -213,15 +213,15 @@ mod tests {
     #[test]
     fn a_verdict_changes_only_after_its_threshold() {
         let mut verdict = ProbeState::new(&spec(), false);
-        let answers = [
+        let results = [
             true, true, false, true, true, true, false, true, false, false,
         ];
-        let said: Vec<_> = answers
+        let states: Vec<_> = results
             .iter()
-            .map(|answer| verdict.record(*answer))
+            .map(|success| verdict.record(*success))
             .collect();
         assert_eq!(
-            said,
+            states,
             [
                 false, false, false, false, false, true, true, true, true, false
             ]

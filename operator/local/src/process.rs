@@ -15,7 +15,7 @@ use crate::start_time::{start_instant, start_time};
 #[derive(Debug)]
 pub(crate) struct Process {
     pid: u32,
-    begun: Instant,
+    started_at: Instant,
     pidfd: AsyncFd<OwnedFd>,
     /// Set if we must reap it. An adopted process was reparented to init.
     child: Option<Child>,
@@ -51,7 +51,7 @@ impl Process {
         let pid = child.id();
         Ok(Self {
             pid,
-            begun: Instant::now(),
+            started_at: Instant::now(),
             pidfd: open(pid)?,
             child: Some(child),
         })
@@ -89,15 +89,15 @@ impl Process {
         let same = start_time(record.pid).is_ok_and(|found| found == record.start_time);
         Ok(same.then_some(Self {
             pid: record.pid,
-            begun: start_instant(record.start_time)?,
+            started_at: start_instant(record.start_time)?,
             pidfd: descriptor,
             child: None,
         }))
     }
 
     /// When the process started, even if an earlier `up` started it.
-    pub fn begun(&self) -> Instant {
-        self.begun
+    pub fn started_at(&self) -> Instant {
+        self.started_at
     }
 
     /// Its number.

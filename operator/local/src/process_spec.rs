@@ -292,9 +292,9 @@ fn contents(
     namespace: &str,
     store: &Store,
 ) -> anyhow::Result<Vec<(PathBuf, Vec<u8>)>> {
-    let missing = |sort: &str, name: &str| {
+    let missing = |kind: &str, name: &str| {
         anyhow::anyhow!(
-            "volume `{}`: there is no {sort} `{name}` in namespace {namespace}; add it with `quorate apply -f FILE`",
+            "volume `{}`: there is no {kind} `{name}` in namespace {namespace}; add it with `quorate apply -f FILE`",
             volume.name
         )
     };
@@ -433,23 +433,26 @@ mod tests {
         }))
         .unwrap();
         let files = PodFiles::new(dir.pod("default", "p-0"), dir.log("default", "p-0"));
-        let blueprint = prepare_process(&pod, "/bin/m".into(), &dir, &files, &store).unwrap();
+        let process_spec = prepare_process(&pod, "/bin/m".into(), &dir, &files, &store).unwrap();
         let mounted = files.folder().join("mounts/c/f.yaml");
         assert_eq!(
-            blueprint.launch.args,
+            process_spec.launch.args,
             [format!("--config={}", mounted.display()), "p-0".to_owned()]
         );
         let volume = dir.volume("default", "d-p-0");
         assert!(volume.is_dir());
         assert_eq!(std::fs::read_to_string(mounted).unwrap(), "x: 1");
-        let env = |name: &str| blueprint.launch.env[name].as_str();
+        let env = |name: &str| process_spec.launch.env[name].as_str();
         assert_eq!(
             (env("ME"), env("AT"), env("L"), env("WHO")),
             ("p-0", "127.1.2.3", "v", "p-0.svc")
         );
         assert_eq!(env("DIR"), format!("{}/z", volume.display()));
-        assert_eq!(blueprint.ports, [("client".to_owned(), 7070)]);
-        assert_eq!(blueprint.readiness.unwrap().period, Duration::from_secs(2));
+        assert_eq!(process_spec.ports, [("client".to_owned(), 7070)]);
+        assert_eq!(
+            process_spec.readiness.unwrap().period,
+            Duration::from_secs(2)
+        );
         assert_eq!(grace_period(&pod), Duration::from_secs(7));
     }
 }

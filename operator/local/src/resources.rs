@@ -358,12 +358,12 @@ impl ResourceTypes {
     /// Finds a type by its kind, plural, singular or short name.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&ResourceType> {
-        let asked = name.to_ascii_lowercase();
+        let lowercase = name.to_ascii_lowercase();
         self.iter().find(|resource| {
-            resource.plural == asked
-                || resource.singular == asked
-                || resource.kind.to_ascii_lowercase() == asked
-                || resource.short.contains(&asked)
+            resource.plural == lowercase
+                || resource.singular == lowercase
+                || resource.kind.to_ascii_lowercase() == lowercase
+                || resource.short.contains(&lowercase)
         })
     }
 
@@ -377,8 +377,8 @@ impl ResourceTypes {
 /// The resource types for the shipped kinds.
 #[must_use]
 pub fn resource_types() -> &'static ResourceTypes {
-    static SORTS: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(kinds()));
-    &SORTS
+    static TYPES: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(kinds()));
+    &TYPES
 }
 
 #[cfg(test)]

@@ -64,13 +64,13 @@ pub fn member_rows(node: &Node) -> Vec<MemberRow> {
 }
 
 fn status_of(node: &Node, namespace: &str, pod: &Value) -> Option<MemberStatus> {
-    let answer = node.members.latest_status(&ObjectKey::new(
+    let response = node.members.latest_status(&ObjectKey::new(
         "pods",
         namespace,
         pod["metadata"]["name"].as_str()?,
     ))?;
-    (pod["metadata"]["uid"] == answer.pod_uid.as_str())
-        .then_some(answer)?
+    (pod["metadata"]["uid"] == response.pod_uid.as_str())
+        .then_some(response)?
         .status
         .ok()
 }
@@ -125,7 +125,7 @@ pub fn resource_rows(node: &Node) -> Vec<ResourceRow> {
     let resources = node.resources();
     resources
         .iter()
-        .map(|(sort, resource)| resource_row(&sort.singular, resource))
+        .map(|(resource_type, resource)| resource_row(&resource_type.singular, resource))
         .collect()
 }
 

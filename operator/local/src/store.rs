@@ -45,13 +45,13 @@ impl Store {
     ///
     /// # Errors
     /// When the folder itself cannot be used.
-    pub fn open(folder: &Path, sorts: &'static ResourceTypes) -> Result<Self, StateDirError> {
+    pub fn open(folder: &Path, types: &'static ResourceTypes) -> Result<Self, StateDirError> {
         make_dir(folder)?;
-        let loaded = load::load(folder, sorts)?;
+        let loaded = load::load(folder, types)?;
         Ok(Self {
             folder: folder.to_owned(),
             identity: identity(folder),
-            types: sorts,
+            types,
             load_warnings: loaded.warnings,
             state: Mutex::new(State {
                 objects: loaded.objects,
@@ -100,12 +100,12 @@ impl Store {
     /// All objects of a type, ordered by namespace and name.
     pub fn list(&self, plural: &str, namespace: Option<&str>) -> Vec<Value> {
         let state = self.lock();
-        let of_sort = state
+        let of_type = state
             .objects
             .range(ObjectKey::new(plural, "", "")..)
             .take_while(|(key, _)| key.plural == plural);
         let wanted =
-            of_sort.filter(|(key, _)| namespace.is_none_or(|namespace| key.namespace == namespace));
+            of_type.filter(|(key, _)| namespace.is_none_or(|namespace| key.namespace == namespace));
         wanted.map(|(_, object)| object.clone()).collect()
     }
 
@@ -269,9 +269,9 @@ impl Store {
             .collect();
         let gone = |namespace: &str, owner: &Value| {
             let known = owner["uid"].as_str().is_some_and(|uid| alive.contains(uid));
-            let lost = self.types.of_object(owner).is_none_or(|sort| {
+            let lost = self.types.of_object(owner).is_none_or(|resource_type| {
                 let name = owner["name"].as_str().unwrap_or_default();
-                let key = ObjectKey::new(&sort.plural, namespace, name);
+                let key = ObjectKey::new(&resource_type.plural, namespace, name);
                 state.lost.contains(&key)
             });
             !known && !lost
@@ -347,7 +347,7 @@ impl Store {
 
 impl State {
     /// Recovers the uid of an object with a damaged file from its dependents' owner references.
-    fn uid_of_lost(&self, lost: &ObjectKey, sorts: &ResourceTypes) -> Option<String> {
+    fn uid_of_lost(&self, lost: &ObjectKey, types: &ResourceTypes) -> Option<String> {
         let beside = self
             .objects
             .iter()
@@ -357,9 +357,9 @@ impl State {
             .flatten();
         let owner = owners.find(|owner| {
             owner["name"] == lost.name.as_str()
-                && sorts
+                && types
                     .of_object(owner)
-                    .is_some_and(|sort| sort.plural == lost.plural)
+                    .is_some_and(|resource_type| resource_type.plural == lost.plural)
         })?;
         Some(owner["uid"].as_str()?.to_owned())
     }

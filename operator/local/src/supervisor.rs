@@ -80,14 +80,14 @@ impl Supervisor {
     pub async fn supervise(mut self) {
         let mut adopted = self.adopt().await;
         loop {
-            let mut begun = Instant::now();
+            let mut started_at = Instant::now();
             let ended = match adopted.take() {
-                Some((process, blueprint)) => {
-                    begun = process.begun().into();
-                    self.monitor(process, blueprint, true).await
+                Some((process, process_spec)) => {
+                    started_at = process.started_at().into();
+                    self.monitor(process, process_spec, true).await
                 }
                 None => match self.start() {
-                    Ok((process, blueprint)) => self.monitor(process, blueprint, false).await,
+                    Ok((process, process_spec)) => self.monitor(process, process_spec, false).await,
                     Err(StartError { reason, message }) => {
                         let notice = format!("{}: not started: {message}", self.key.name);
                         self.node.notify_once(notice);
@@ -100,7 +100,7 @@ impl Supervisor {
                 return self.finish(order);
             }
             let delay = self.backoff.after(if ended.is_some() {
-                begun.elapsed()
+                started_at.elapsed()
             } else {
                 Duration::ZERO
             });
@@ -160,13 +160,13 @@ impl Supervisor {
             &self.files,
             &self.node.store,
         ) {
-            Ok(blueprint) => {
+            Ok(process_spec) => {
                 self.node.notify(format!(
                     "{} runs already as process {}: adopted",
                     self.key.name,
                     process.pid()
                 ));
-                Some((process, blueprint))
+                Some((process, process_spec))
             }
             Err(error) => {
                 self.node.notify(format!(
@@ -182,11 +182,11 @@ impl Supervisor {
 
     /// Whether the process's paths and address still belong to this folder. After a move it keeps writing to the old path.
     fn started_here(&self, record: &ProcessRecord) -> bool {
-        let place = record.location.clone();
-        let place = place.or_else(|| self.location_from_environment(record.pid));
-        place.is_some_and(|place| {
-            is_same_dir(&place.folder, self.files.folder())
-                && address(&self.pod) == Some(place.address)
+        let location = record.location.clone();
+        let location = location.or_else(|| self.location_from_environment(record.pid));
+        location.is_some_and(|location| {
+            is_same_dir(&location.folder, self.files.folder())
+                && address(&self.pod) == Some(location.address)
         })
     }
 
@@ -216,7 +216,7 @@ impl Supervisor {
             .node
             .program(&self.pod)
             .map_err(|error| failed("ImageNotFound", &error))?;
-        let blueprint = prepare_process(
+        let process_spec = prepare_process(
             &self.pod,
             program,
             &self.node.dir,
@@ -224,27 +224,27 @@ impl Supervisor {
             &self.node.store,
         )
         .map_err(|error| failed("CreateContainerConfigError", &error))?;
-        ports_are_free(&blueprint).map_err(|message| StartError {
+        ports_are_free(&process_spec).map_err(|message| StartError {
             reason: "PortInUse",
             message,
         })?;
         self.files.clear_record();
         self.log_start_offset = std::fs::metadata(self.files.log()).map_or(0, |log| log.len());
-        let child = spawn(&self.node.launcher, &self.files, &blueprint.launch)
+        let child = spawn(&self.node.launcher, &self.files, &process_spec.launch)
             .map_err(|error| failed("CannotStart", &error))?;
         let process = Process::from_child(child).map_err(|error| failed("CannotStart", &error))?;
-        Ok((process, blueprint))
+        Ok((process, process_spec))
     }
 
     /// Monitors a process until it exits. Returns `None` if it was told to stop.
     async fn monitor(
         &mut self,
         mut process: Process,
-        blueprint: ProcessSpec,
+        process_spec: ProcessSpec,
         adopted: bool,
     ) -> Option<Exit> {
         let known = adopted.then_some(self.report.health);
-        let mut prober = Prober::start(&blueprint, known);
+        let mut prober = Prober::start(&process_spec, known);
         let _poller = poll_member(&self.node.members, &self.key, &self.pod);
         let since = now();
         loop {
@@ -277,13 +277,13 @@ impl Supervisor {
     async fn terminate(&mut self, process: &mut Process) -> Exit {
         let mut run = self.run.clone();
         let grace = grace_period(&self.pod);
-        let gentle = process.terminate(grace);
-        let hurried = async move {
+        let graceful_stop = process.terminate(grace);
+        let forced_stop = async move {
             while *run.borrow_and_update() != RunMode::Kill && run.changed().await.is_ok() {}
         };
         let exit = tokio::select! {
-            exit = gentle => Some(exit),
-            () = hurried => None,
+            exit = graceful_stop => Some(exit),
+            () = forced_stop => None,
         };
         match exit {
             Some(exit) => exit,
@@ -415,13 +415,13 @@ impl Supervisor {
     }
 }
 
-fn ports_are_free(blueprint: &ProcessSpec) -> Result<(), String> {
-    for (name, port) in &blueprint.ports {
-        if let Err(error) = std::net::TcpListener::bind((blueprint.address, *port)) {
+fn ports_are_free(process_spec: &ProcessSpec) -> Result<(), String> {
+    for (name, port) in &process_spec.ports {
+        if let Err(error) = std::net::TcpListener::bind((process_spec.address, *port)) {
             return Err(format!(
                 "port {port} ({name}) of {} cannot be used: {error}; find the process that uses it with `ss -ltnp 'sport = \
                  :{port}'`",
-                blueprint.address
+                process_spec.address
             ));
         }
     }

@@ -75,7 +75,7 @@ impl Up {
         options: Options,
     ) -> anyhow::Result<(Self, mpsc::UnboundedReceiver<Notice>)> {
         let Options {
-            types: sorts,
+            types,
             dir,
             images,
             launcher,
@@ -85,9 +85,9 @@ impl Up {
         let origin = verify_and_record(&dir, allow_copy)?;
         let subnet = claim_subnet(&dir)?;
         let (notices, received) = mpsc::unbounded_channel();
-        let node = Arc::new(Node::new(dir, sorts, images, launcher, subnet, notices)?);
-        for words in node.store.load_warnings() {
-            node.notify(words.clone());
+        let node = Arc::new(Node::new(dir, types, images, launcher, subnet, notices)?);
+        for warning in node.store.load_warnings() {
+            node.notify(warning.clone());
         }
         let root = node.dir.root().display();
         match origin {
@@ -209,13 +209,13 @@ fn admit(node: &Node, documents: &[Value]) -> Vec<String> {
                 node.notify(format!("{kind} {name}: {applied}"));
                 let fields = difference.fields.iter().map(|field| format!("  {field}"));
                 let warnings = difference.warnings.iter();
-                let warnings = warnings.map(|words| format!("  Warning: {words}"));
+                let warnings = warnings.map(|warning| format!("  Warning: {warning}"));
                 fields.chain(warnings).for_each(|line| node.notify(line));
             }
             Err(error) => {
-                let words = format!("{kind} {name}: {error}");
-                node.notify(format!("refused: {words}"));
-                refused.push(words);
+                let warning = format!("{kind} {name}: {error}");
+                node.notify(format!("refused: {warning}"));
+                refused.push(warning);
             }
         }
     }
@@ -224,11 +224,11 @@ fn admit(node: &Node, documents: &[Value]) -> Vec<String> {
 
 /// Clears the status that an earlier `up` observed, because members may have exited since.
 fn reset_observed_status(node: &Node) -> Result<(), StoreError> {
-    for (sort, resource) in node.resources() {
-        let key = ObjectKey::of(&sort.plural, &resource)?;
+    for (resource_type, resource) in node.resources() {
+        let key = ObjectKey::of(&resource_type.plural, &resource)?;
         node.store.edit(&key, None, None, |resource| {
             if resource["status"].is_object() {
-                resource["status"] = sort.without_observations(&resource["status"]);
+                resource["status"] = resource_type.without_observations(&resource["status"]);
             }
             if let Some(status) = resource["status"].as_object_mut() {
                 let conditions = status.get_mut("conditions").and_then(Value::as_array_mut);

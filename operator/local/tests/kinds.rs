@@ -38,15 +38,15 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Where members listen for the operator and for probes.
 const PORTS: [u16; 2] = [7072, 7073];
 
-static SORTS: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(&testing::KINDS));
+static TYPES: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(&testing::KINDS));
 
 fn main() {
     let arguments: Vec<_> = std::env::args_os().collect();
     if let [_, launch, folder] = arguments.as_slice()
         && launch == LAUNCH
     {
-        let (code, words) = exec_member(Path::new(folder));
-        eprintln!("{words}");
+        let (code, message) = exec_member(Path::new(folder));
+        eprintln!("{message}");
         std::process::exit(code);
     }
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -65,7 +65,7 @@ async fn a_host_runs_the_kinds_that_it_is_given() {
         json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
     };
     let (mut up, _notices) = Up::start(Options {
-        types: &SORTS,
+        types: &TYPES,
         dir: StateDir::create(&folder.path().join("state")).unwrap(),
         images: Images::new(BTreeMap::new(), Some(programs), OsString::new()),
         launcher: vec![std::env::current_exe().unwrap(), LAUNCH.into()],
@@ -123,13 +123,14 @@ struct World {
 impl World {
     /// Waits until every resource is as specified, at this version.
     async fn until_all_run(&mut self, node: &Node, version: &str) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let runs = |resource: &Value| {
             let status = &resource["status"];
             let mut conditions = status["conditions"].as_array().into_iter().flatten();
             status["observedGeneration"] == resource["metadata"]["generation"]
                 && status["currentVersion"] == version
-                && conditions.any(|told| told["type"] == "Ready" && told["status"] == "True")
+                && conditions
+                    .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
         };
         loop {
             let resources = node.resources().into_iter().map(|(_, resource)| resource);
@@ -138,7 +139,7 @@ impl World {
             if resources.iter().all(runs) {
                 return;
             }
-            assert!(begun.elapsed() < PATIENCE, "{resources:#?}");
+            assert!(started_at.elapsed() < PATIENCE, "{resources:#?}");
             for kind in testing::KINDS {
                 self.step(node, kind).await;
             }
@@ -166,8 +167,8 @@ impl World {
             if self.serving.get(&pod).map(|(uid, _)| uid) != uid.as_ref() {
                 members.lock().unwrap().hand_over(&pod);
                 members.lock().unwrap().stop(&pod);
-                let (_, mut answers) = self.serving.remove(&pod).unwrap();
-                answers.shutdown().await;
+                let (_, mut server_tasks) = self.serving.remove(&pod).unwrap();
+                server_tasks.shutdown().await;
             }
         }
         for (name, pod) in running {
@@ -182,9 +183,9 @@ impl World {
             let fresh = Rng::new().u64(1..);
             members.lock().unwrap().start(&name, &disk, &version, fresh);
             let address = text(&pod["status"]["podIP"]).parse().unwrap();
-            let answers = serve(members, &name, address).await;
+            let server_tasks = serve(members, &name, address).await;
             let uid = text(&pod["metadata"]["uid"]);
-            self.serving.insert(name, (uid, answers));
+            self.serving.insert(name, (uid, server_tasks));
         }
         members.lock().unwrap().step(&mut Rng::new()).unwrap();
     }
@@ -205,18 +206,18 @@ fn running(node: &Node, kind: &dyn AnyKind) -> BTreeMap<String, Value> {
 
 /// Serves a fake member until the set is dropped.
 async fn serve(members: &Shared, pod: &str, address: IpAddr) -> JoinSet<()> {
-    let mut answers = JoinSet::new();
+    let mut server_tasks = JoinSet::new();
     for port in PORTS {
         let listener = TcpListener::bind((address, port)).await.unwrap();
         let (members, pod) = (Arc::clone(members), pod.to_owned());
-        let answer = move |method: Method, uri: Uri, body: Bytes| {
+        let handler = move |method: Method, uri: Uri, body: Bytes| {
             let mut members = members.lock().unwrap();
             ready(answer(&mut members, &pod, &method, uri.path(), &body))
         };
-        let router = Router::new().fallback(answer);
-        answers.spawn(async move { axum::serve(listener, router).await.unwrap() });
+        let router = Router::new().fallback(handler);
+        server_tasks.spawn(async move { axum::serve(listener, router).await.unwrap() });
     }
-    answers
+    server_tasks
 }
 
 fn answer(

@@ -17,25 +17,25 @@ const POLL_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) struct Budgets {
     prometheus: Option<Prometheus>,
     policy: FailurePolicy,
-    answers: QueryCache,
+    cache: QueryCache,
 }
 
 impl Budgets {
     pub fn new(prometheus: Option<Prometheus>, policy: FailurePolicy) -> Self {
-        let answers = QueryCache::default();
+        let cache = QueryCache::default();
         if prometheus.is_some() {
-            answers.enable();
+            cache.enable();
         }
         Self {
             prometheus,
             policy,
-            answers,
+            cache,
         }
     }
 
     /// The budget of a resource; `kind` is as in a manifest.
     pub fn of(&self, kind: &str, key: &Key) -> Option<ErrorBudget> {
-        self.answers.read(|results, is_complete| {
+        self.cache.read(|results, is_complete| {
             let is_trusted = is_complete || self.policy == FailurePolicy::Ignore;
             budget(kind, &key.namespace, &key.name, results, is_trusted)
         })
@@ -47,7 +47,7 @@ impl Budgets {
             return future::pending().await;
         };
         let report = |problem: &str| tracing::warn!(problem, "cannot read error budgets");
-        self.answers
+        self.cache
             .refresh_forever(prometheus, &BUDGETS, POLL_INTERVAL, report)
             .await;
     }
@@ -128,19 +128,18 @@ mod tests {
                 .of("Cache", &key(name))
                 .map(|budget| (budget.remaining, budget.is_burning))
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while of("only-paging") != Some((None, Some(true))) {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{budgets:?}");
+            assert!(
+                started_at.elapsed() < Duration::from_secs(60),
+                "{budgets:?}"
+            );
             tokio::time::sleep(Duration::from_millis(100)).await;
             // It fails until Prometheus has started.
-            let _ = budgets.answers.refresh(&prometheus, &BUDGETS).await;
+            let _ = budgets.cache.refresh(&prometheus, &BUDGETS).await;
         }
         // The rules may have been evaluated between the two queries.
-        budgets
-            .answers
-            .refresh(&prometheus, &BUDGETS)
-            .await
-            .unwrap();
+        budgets.cache.refresh(&prometheus, &BUDGETS).await.unwrap();
         assert_eq!(of("calm"), Some((Some(0.75), Some(false))));
         assert_eq!(of("burning"), Some((Some(-2.5), Some(true))));
         assert_eq!(of("quiet"), None);

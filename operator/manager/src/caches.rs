@@ -381,9 +381,9 @@ mod tests {
             (of("x"), of("y")),
             (vec!["x-0".into(), "x-1".into()], vec!["y-0".into()])
         );
-        let of_another_kind = cache.of(&owner("other", "x")).count();
+        let other_kind_count = cache.of(&owner("other", "x")).count();
         assert_eq!(
-            of_another_kind, 0,
+            other_kind_count, 0,
             "resources of different kinds may share a name"
         );
         see(Event::Delete(pod("x-0", "x")));

@@ -101,8 +101,8 @@ impl DesiredObject {
     }
 
     /// Fails if the object belongs to another owner.
-    fn check_owned(&self, living: &Object) -> Result<(), HostError> {
-        if is_owned_by(living.metadata(), &self.owner) {
+    fn check_owned(&self, live_object: &Object) -> Result<(), HostError> {
+        if is_owned_by(live_object.metadata(), &self.owner) {
             return Ok(());
         }
         let (kind, name) = (self.api.kind, &self.api.name);
@@ -112,17 +112,17 @@ impl DesiredObject {
     /// Whether repeating the last apply would change the object.
     async fn is_edited(
         &self,
-        living: &Object,
+        live_object: &Object,
         json: &Value,
         found: &Fingerprint,
     ) -> Result<bool, HostError> {
-        let recorded = applied_annotation(living.metadata());
+        let recorded = applied_annotation(live_object.metadata());
         let applied = if recorded == self.wanted["metadata"]["annotations"][APPLIED].as_str() {
             self.wanted.clone()
         } else if recorded.is_some_and(is_digest) {
             // There is nothing to compare with. The object is applied anyway, because it is wanted differently now.
             return Ok(false);
-        } else if let Some((content, applied)) = applied(living) {
+        } else if let Some((content, applied)) = applied(live_object) {
             with_applied_annotation(to_json(&applied)?, content)
         } else {
             // The annotation itself was removed or overwritten.
@@ -147,36 +147,37 @@ impl DriftTracker {
     pub async fn compare(
         &mut self,
         task: &DesiredObject,
-        living: Option<Object>,
+        live_object: Option<Object>,
         existed: bool,
     ) -> Result<Comparison, HostError> {
         let before = self.last_applied.get(&task.key()).copied();
         let was_made = existed || before.is_some();
-        let living = match living {
-            Some(living) => living,
+        let live_object = match live_object {
+            Some(live_object) => live_object,
             None if !was_made => return Ok(self.found(task, None, SyncAction::Create)),
             // The cache may be stale, or the object may have lost the labels that select it.
             None => match task.api.read().await? {
-                Some(living) => task.api.object(living)?,
+                Some(live_object) => task.api.object(live_object)?,
                 None => return Ok(self.found(task, Some("deleted"), SyncAction::Create)),
             },
         };
-        let seen = version(&living);
-        let is_wanted_still = before.is_some_and(|before| before.wanted == task.fingerprint);
+        let seen = version(&live_object);
+        let is_desired_unchanged = before.is_some_and(|before| before.wanted == task.fingerprint);
         // The common case, which is cheap to check.
-        if is_wanted_still && before.is_some_and(|before| before.version == seen) {
-            return Ok(self.found(task, None, SyncAction::Keep(Box::new(living))));
+        if is_desired_unchanged && before.is_some_and(|before| before.version == seen) {
+            return Ok(self.found(task, None, SyncAction::Keep(Box::new(live_object))));
         }
-        let json = to_json(&living)?;
-        task.check_owned(&living)?;
+        let json = to_json(&live_object)?;
+        task.check_owned(&live_object)?;
         let print = fingerprint(&json);
         let is_old = before.is_some_and(|before| before.version > seen);
-        let is_as_left = before.is_some_and(|before| before.live == print);
-        let is_edited = !is_old && !is_as_left && task.is_edited(&living, &json, &print).await?;
+        let is_live_unchanged = before.is_some_and(|before| before.live == print);
+        let is_edited =
+            !is_old && !is_live_unchanged && task.is_edited(&live_object, &json, &print).await?;
         // An operator that was killed right after creating the object has not converted its managed fields.
         let wanted = task.wanted["metadata"]["annotations"][APPLIED].as_str();
         let is_whole =
-            applied_annotation(living.metadata()) == wanted && created_by_us(&json).is_none();
+            applied_annotation(live_object.metadata()) == wanted && created_by_us(&json).is_none();
         if is_old || is_edited || !is_whole {
             return Ok(self.found(
                 task,
@@ -184,8 +185,8 @@ impl DriftTracker {
                 SyncAction::Update(json),
             ));
         }
-        self.record_applied(task, &living)?;
-        Ok(self.found(task, None, SyncAction::Keep(Box::new(living))))
+        self.record_applied(task, &live_object)?;
+        Ok(self.found(task, None, SyncAction::Keep(Box::new(live_object))))
     }
 
     /// Creates or updates the object.
@@ -197,13 +198,13 @@ impl DriftTracker {
         let api = &task.api;
         let done = match todo {
             SyncAction::Keep(object) => return Ok(*object),
-            SyncAction::Update(living) => api.apply(&task.wanted, &living).await?,
+            SyncAction::Update(live_object) => api.apply(&task.wanted, &live_object).await?,
             SyncAction::Create => match api.create(&task.wanted).await? {
                 Some(made) => made,
                 None => {
-                    let living = api.read().await?.ok_or_else(|| api.conflict())?;
-                    task.check_owned(&api.object(living.clone())?)?;
-                    api.apply(&task.wanted, &living).await?
+                    let live_object = api.read().await?.ok_or_else(|| api.conflict())?;
+                    task.check_owned(&api.object(live_object.clone())?)?;
+                    api.apply(&task.wanted, &live_object).await?
                 }
             },
         };
@@ -256,35 +257,35 @@ fn with_applied_annotation(mut object: Value, content: &str) -> Value {
 }
 
 /// The [`APPLIED`] annotation of a live object, unless another field manager wrote it.
-fn applied_annotation(living: &ObjectMeta) -> Option<&str> {
+fn applied_annotation(live_object: &ObjectMeta) -> Option<&str> {
     let field = format!("f:{APPLIED}");
-    let is_ours = living.managed_fields.iter().flatten().any(|entry| {
+    let is_ours = live_object.managed_fields.iter().flatten().any(|entry| {
         let fields = entry.fields_v1.as_ref();
         fields.is_some_and(|fields| !fields.0["f:metadata"]["f:annotations"][&field].is_null())
             && entry.manager.as_deref() == Some(OBJECTS_MANAGER)
     });
-    let mark = living.annotations.as_ref()?.get(APPLIED)?;
+    let mark = live_object.annotations.as_ref()?.get(APPLIED)?;
     is_ours.then_some(mark)
 }
 
 /// The [`APPLIED`] annotation of a live object, raw and parsed.
-fn applied(living: &Object) -> Option<(&str, Object)> {
-    let content = applied_annotation(living.metadata())?;
+fn applied(live_object: &Object) -> Option<(&str, Object)> {
+    let content = applied_annotation(live_object.metadata())?;
     let applied = Object::of(serde_json::from_str(content).ok()?)?;
-    let is_it = applied.kind() == living.kind()
-        && applied.name() == living.name()
-        && applied.metadata().namespace == living.metadata().namespace;
-    is_it.then_some((content, applied))
+    let is_same_object = applied.kind() == live_object.kind()
+        && applied.name() == live_object.name()
+        && applied.metadata().namespace == live_object.metadata().namespace;
+    is_same_object.then_some((content, applied))
 }
 
 /// Whether a live object belongs to the resource with the UID `owner`: by its owner reference, or by the annotation if the
 /// reference was removed.
-pub(crate) fn is_owned_by(living: &ObjectMeta, owner: &str) -> bool {
-    let mut owners = living.owner_references.iter().flatten();
+pub(crate) fn is_owned_by(live_object: &ObjectMeta, owner: &str) -> bool {
+    let mut owners = live_object.owner_references.iter().flatten();
     if let Some(controller) = owners.find(|owner| owner.controller == Some(true)) {
         return controller.uid == owner;
     }
-    let applied: Value = applied_annotation(living)
+    let applied: Value = applied_annotation(live_object)
         .and_then(|mark| serde_json::from_str(mark).ok())
         .unwrap_or_default();
     let owners = applied["metadata"]["ownerReferences"].as_array();
@@ -381,9 +382,9 @@ mod tests {
             metadata.annotations = Some([(APPLIED.to_owned(), content.to_owned())].into());
             let mut object = account.clone();
             object["metadata"] = json!(metadata);
-            let living = Object::of(object).unwrap();
-            assert_eq!(applied(&living).is_some(), expected, "{content}");
-            assert!(!is_owned_by(living.metadata(), "r"));
+            let live_object = Object::of(object).unwrap();
+            assert_eq!(applied(&live_object).is_some(), expected, "{content}");
+            assert!(!is_owned_by(live_object.metadata(), "r"));
         };
         is(true, &account.to_string());
         is(false, "");
@@ -400,8 +401,12 @@ mod tests {
     fn the_annotation_identifies_an_object_without_owner_reference() {
         let owner = |uid: &str, controller: bool| json!({ "apiVersion": "v1", "kind": "R", "name": "r", "uid": uid, "controller": controller });
         let is = |expected: bool, manager: &str, owners: Value| {
-            let living = living(manager, owners.clone());
-            assert_eq!(is_owned_by(&living, "r"), expected, "{manager} {owners}");
+            let live_object = living(manager, owners.clone());
+            assert_eq!(
+                is_owned_by(&live_object, "r"),
+                expected,
+                "{manager} {owners}"
+            );
         };
         is(true, OBJECTS_MANAGER, json!([owner("r", true)]));
         is(true, "kubectl-edit", json!([owner("r", true)]));

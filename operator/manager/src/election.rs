@@ -18,7 +18,7 @@ pub(crate) struct Election {
     identity: String,
     term: LeaseTiming,
     watch: LeaseObserver,
-    begun: (Timestamp, Instant),
+    started_at: (Timestamp, Instant),
     /// When the last successful attempt started. Other operators count the lease duration from a later moment.
     renewed: Instant,
 }
@@ -30,7 +30,7 @@ impl Election {
             identity: me.to_owned(),
             term,
             watch: LeaseObserver::new(term),
-            begun: (Timestamp::now(), Instant::now()),
+            started_at: (Timestamp::now(), Instant::now()),
             renewed: Instant::now(),
         }
     }
@@ -115,7 +115,7 @@ impl Election {
     async fn try_acquire_or_renew(&mut self, is_leader: bool) -> kube::Result<Option<bool>> {
         let lease = self.leases.get_opt(NAME).await?;
         // Setting the wall clock must not make a lease look older.
-        let now = self.begun.0 + self.begun.1.elapsed();
+        let now = self.started_at.0 + self.started_at.1.elapsed();
         let step = self
             .watch
             .step(lease.as_ref(), &self.identity, is_leader, now);

@@ -26,9 +26,9 @@ impl Reporter {
     pub async fn emit(&self, about: &ObjectReference, event: &Event) -> Result<(), Error> {
         let namespace = about.namespace.as_deref().unwrap_or("default");
         let events: Api<KubeEvent> = Api::namespaced(self.client.clone(), namespace);
-        let told = self.event(about, event, Timestamp::now());
-        let name = told.metadata.name.clone().unwrap_or_default();
-        match events.create(&PostParams::default(), &told).await {
+        let kube_event = self.event(about, event, Timestamp::now());
+        let name = kube_event.metadata.name.clone().unwrap_or_default();
+        match events.create(&PostParams::default(), &kube_event).await {
             Err(Error::Api(status)) if status.is_already_exists() => {}
             other => return other.map(drop),
         }
@@ -46,7 +46,7 @@ impl Reporter {
 
     fn event(&self, about: &ObjectReference, event: &Event, now: Timestamp) -> KubeEvent {
         let note: String = event.message.chars().take(MAX_NOTE_CHARS).collect();
-        let mut told = KubeEvent {
+        let mut kube_event = KubeEvent {
             action: Some("Reconcile".to_owned()),
             event_time: Some(MicroTime(now)),
             note: Some(note),
@@ -59,8 +59,8 @@ impl Reporter {
         };
         let subject = about.name.as_deref().unwrap_or_default();
         let uid = about.uid.as_deref().unwrap_or_default();
-        told.metadata.name = Some(event.name(subject, uid));
-        told.metadata.namespace = about.namespace.clone();
-        told
+        kube_event.metadata.name = Some(event.name(subject, uid));
+        kube_event.metadata.namespace = about.namespace.clone();
+        kube_event
     }
 }

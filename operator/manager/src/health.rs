@@ -44,8 +44,8 @@ async fn livez() -> &'static str {
 }
 
 async fn readyz(State(health): State<Health>) -> (StatusCode, &'static str) {
-    let looked = *health.alive.borrow();
-    match looked {
+    let last_heartbeat = *health.alive.borrow();
+    match last_heartbeat {
         Some(at) if at.elapsed() < MAX_LEASE_READ_AGE => (StatusCode::OK, "ok\n"),
         Some(_) => (
             StatusCode::SERVICE_UNAVAILABLE,

@@ -166,17 +166,17 @@ impl KubeHost {
 
     /// Reads the TLS Secret again if that is due. A failed read counts as a change.
     async fn has_secret_changed(&mut self, key: &Key) -> bool {
-        let judged = self.secret_check.as_mut();
-        let Some(judged) =
-            judged.filter(|judged| judged.confirmed.elapsed() >= SECRET_POLL_INTERVAL)
+        let secret_check = self.secret_check.as_mut();
+        let Some(secret_check) = secret_check
+            .filter(|secret_check| secret_check.confirmed.elapsed() >= SECRET_POLL_INTERVAL)
         else {
             return false;
         };
         let secrets = Api::<Secret>::namespaced(self.shared.client.clone(), &key.namespace);
-        let content = client_certificate(&secrets, &judged.secret).await;
-        let is_same = content.is_ok_and(|content| content == judged.content);
+        let content = client_certificate(&secrets, &secret_check.secret).await;
+        let is_same = content.is_ok_and(|content| content == secret_check.content);
         if is_same {
-            judged.confirmed = Instant::now();
+            secret_check.confirmed = Instant::now();
         }
         !is_same
     }
@@ -253,11 +253,12 @@ impl KubeHost {
             + serde::de::DeserializeOwned,
     {
         let params = PatchParams::apply(writer).force();
-        let said = self
+        let response = self
             .api::<K>()?
             .patch(name, &params, &Patch::Apply(wanted))
             .await;
-        said.map(drop)
+        response
+            .map(drop)
             .map_err(|error| failure(&format!("{} {name}", K::kind(&())), error))
     }
 
@@ -278,12 +279,12 @@ impl KubeHost {
             let status = pod.status.as_ref();
             status.is_none_or(|status| status.pod_ip.is_none())
         };
-        if let Some(judged) = &self.secret_check
-            && judged.secret == name
-            && judged.at.elapsed() < SECRET_POLL_INTERVAL
+        if let Some(secret_check) = &self.secret_check
+            && secret_check.secret == name
+            && secret_check.at.elapsed() < SECRET_POLL_INTERVAL
             && !pods.values().any(waits)
         {
-            return judged.fault.clone();
+            return secret_check.fault.clone();
         }
         let namespace = resource["metadata"]["namespace"].as_str()?;
         let secrets = Api::<Secret>::namespaced(self.shared.client.clone(), namespace);
@@ -436,7 +437,7 @@ impl Host for KubeHost {
             .take()
             .and_then(|inputs| inputs.into_polled(cached));
         let members = match polled {
-            Some(answers) => answers,
+            Some(responses) => responses,
             None => self.shared.members.poll(&targets).await,
         };
         self.inputs = Some(Inputs::new(cached, targets, &members));
@@ -479,7 +480,7 @@ impl Host for KubeHost {
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let seen = self.seen()?;
         let (kind, name) = (object.kind(), object.name().to_owned());
-        let living = match kind {
+        let live_object = match kind {
             // Use the version that the plan was based on, even if a newer one exists.
             "StatefulSet" => seen
                 .stateful_sets
@@ -497,7 +498,10 @@ impl Host for KubeHost {
         let existed = seen.was_applied(kind);
         let (client, namespace) = (&self.shared.client, &seen.key.namespace);
         let task = DesiredObject::new(client, namespace, seen.uid(), &object)?;
-        let found = self.drift_tracker.compare(&task, living, existed).await?;
+        let found = self
+            .drift_tracker
+            .compare(&task, live_object, existed)
+            .await?;
         if let Some(drift) = found.drift {
             self.shared.metrics.drifted(kind, drift);
             let event = Event {
@@ -580,11 +584,11 @@ impl Host for KubeHost {
             "{}",
             event.message
         );
-        let told = self.shared.reporter.emit(&about, event).await;
-        if let Err(error) = &told {
+        let emitted = self.shared.reporter.emit(&about, event).await;
+        if let Err(error) = &emitted {
             tracing::warn!(%error, reason = event.reason, "an event was lost");
         }
-        told.map_err(|error| failure("event", error))
+        emitted.map_err(|error| failure("event", error))
     }
 
     async fn write_status(&mut self, status: Value) -> Result<String, HostError> {

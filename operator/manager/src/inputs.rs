@@ -19,7 +19,7 @@ pub(crate) struct Cached {
 pub(crate) struct Inputs {
     cached: Cached,
     targets: Vec<Target>,
-    answers: Vec<StatusResponse>,
+    responses: Vec<StatusResponse>,
     /// Answers that a poll found changed. The reconcile that follows reuses them.
     polled: Option<BTreeMap<String, StatusResponse>>,
 }
@@ -28,12 +28,12 @@ impl Inputs {
     pub fn new(
         cached: Cached,
         targets: Vec<Target>,
-        answers: &BTreeMap<String, StatusResponse>,
+        responses: &BTreeMap<String, StatusResponse>,
     ) -> Self {
         Self {
             cached,
             targets,
-            answers: answers.values().cloned().collect(),
+            responses: responses.values().cloned().collect(),
             polled: None,
         }
     }
@@ -43,10 +43,13 @@ impl Inputs {
         if cached != self.cached {
             return false;
         }
-        let answers = members.poll(&self.targets).await;
-        let before = self.answers.iter().map(|answer| &answer.status);
-        let is_same = answers.values().map(|answer| &answer.status).eq(before);
-        self.polled = (!is_same).then_some(answers);
+        let responses = members.poll(&self.targets).await;
+        let before = self.responses.iter().map(|response| &response.status);
+        let is_same = responses
+            .values()
+            .map(|response| &response.status)
+            .eq(before);
+        self.polled = (!is_same).then_some(responses);
         is_same
     }
 
@@ -86,13 +89,13 @@ mod tests {
         tokio::spawn(axum::serve(listener, router).into_future());
 
         let members = StatusClient::new().unwrap();
-        let answers = members.poll(&targets).await;
-        assert!(answers["a-0"].status.is_ok(), "{answers:?}");
+        let responses = members.poll(&targets).await;
+        assert!(responses["a-0"].status.is_ok(), "{responses:?}");
         let cached = Cached {
             versions: 1,
             budget: None,
         };
-        let mut inputs = Inputs::new(cached, targets, &answers);
+        let mut inputs = Inputs::new(cached, targets, &responses);
         assert!(inputs.poll(cached, &members).await);
 
         assert!(

@@ -236,7 +236,7 @@ fn deployment(image: &str) -> Deployment {
 }
 
 fn container(image: &str) -> Container {
-    let of_pod = |name: &str, field: &str| EnvVar {
+    let pod_field_env = |name: &str, field: &str| EnvVar {
         name: name.to_owned(),
         value_from: Some(EnvVarSource {
             field_ref: Some(ObjectFieldSelector {
@@ -265,9 +265,9 @@ fn container(image: &str) -> Container {
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec![format!("/usr/local/bin/{NAME}")]),
         env: Some(vec![
-            of_pod("QUORATE_IDENTITY", "metadata.name"),
-            of_pod("QUORATE_OPERATOR_NAMESPACE", "metadata.namespace"),
-            of_pod("QUORATE_LEASE_NAMESPACE", "metadata.namespace"),
+            pod_field_env("QUORATE_IDENTITY", "metadata.name"),
+            pod_field_env("QUORATE_OPERATOR_NAMESPACE", "metadata.namespace"),
+            pod_field_env("QUORATE_LEASE_NAMESPACE", "metadata.namespace"),
             // Members whose resource names no image run the operator's own.
             plain("QUORATE_DEFAULT_IMAGE", image),
             // All namespaces, and no Prometheus.

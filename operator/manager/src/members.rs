@@ -43,16 +43,16 @@ impl StatusClient {
 
     /// Queries all targets concurrently.
     pub async fn poll(&self, targets: &[Target]) -> BTreeMap<String, StatusResponse> {
-        let asked = targets.iter().map(|target| async move {
+        let polls = targets.iter().map(|target| async move {
             let status = self.0.status(&target.health).await;
-            let answer = StatusResponse {
+            let response = StatusResponse {
                 pod_uid: target.pod_uid.clone(),
                 at: Timestamp::now(),
                 status: status.map_err(|error| error.to_string()),
             };
-            (target.pod.clone(), answer)
+            (target.pod.clone(), response)
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(polls).await.into_iter().collect()
     }
 }
 
@@ -107,15 +107,15 @@ impl AdminClient {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(host.to_owned(), health.ip());
-        let answer = self.client(identity)?.admin_request(&admin, request).await;
-        answer
+        let response = self.client(identity)?.admin_request(&admin, request).await;
+        response
             .map(drop)
             .map_err(|error| HostError::of_member(name, error.problem(), &error))
     }
 
     fn client(&mut self, identity: Option<ClientCertificate>) -> Result<Client, HostError> {
-        if let Some((made_with, client)) = &self.client
-            && *made_with == identity
+        if let Some((cached_identity, client)) = &self.client
+            && *cached_identity == identity
         {
             return Ok(client.clone());
         }

@@ -152,9 +152,9 @@ impl Metrics {
     }
 
     /// Records whether a resource's rollout awaits a decision.
-    pub fn set_awaiting_decision(&self, kind: &str, key: &Key, asks: bool) {
+    pub fn set_awaiting_decision(&self, kind: &str, key: &Key, is_awaiting: bool) {
         let resource = resource(kind, key);
-        if asks {
+        if is_awaiting {
             self.rollouts.with_label_values(&[&resource]).set(1);
         } else {
             // The series usually does not exist.

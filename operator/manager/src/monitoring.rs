@@ -7,7 +7,7 @@ use crate::manifests::{NAME, NAMESPACE};
 /// Its alerts.
 pub fn slo() -> Slo {
     // Resources keep serving without the operator, so these alerts do not page.
-    let alarm = |name, series, when, minutes, summary: &str| AlertSpec {
+    let alert_spec = |name, series, when, minutes, summary: &str| AlertSpec {
         name,
         severity: Severity::Ticket,
         series,
@@ -17,8 +17,8 @@ pub fn slo() -> Slo {
         summary: summary.into(),
     };
     let rounds = Series::of("quorate_operator_reconcile_duration_seconds_count");
-    let alarms = vec![
-        alarm(
+    let alert_specs = vec![
+        alert_spec(
             "QuorateOperatorGone",
             // The older name of `quorate_operator_is_leader`: operators of every version export it.
             Series::of("quorate_operator_leads"),
@@ -26,7 +26,7 @@ pub fn slo() -> Slo {
             5,
             "no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded",
         ),
-        alarm(
+        alert_spec(
             "QuorateOperatorFails",
             rounds.with("result", &["denied", "foreign", "refused", "unavailable"]),
             When::Increases,
@@ -35,7 +35,7 @@ pub fn slo() -> Slo {
         ),
         AlertSpec {
             by: &["resource"],
-            ..alarm(
+            ..alert_spec(
                 "QuorateRolloutAsks",
                 Series::of("quorate_operator_rollout_asks"),
                 When::Above(0),
@@ -44,7 +44,7 @@ pub fn slo() -> Slo {
             )
         },
     ];
-    Slo::of_deployment("Operator", NAMESPACE, NAME, alarms)
+    Slo::of_deployment("Operator", NAMESPACE, NAME, alert_specs)
 }
 
 /// The operator's dashboard.
@@ -168,13 +168,13 @@ mod tests {
         };
         metrics.set_awaiting_decision("Cache", &key, true);
         let counted = metrics.text().unwrap();
-        let asked = [
+        let documents = [
             serde_json::to_string(&dashboard("")).unwrap(),
             serde_json::to_string(&slo().rules()).unwrap(),
         ];
-        let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
-        for text in asked {
-            let mut names = text.split(|letter| !is_of_name(letter));
+        let is_name_char = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+        for text in documents {
+            let mut names = text.split(|letter| !is_name_char(letter));
             let mut found = 0;
             while let Some(name) = names.find(|name| name.starts_with("quorate_operator_")) {
                 found += 1;

@@ -84,10 +84,10 @@ where
 {
     settings.validate()?;
     let metrics = Metrics::new()?;
-    let (alive, looked) = watch::channel(None);
+    let (alive, heartbeat) = watch::channel(None);
     let health = Health {
         metrics: metrics.clone(),
-        alive: looked,
+        alive: heartbeat,
     };
     let listener = listen::bind(settings.listen)
         .await
@@ -332,21 +332,21 @@ impl KindController {
         let mut state = state.lock().await;
         let State {
             host,
-            expectations: memory,
+            expectations,
             failures,
             delay,
         } = &mut *state;
-        let (begun, metrics) = (Instant::now(), &work.shared.metrics);
+        let (started_at, metrics) = (Instant::now(), &work.shared.metrics);
         let kind = &work.resource.kind;
-        if memory.is_settled(Timestamp::now()) && host.is_unchanged(work.kind, &key).await {
+        if expectations.is_settled(Timestamp::now()) && host.is_unchanged(work.kind, &key).await {
             metrics.skipped(kind);
-            *delay = memory.next_delay(*delay, Timestamp::now());
+            *delay = expectations.next_delay(*delay, Timestamp::now());
             return Ok(Action::requeue(batched(jittered(*delay), Timestamp::now())));
         }
         // Boxed, because the future is large and most calls return above.
-        let round = Box::pin(reconcile(host, work.kind, &key, memory)).await;
+        let round = Box::pin(reconcile(host, work.kind, &key, expectations)).await;
         host.end_reconcile();
-        metrics.observe_reconcile(kind, result_label(&round), begun.elapsed());
+        metrics.observe_reconcile(kind, result_label(&round), started_at.elapsed());
         match round {
             Ok(ReconcileOutcome::Gone) => {
                 metrics.forget(kind, &key);
@@ -360,11 +360,11 @@ impl KindController {
                 requeue_after,
                 refusals,
                 actions,
-                awaits_approval: asks,
+                awaits_approval: needs_approval,
                 chaos_refused_by,
             }) => {
                 (*failures, *delay) = (0, requeue_after);
-                metrics.set_awaiting_decision(kind, &key, asks);
+                metrics.set_awaiting_decision(kind, &key, needs_approval);
                 metrics.set_chaos_refusal(kind, &key, chaos_refused_by.as_deref());
                 for refused in refusals {
                     metrics.refused(kind, refused.refusal.name());

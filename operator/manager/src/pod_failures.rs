@@ -35,7 +35,7 @@ impl PodCreateFailures {
             missing_for >= MISSING_POD_GRACE
                 && self
                     .last_read
-                    .is_none_or(|asked| asked.elapsed() >= interval)
+                    .is_none_or(|queried_at| queried_at.elapsed() >= interval)
         })
     }
 
@@ -64,12 +64,16 @@ impl PodCreateFailures {
             let events: Api<Event> = Api::namespaced(client.clone(), &key.namespace);
             for (name, set) in sets {
                 let uid = set.metadata.uid.as_deref().unwrap_or_default();
-                let of_set = format!("involvedObject.uid={uid},reason=FailedCreate");
-                match events.list(&ListParams::default().fields(&of_set)).await {
+                let field_selector = format!("involvedObject.uid={uid},reason=FailedCreate");
+                match events
+                    .list(&ListParams::default().fields(&field_selector))
+                    .await
+                {
                     Ok(events) => {
                         let latest = events.items.into_iter().max_by_key(last_seen);
-                        let words = latest.and_then(|event| event.message);
-                        self.found.extend(words.map(|words| (name.clone(), words)));
+                        let message = latest.and_then(|event| event.message);
+                        self.found
+                            .extend(message.map(|message| (name.clone(), message)));
                     }
                     Err(error) => tracing::warn!(%error, "cannot read the events of {name}"),
                 }

@@ -49,15 +49,15 @@ where
         let metrics = self.metrics.clone();
         let verb = verb(request.method(), is_watch(&request));
         let resource = resource(request.uri().path()).to_owned();
-        let answer = self.inner.call(request);
+        let pending_response = self.inner.call(request);
         async move {
-            let answer = answer.await;
-            let code = answer.as_ref().map_or_else(
+            let pending_response = pending_response.await;
+            let code = pending_response.as_ref().map_or_else(
                 |_| "none".to_owned(),
-                |answer| answer.status().as_u16().to_string(),
+                |pending_response| pending_response.status().as_u16().to_string(),
             );
             metrics.requested(verb, &resource, &code);
-            answer
+            pending_response
         }
         .boxed()
     }

@@ -190,12 +190,12 @@ impl<K: Kind + ?Sized> Desired<K> {
         let Some(first) = pools.first() else {
             return pools;
         };
-        let asked = || {
+        let requested = || {
             let objectives = slo::objectives(&pools, &K::classes());
             (revision::template(&pools, env), objectives)
         };
         let (spec, release) = (first.rollout.as_ref(), &first.release);
-        let rollout_plan = RolloutPlan::of(spec, release, asked, resource.meta(), status);
+        let rollout_plan = RolloutPlan::of(spec, release, requested, resource.meta(), status);
         let stable = status.filter(|_| {
             rollout_plan
                 .as_ref()
@@ -306,7 +306,7 @@ pub trait AnyKind: Send + Sync {
     /// See [`Kind::validate_update`]. Both resources are valid.
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
     /// See [`Kind::fake_kind_status`].
-    fn fake_kind_status(&self, asked: Option<(&str, &Value)>) -> Option<Value>;
+    fn fake_kind_status(&self, requested: Option<(&str, &Value)>) -> Option<Value>;
     /// See [`Kind::example_commands`].
     fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String>;
     /// See [`Kind::tls_secret_name`].
@@ -468,8 +468,8 @@ where
         }
     }
 
-    fn fake_kind_status(&self, asked: Option<(&str, &Value)>) -> Option<Value> {
-        K::fake_kind_status(asked)
+    fn fake_kind_status(&self, requested: Option<(&str, &Value)>) -> Option<Value> {
+        K::fake_kind_status(requested)
     }
 
     fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String> {

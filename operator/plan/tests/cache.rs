@@ -71,12 +71,12 @@ fn observed(desired: &Desired<Caches>, members: i32, layout: &CacheLayout) -> Ob
         });
         let pod = serde_json::from_value(pod).unwrap();
         observed.pods.insert(name.clone(), pod);
-        let answer = StatusResponse {
+        let response = StatusResponse {
             pod_uid: uid,
             at: now(),
             status: Ok(member_status(desired, ordinal, layout)),
         };
-        observed.members.insert(name, answer);
+        observed.members.insert(name, response);
     }
     observed
 }
@@ -208,8 +208,8 @@ fn the_feature_level_is_raised_once_non_voters_know_it_too() {
     desired.resource.status = Some(Caches::decide(&desired, &observed, now()).status);
     for (upgraded, raises) in [(VOTERS, false), (6, true)] {
         for ordinal in 0..upgraded {
-            let answer = observed.members.get_mut(&format!("{SET}-{ordinal}"));
-            answer.unwrap().status.as_mut().unwrap().feature_level = 2;
+            let response = observed.members.get_mut(&format!("{SET}-{ordinal}"));
+            response.unwrap().status.as_mut().unwrap().feature_level = 2;
         }
         let actions = Caches::decide(&desired, &observed, now()).actions;
         let raise = |action: &Action| matches!(action, Action::AdminRequest { request, .. } if request.name == "RaiseLevel");
@@ -228,8 +228,8 @@ fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut StatusResponse)) -> (bool,
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 6 } });
     set.spec.as_mut().unwrap().update_strategy = serde_json::from_value(strategy).unwrap();
     for (ordinal, role) in [5, 4].into_iter().zip(roles) {
-        let answer = observed.members.get_mut(&format!("{SET}-{ordinal}"));
-        let status = answer.unwrap().status.as_mut().unwrap();
+        let response = observed.members.get_mut(&format!("{SET}-{ordinal}"));
+        let status = response.unwrap().status.as_mut().unwrap();
         status.kind_status.as_mut().unwrap()["role"] = json!(format!("{role} of 2"));
     }
     change(observed.members.get_mut(&format!("{SET}-4")).unwrap());

@@ -81,14 +81,14 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
         let path = format!("{path}.{name}");
         result.insert(name.clone(), respelled(beneath, &path, field, rng));
     }
-    for (name, unsaid) in schema["properties"].as_object().into_iter().flatten() {
-        let holds_nothing = match unsaid["type"].as_str() {
+    for (name, property) in schema["properties"].as_object().into_iter().flatten() {
+        let empty_value = match property["type"].as_str() {
             Some("array") => json!([]),
-            Some("object") if unsaid.get("properties").is_none() => json!({}),
+            Some("object") if property.get("properties").is_none() => json!({}),
             _ => continue,
         };
         if !fields.contains_key(name) && rng.bool() {
-            result.insert(name.clone(), holds_nothing);
+            result.insert(name.clone(), empty_value);
         }
     }
     Value::Object(result)

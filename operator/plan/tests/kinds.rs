@@ -67,7 +67,7 @@ fn faults(kind: &dyn AnyKind, name: &str, spec: Value) -> Vec<Invalid> {
     match kind.validate(&resource(kind, name, spec), &env(kind)) {
         Ok(_) => Vec::new(),
         Err(Rejected::Invalid(faults)) => faults,
-        Err(Rejected::Schema(words)) => panic!("{words}"),
+        Err(Rejected::Schema(message)) => panic!("{message}"),
     }
 }
 
@@ -138,7 +138,7 @@ fn tags_are_short_and_keep_stateful_set_names_distinct() {
 fn members_listen_where_their_kind_says() {
     for kind in all() {
         let ports = kind.kind_names().ports.iter();
-        let told: BTreeSet<_> = ports
+        let reported: BTreeSet<_> = ports
             .map(|port| (port.name.to_owned(), port.number))
             .collect();
         // A mode may need fewer than another.
@@ -150,7 +150,7 @@ fn members_listen_where_their_kind_says() {
         let containers = templates.flat_map(|pod| pod.containers);
         let ports = containers.flat_map(|container| container.ports.unwrap_or_default());
         let built = ports.map(|port| (port.name.unwrap(), port.container_port));
-        assert_eq!(built.collect::<BTreeSet<_>>(), told);
+        assert_eq!(built.collect::<BTreeSet<_>>(), reported);
     }
 }
 
@@ -342,12 +342,12 @@ fn the_example_says_what_the_defaults_are() {
         let file = format!("{root}/{}.yaml", kind.kind_names().app);
         let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
         let read = |yaml: &str| -> Value { serde_saphyr::from_str(yaml).unwrap() };
-        let mut asked = read(&text);
-        asked["metadata"]["uid"] = json!(UID);
-        assert_eq!(asked["metadata"]["name"], "demo");
-        assert!(kind.validate(&asked, &env(*kind)).is_ok(), "{file}");
+        let mut example = read(&text);
+        example["metadata"]["uid"] = json!(UID);
+        assert_eq!(example["metadata"]["name"], "demo");
+        assert!(kind.validate(&example, &env(*kind)).is_ok(), "{file}");
         let defaults = (kind.example().defaults)();
-        let own = asked["spec"].as_object().into_iter().flatten();
+        let own = example["spec"].as_object().into_iter().flatten();
         own.for_each(|(field, value)| assert_eq!(defaults[field], *value, "{file}: {field}"));
         // A '#' right before a letter comments a field out; prose has a space there.
         let uncommented = text.lines().map(|line| match line.split_once('#') {
@@ -421,13 +421,13 @@ fn an_invalid_resource_reports_why() {
             field: "spec.members".into(),
             message: "must be others".into(),
         };
-        let told = kind.invalid_status(
+        let reported = kind.invalid_status(
             &resource(kind, "demo", json!({})),
             &[fault],
             &Observed::default(),
             Timestamp::UNIX_EPOCH,
         );
-        let status = told.unwrap().json();
+        let status = reported.unwrap().json();
         assert_eq!(status["observedGeneration"], 7);
         let degraded = condition(&status, "Degraded");
         assert_eq!(degraded["reason"], "InvalidSpec");
@@ -437,7 +437,7 @@ fn an_invalid_resource_reports_why() {
 
 fn condition(status: &Value, type_: &str) -> Value {
     let conditions = status["conditions"].as_array().unwrap();
-    let found = conditions.iter().find(|told| told["type"] == type_);
+    let found = conditions.iter().find(|reported| reported["type"] == type_);
     found.unwrap().clone()
 }
 

@@ -104,7 +104,8 @@ impl Scenario {
             "name": "member", "ready": false, "restartCount": 3, "image": "", "imageID": "", "state": { "waiting": waiting },
         });
         let crashes = matches!(how, Crashes | CrashesAfterServing);
-        let turned = NOW + Duration::from_secs(if how == CrashesAfterServing { 60 } else { 0 });
+        let transition_time =
+            NOW + Duration::from_secs(if how == CrashesAfterServing { 60 } else { 0 });
         let made = json!({
             "metadata": {
                 "name": pod, "uid": format!("uid-{pod}"), "creationTimestamp": NOW,
@@ -112,7 +113,7 @@ impl Scenario {
             },
             "status": {
                 "phase": "Running",
-                "conditions": [{ "type": "Ready", "status": ready, "lastTransitionTime": turned }],
+                "conditions": [{ "type": "Ready", "status": ready, "lastTransitionTime": transition_time }],
                 "containerStatuses": if crashes { vec![container] } else { Vec::new() },
             },
         });
@@ -139,14 +140,14 @@ impl Scenario {
             Silent | Crashes | CrashesAfterServing | Starts => Err("it does not answer".to_owned()),
             _ => Ok(document),
         };
-        let answer = StatusResponse {
+        let response = StatusResponse {
             pod_uid: format!("uid-{pod}"),
             at: NOW,
             status,
         };
         let pods = &mut self.observed.pods;
         pods.insert(pod.to_owned(), serde_json::from_value(made).unwrap());
-        self.observed.members.insert(pod.to_owned(), answer);
+        self.observed.members.insert(pod.to_owned(), response);
     }
 
     /// The group among `demo-duo-ctl-0` to `-2`, led by the first.
@@ -155,8 +156,8 @@ impl Scenario {
         let voter = |ordinal| healthy_voter(&format!("id-{}", name(ordinal)), &name(ordinal), "");
         let group = healthy_group((0..3).map(voter).collect());
         for ordinal in 0..3 {
-            let answer = self.observed.members.get_mut(&name(ordinal)).unwrap();
-            let document = answer.status.as_mut().unwrap();
+            let response = self.observed.members.get_mut(&name(ordinal)).unwrap();
+            let document = response.status.as_mut().unwrap();
             document.groups = vec![group.clone()];
             if ordinal == 0 {
                 document.groups[0].role = Role::Leader;
@@ -251,19 +252,19 @@ fn kind_specific_problems_are_reported() {
         ("Bored", "AsSpecified"),
         ("Other", "AsSpecified"),
     ] {
-        let mut flock = running_herd(&[Serves, Serves]);
-        let answer = flock.observed.members.get_mut("demo-hrd-1").unwrap();
-        answer.status.as_mut().unwrap().problems = vec![MemberProblem {
+        let mut scenario = running_herd(&[Serves, Serves]);
+        let response = scenario.observed.members.get_mut("demo-hrd-1").unwrap();
+        response.status.as_mut().unwrap().problems = vec![MemberProblem {
             code: code.into(),
             message: "words".into(),
         }];
-        let status = flock.decide().0.status.json();
+        let status = scenario.decide().0.status.json();
         assert_eq!(status["conditions"][2]["reason"], ready, "{code}: {status}");
-        let told = status["conditions"].to_string();
+        let conditions = status["conditions"].to_string();
         assert_eq!(
-            told.contains("demo-hrd-1: words"),
+            conditions.contains("demo-hrd-1: words"),
             code != "Other",
-            "{told}"
+            "{conditions}"
         );
     }
 }
@@ -440,11 +441,11 @@ fn no_worker_restarts_without_a_leader() {
                 .labels
                 .get_or_insert_default()
                 .extend([revision]);
-            let answer = situation
+            let response = situation
                 .observed
                 .members
                 .get_mut(&format!("demo-duo-ctl-{ordinal}"));
-            answer.unwrap().status.as_mut().unwrap().version = "2".into();
+            response.unwrap().status.as_mut().unwrap().version = "2".into();
         }
         situation.decide()
     };

@@ -306,12 +306,12 @@ fn claim_templates_never_change_on_a_live_set() {
         .unwrap()
         .volume_claim_templates;
     let grown = valid(json!({ "storage": { "size": "20Gi" } }));
-    let living = PoolStage {
+    let live_stage = PoolStage {
         claim_size: Some("10Gi".into()),
         ..pool(3, 0)
     };
     assert_eq!(
-        stateful_set(&grown, living)
+        stateful_set(&grown, live_stage)
             .spec
             .unwrap()
             .volume_claim_templates,

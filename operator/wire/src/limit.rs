@@ -124,7 +124,7 @@ mod tests {
         };
         assert_eq!(open.requirement(), "must be at least 1");
         assert_eq!(open.range(), 1..=u64::MAX);
-        for (unit, number, words) in [
+        for (unit, number, expected) in [
             (Unit::Bytes, 1 << 20, "1048576 (1 MiB)"),
             (Unit::Bytes, 1025, "1025"),
             (Unit::Milliseconds, 1000, "1000 (1 second)"),
@@ -132,7 +132,7 @@ mod tests {
             (Unit::Milliseconds, 1, "1"),
             (Unit::Count, 4096, "4096"),
         ] {
-            assert_eq!(unit.format_amount(number), words);
+            assert_eq!(unit.format_amount(number), expected);
         }
     }
 }

@@ -11,8 +11,8 @@ const TYPE_BYTES: i32 = 12;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     let files = protox::compile(["rls.proto", "batch.proto"], ["proto"])?;
-    let told = PathBuf::from(std::env::var("OUT_DIR")?).join("services.bin");
-    std::fs::write(told, files.encode_to_vec())?;
+    let descriptor_path = PathBuf::from(std::env::var("OUT_DIR")?).join("services.bin");
+    std::fs::write(descriptor_path, files.encode_to_vec())?;
     // The server decodes calls itself, and needs no client.
     let configure = || {
         tonic_prost_build::configure()

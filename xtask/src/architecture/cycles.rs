@@ -20,19 +20,19 @@ type Dependencies = BTreeMap<ModulePath, BTreeSet<ModulePath>>;
 pub fn check(src: &Path, strict: bool) -> Result<Vec<String>> {
     let mut files = Files::new();
     read(src, &mut Vec::new(), &mut files)?;
-    let mut arrows = dependencies(&files);
+    let mut edges = dependencies(&files);
     if !strict {
-        for (from, to) in &mut arrows {
+        for (from, to) in &mut edges {
             to.retain(|to| !to.starts_with(from));
         }
     }
-    let circles = cycles(&arrows).into_iter();
+    let components = cycles(&edges).into_iter();
     let name = |steps: &ModulePath| steps.join("::");
-    let told = circles.map(|circle| {
-        let names: Vec<_> = circle.iter().map(name).collect();
+    let reports = components.map(|cycle| {
+        let names: Vec<_> = cycle.iter().map(name).collect();
         format!("{}: {} need each other", src.display(), names.join(", "))
     });
-    Ok(told.collect())
+    Ok(reports.collect())
 }
 
 fn read(folder: &Path, steps: &mut ModulePath, files: &mut Files) -> Result<()> {
@@ -47,9 +47,9 @@ fn read(folder: &Path, steps: &mut ModulePath, files: &mut Files) -> Result<()> 
         if name == "tests" {
             continue;
         }
-        let is_face = ["lib", "mod"].contains(&name.as_str()) || main == Some(&name);
+        let is_module_root = ["lib", "mod"].contains(&name.as_str()) || main == Some(&name);
         let before = steps.len();
-        steps.extend((!is_face).then_some(name));
+        steps.extend((!is_module_root).then_some(name));
         if path.is_dir() {
             read(&path, steps, files)?;
         } else if path.extension().is_some_and(|end| end == "rs") {
@@ -63,7 +63,7 @@ fn read(folder: &Path, steps: &mut ModulePath, files: &mut Files) -> Result<()> 
 }
 
 fn dependencies(files: &Files) -> Dependencies {
-    let mut arrows = Dependencies::new();
+    let mut edges = Dependencies::new();
     for (from, source) in files {
         let paths = source.paths.iter().filter_map(|steps| {
             let named = absolute(files, from, steps)?;
@@ -75,24 +75,27 @@ fn dependencies(files: &Files) -> Dependencies {
             resolve_import(files, from, item, &mut BTreeSet::new())?
         });
         for to in paths.chain(names).filter(|to| to != from) {
-            arrows.entry(from.clone()).or_default().insert(to);
+            edges.entry(from.clone()).or_default().insert(to);
         }
     }
-    arrows
+    edges
 }
 
 /// A path from the crate's root; none if it leads into another crate.
 fn absolute(files: &Files, from: &ModulePath, steps: &[String]) -> Option<ModulePath> {
     let (first, rest) = steps.split_first()?;
-    let beside = |below: &[String], rest: &[String]| Some([below, rest].concat());
+    let join_path = |below: &[String], rest: &[String]| Some([below, rest].concat());
     match first.as_str() {
         "crate" => Some(rest.to_vec()),
-        "self" => beside(from, rest),
+        "self" => join_path(from, rest),
         "super" => {
-            let ups = steps.iter().take_while(|step| *step == "super").count();
-            beside(from.get(..from.len().checked_sub(ups)?)?, &steps[ups..])
+            let super_count = steps.iter().take_while(|step| *step == "super").count();
+            join_path(
+                from.get(..from.len().checked_sub(super_count)?)?,
+                &steps[super_count..],
+            )
         }
-        _ => beside(from, steps).filter(|path| files.contains_key(&path[..=from.len()])),
+        _ => join_path(from, steps).filter(|path| files.contains_key(&path[..=from.len()])),
     }
 }
 
@@ -143,10 +146,10 @@ fn resolve_import(
 }
 
 /// The strongly connected components with more than one module.
-fn cycles(arrows: &Dependencies) -> BTreeSet<BTreeSet<ModulePath>> {
-    let reached: BTreeMap<_, _> = arrows
+fn cycles(edges: &Dependencies) -> BTreeSet<BTreeSet<ModulePath>> {
+    let reached: BTreeMap<_, _> = edges
         .keys()
-        .map(|from| (from, reachable(arrows, from)))
+        .map(|from| (from, reachable(edges, from)))
         .collect();
     let returns = reached.iter().filter(|(from, to)| to.contains(**from));
     returns
@@ -158,10 +161,10 @@ fn cycles(arrows: &Dependencies) -> BTreeSet<BTreeSet<ModulePath>> {
         .collect()
 }
 
-fn reachable(arrows: &Dependencies, from: &ModulePath) -> BTreeSet<ModulePath> {
+fn reachable(edges: &Dependencies, from: &ModulePath) -> BTreeSet<ModulePath> {
     let (mut reached, mut next) = (BTreeSet::new(), vec![from]);
     while let Some(from) = next.pop() {
-        for to in arrows.get(from).into_iter().flatten() {
+        for to in edges.get(from).into_iter().flatten() {
             if reached.insert(to.clone()) {
                 next.push(to);
             }
@@ -185,9 +188,11 @@ mod tests {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, text).unwrap();
         }
-        let told = check(folder.path(), strict).unwrap().into_iter();
-        let place = format!("{}: ", folder.path().display());
-        told.map(|told| told.replace(&place, "")).collect()
+        let reports = check(folder.path(), strict).unwrap().into_iter();
+        let prefix = format!("{}: ", folder.path().display());
+        reports
+            .map(|reports| reports.replace(&prefix, ""))
+            .collect()
     }
 
     #[test]
@@ -222,12 +227,12 @@ mod tests {
     #[test]
     fn strict_mode_includes_parent_modules() {
         let main = ("main.rs", "fn main() { a::b() }");
-        let face = ("a/mod.rs", "mod c; pub use c::C; pub fn b() {}");
+        let parent = ("a/mod.rs", "mod c; pub use c::C; pub fn b() {}");
         let child = ("a/c.rs", "pub struct C; impl C { fn f() { super::b() } }");
-        assert_eq!(found_in(&[main, face, child], true), Vec::<String>::new());
-        let face = ("a/mod.rs", "mod c; pub use c::C; pub fn b() -> C { C }");
-        assert_eq!(found(&[main, face, child]), Vec::<String>::new());
-        let circle = found_in(&[main, face, child], true);
-        assert_eq!(circle, ["a, a::c need each other"]);
+        assert_eq!(found_in(&[main, parent, child], true), Vec::<String>::new());
+        let parent = ("a/mod.rs", "mod c; pub use c::C; pub fn b() -> C { C }");
+        assert_eq!(found(&[main, parent, child]), Vec::<String>::new());
+        let cycle = found_in(&[main, parent, child], true);
+        assert_eq!(cycle, ["a, a::c need each other"]);
     }
 }

@@ -27,8 +27,8 @@ pub fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
 /// Whether the source contains the package's crate name as a whole identifier, outside string literals that start with it.
 fn uses(source: &str, package: &str) -> bool {
     let name = package.replace('-', "_");
-    let mut words = source.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '"');
-    words.any(|word| word == name)
+    let mut tokens = source.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '"');
+    tokens.any(|token| token == name)
 }
 
 #[cfg(test)]

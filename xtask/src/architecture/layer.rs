@@ -69,7 +69,7 @@ const SHELLS: [&str; 3] = ["node", "rocks", "group"];
 impl Layer {
     /// The layer of a folder; `None` if the folder is unknown.
     pub fn of(folder: &str) -> Option<Self> {
-        let place = match folder.split('/').collect::<Vec<_>>()[..] {
+        let layer = match folder.split('/').collect::<Vec<_>>()[..] {
             ["operator", "wire"] => Wire,
             ["operator", "certificates"] => Certificates,
             ["operator", "api"] => Api,
@@ -94,7 +94,7 @@ impl Layer {
             ["xtask"] => Xtask,
             _ => return None,
         };
-        Some(place)
+        Some(layer)
     }
 
     /// Whether this layer may depend on `used`. The permission is transitive.

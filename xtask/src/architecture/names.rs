@@ -42,9 +42,11 @@ pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
                 }
                 let text = std::fs::read_to_string(&file)
                     .with_context(|| format!("cannot read {}", file.display()))?;
-                let place = file.strip_prefix(root).unwrap_or(&file).display();
+                let relative_path = file.strip_prefix(root).unwrap_or(&file).display();
                 let found = named(&text, &folder, &kind.names().kind, &names);
-                faults.extend(found.map(|line| format!("{place}:{line} names the kind {app}")));
+                faults.extend(
+                    found.map(|line| format!("{relative_path}:{line} names the kind {app}")),
+                );
             }
         }
     }
@@ -77,14 +79,16 @@ fn named<'t>(
     kind: &'t str,
     names: &'t [String],
 ) -> impl Iterator<Item = usize> + use<'t> {
-    let hung = ["mod ", "use "].map(|hung| format!("{hung}{folder}"));
+    let declaration = ["mod ", "use "].map(|declaration| format!("{declaration}{folder}"));
     let lines = shipped(text);
     let named = lines.filter(move |(_, line)| {
-        let is_spared = line.trim_start().starts_with("//")
+        let is_exempt = line.trim_start().starts_with("//")
             || line.contains("examples/")
-            || hung.iter().any(|hung| line.contains(hung.as_str()));
+            || declaration
+                .iter()
+                .any(|declaration| line.contains(declaration.as_str()));
         let is_named = || names.iter().any(|name| line.contains(name.as_str()));
-        !is_spared && (is_named() || has_type_of(line, kind))
+        !is_exempt && (is_named() || has_type_of(line, kind))
     });
     named.map(|(number, _)| number)
 }
@@ -100,17 +104,17 @@ fn has_type_of(line: &str, kind: &str) -> bool {
 
 /// The numbered lines of a formatted source, without items marked [`TESTS`]. An item ends at its own indentation.
 fn shipped(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let mut passed_over = None;
+    let mut skipped_indent = None;
     (1..).zip(text.lines()).filter(move |(_, line)| {
         let indentation = line.len() - line.trim_start().len();
         if line.trim() == TESTS {
-            passed_over = Some(indentation);
+            skipped_indent = Some(indentation);
         }
-        let Some(of_item) = passed_over else {
+        let Some(item_indent) = skipped_indent else {
             return true;
         };
-        if indentation == of_item && line.ends_with([';', ',', '}']) {
-            passed_over = None;
+        if indentation == item_indent && line.ends_with([';', ',', '}']) {
+            skipped_indent = None;
         }
         false
     })

@@ -95,19 +95,23 @@ fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
 
 fn sh(line: &str) -> Result<String> {
     let output = Command::new("sh").args(["-c", line]).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{stderr}");
     Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Serves each member's metrics at `/0`, `/1` and so on, with growing counters.
 fn serve(listener: &TcpListener, members: &Arc<Vec<String>>) {
-    let begun = Instant::now();
+    let started = Instant::now();
     for connection in listener.incoming().flatten() {
         let members = Arc::clone(members);
         std::thread::spawn(move || {
             // Prometheus retries a failed scrape.
-            let _ = respond(&connection, &members, begun.elapsed().as_secs_f64() / 15.0);
+            let _ = respond(
+                &connection,
+                &members,
+                started.elapsed().as_secs_f64() / 15.0,
+            );
         });
     }
 }
@@ -157,7 +161,11 @@ fn configure(
         let name = format!("{NAME}-{number}");
         let resource = example.replacen(&format!("name: {NAME}\n"), &format!("name: {name}\n"), 1);
         groups.extend(slo::of(kind, &resource)?.rules().groups);
-        let set = kind.set_names(&name).into_iter().next().context("no pool")?;
+        let set = kind
+            .set_names(&name)
+            .into_iter()
+            .next()
+            .context("no pool")?;
         targets.extend((0..members).map(|at| {
             let pod = format!("{set}-{at}");
             let labels =
@@ -210,11 +218,11 @@ impl Prometheus {
         let used = usage::cpu(&pid)? - before;
         let round = "prometheus_rule_group_last_duration_seconds";
         let every = "prometheus_rule_group_interval_seconds";
-        let begun = Instant::now();
+        let started = Instant::now();
         for query in BUDGETS {
             query_prometheus(ADDRESS, "query", &[("query", query)])?;
         }
-        let budgets = begun.elapsed();
+        let budgets = started.elapsed();
         Ok(format!(
             "{resources:>9} {:>8.0} {:>19.1} {:>16.2}% {:>14.2}% {:>5.0} MB {:>14.0} ms",
             number("prometheus_tsdb_head_series")?,

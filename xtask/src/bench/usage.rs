@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 pub fn cpu(pids: &[i32]) -> Result<Duration> {
     let mut ticks = 0;
     for pid in pids {
-        let stat =
-            std::fs::read_to_string(format!("/proc/{pid}/stat")).context("the member has exited")?;
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))
+            .context("the member has exited")?;
         let fields: Vec<&str> = stat
             .rsplit_once(") ")
             .context("malformed stat")?
@@ -26,9 +26,13 @@ pub fn cpu(pids: &[i32]) -> Result<Duration> {
 pub fn rss_max(pids: &[i32]) -> Result<u64> {
     let mut max = 0;
     for pid in pids {
-        let statm =
-            std::fs::read_to_string(format!("/proc/{pid}/statm")).context("the member has exited")?;
-        let pages: u64 = statm.split(' ').nth(1).context("malformed statm")?.parse()?;
+        let statm = std::fs::read_to_string(format!("/proc/{pid}/statm"))
+            .context("the member has exited")?;
+        let pages: u64 = statm
+            .split(' ')
+            .nth(1)
+            .context("malformed statm")?
+            .parse()?;
         max = max.max(pages * rustix::param::page_size() as u64);
     }
     Ok(max)

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn names_fit_what_the_kernel_takes_for_a_link() {
+    fn link_names_fit_the_kernel_limit() {
         assert!(Node::ALL.iter().all(|node| node.link().len() < 16));
     }
 }

@@ -21,11 +21,11 @@ pub struct Options {
 }
 
 /// Installs it, and waits until it runs analyses.
-pub fn install(root: &Path, place: &ClusterPaths, options: &Options) -> Result<()> {
-    let binaries = Binaries::found(root, place)?
+pub fn install(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
+    let binaries = Binaries::found(root, paths)?
         .context("it is not built: `cargo xtask cluster build` does so")?;
     let definitions = format!("{}/manifests/crds", sources(root, NAME, MODULE)?);
-    let kubectl = Kubectl::new(place, &binaries)?;
+    let kubectl = Kubectl::new(paths, &binaries)?;
     for kind in [
         "analysis-run",
         "analysis-template",
@@ -43,12 +43,12 @@ pub fn install(root: &Path, place: &ClusterPaths, options: &Options) -> Result<(
         "--metricsPort=0".into(),
     ];
     process::start(
-        place,
+        paths,
         NAME,
         &binaries.path("rollouts-controller")?,
         &arguments,
     )?;
-    let log = place.log(NAME);
+    let log = paths.log(NAME);
     let what = format!("the controller of Argo Rollouts (see {})", log.display());
     process::wait(&what, 60, || {
         Ok(std::fs::read_to_string(&log)?.contains("analysis workers"))

@@ -100,10 +100,13 @@ pub struct Binaries(Vec<PathBuf>);
 
 impl Binaries {
     /// Those that are there; `None` when something is still to be built.
-    pub fn found(root: &Path, place: &ClusterPaths) -> Result<Option<Self>> {
+    pub fn found(root: &Path, cluster_paths: &ClusterPaths) -> Result<Option<Self>> {
         let mut folders = Vec::new();
         for module in &MODULES {
-            let candidates = [module.conda_folder(place), module.folder(root, place)?];
+            let candidates = [
+                module.conda_folder(cluster_paths),
+                module.folder(root, cluster_paths)?,
+            ];
             let Some(folder) = candidates.into_iter().find(|it| module.is_complete(it)) else {
                 return Ok(None);
             };
@@ -113,14 +116,14 @@ impl Binaries {
     }
 
     /// Installs or builds what is missing, then removes the binaries of other versions.
-    pub fn build(root: &Path, place: &ClusterPaths) -> Result<Self> {
+    pub fn build(root: &Path, cluster_paths: &ClusterPaths) -> Result<Self> {
         let mut folders = Vec::new();
         for module in &MODULES {
-            if let Some(folder) = module.install(place)? {
+            if let Some(folder) = module.install(cluster_paths)? {
                 folders.push(folder);
                 continue;
             }
-            let folder = module.folder(root, place)?;
+            let folder = module.folder(root, cluster_paths)?;
             for (name, package) in module.binaries {
                 if !folder.join(name).exists() {
                     module.build(root, &folder, name, package)?;
@@ -128,7 +131,7 @@ impl Binaries {
             }
             folders.push(folder);
         }
-        for entry in std::fs::read_dir(place.built())? {
+        for entry in std::fs::read_dir(cluster_paths.built())? {
             let path = entry?.path();
             if !folders.contains(&path) {
                 std::fs::remove_dir_all(path)?;
@@ -152,13 +155,13 @@ impl Module {
         binaries.all(|(name, _)| folder.join(name).exists())
     }
 
-    fn conda_folder(&self, place: &ClusterPaths) -> PathBuf {
-        self.cache_folder(place, Sha256::new_with_prefix(self.conda.join(" ")))
+    fn conda_folder(&self, cluster_paths: &ClusterPaths) -> PathBuf {
+        self.cache_folder(cluster_paths, Sha256::new_with_prefix(self.conda.join(" ")))
     }
 
     /// Installs the binaries from conda-forge unless they are cached. Returns `None` if they have to be built instead.
-    fn install(&self, place: &ClusterPaths) -> Result<Option<PathBuf>> {
-        let folder = self.conda_folder(place);
+    fn install(&self, cluster_paths: &ClusterPaths) -> Result<Option<PathBuf>> {
+        let folder = self.conda_folder(cluster_paths);
         if self.is_complete(&folder) {
             return Ok(Some(folder));
         }
@@ -181,7 +184,7 @@ impl Module {
     }
 
     /// Where the binaries that are built from source go.
-    fn folder(&self, root: &Path, place: &ClusterPaths) -> Result<PathBuf> {
+    fn folder(&self, root: &Path, cluster_paths: &ClusterPaths) -> Result<PathBuf> {
         let module = self.source(root);
         let mut hash = Sha256::new();
         for file in ["go.mod", "go.sum", "main.go"] {
@@ -193,15 +196,15 @@ impl Module {
         }
         hash.update(link_flags());
         hash.update(tool::run("go", &["version"]).context("please install Go 1.26")?);
-        Ok(self.cache_folder(place, hash))
+        Ok(self.cache_folder(cluster_paths, hash))
     }
 
-    fn cache_folder(&self, place: &ClusterPaths, inputs: Sha256) -> PathBuf {
+    fn cache_folder(&self, cluster_paths: &ClusterPaths, inputs: Sha256) -> PathBuf {
         let key: String = inputs.finalize()[..6]
             .iter()
             .map(|b| format!("{b:02x}"))
             .collect();
-        place.built().join(format!("{}-{key}", self.name))
+        cluster_paths.built().join(format!("{}-{key}", self.name))
     }
 
     fn source(&self, root: &Path) -> PathBuf {
@@ -267,8 +270,8 @@ fn link_flags() -> String {
 struct Progress<'a> {
     name: &'a str,
     packages: usize,
-    begun: Instant,
-    said: Instant,
+    started: Instant,
+    last_reported: Instant,
     every: Duration,
 }
 
@@ -279,16 +282,16 @@ impl<'a> Progress<'a> {
         Self {
             name,
             packages: 0,
-            begun: now,
-            said: now,
+            started: now,
+            last_reported: now,
             every: Duration::from_millis(if terminal { 200 } else { 30_000 }),
         }
     }
 
     fn step(&mut self) -> Result<()> {
         self.packages += 1;
-        if self.said.elapsed() >= self.every {
-            self.said = Instant::now();
+        if self.last_reported.elapsed() >= self.every {
+            self.last_reported = Instant::now();
             self.say()?;
         }
         Ok(())
@@ -309,7 +312,7 @@ impl<'a> Progress<'a> {
         } else {
             ("", "\n")
         };
-        let seconds = self.begun.elapsed().as_secs();
+        let seconds = self.started.elapsed().as_secs();
         let Self { name, packages, .. } = self;
         write!(
             out,

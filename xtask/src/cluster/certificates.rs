@@ -25,8 +25,8 @@ const USERS: [(&str, &str, &str); 6] = [
 ];
 
 /// Writes them all, and a kubeconfig for each user and node.
-pub fn write_all(place: &ClusterPaths) -> Result<()> {
-    let folder = place.certificates();
+pub fn write_all(paths: &ClusterPaths) -> Result<()> {
+    let folder = paths.certificates();
     let mut params = named("quorate cluster", "")?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![
@@ -61,7 +61,7 @@ pub fn write_all(place: &ClusterPaths) -> Result<()> {
     for (user, name, group) in USERS {
         sign(&authority, &folder, user, name, group, &[])?;
         write(
-            &place.kubeconfig(user),
+            &paths.kubeconfig(user),
             kubeconfig(&folder, user).to_string(),
         )?;
     }
@@ -78,7 +78,7 @@ pub fn write_all(place: &ClusterPaths) -> Result<()> {
             &addresses,
         )?;
         write(
-            &place.kubeconfig(&user),
+            &paths.kubeconfig(&user),
             kubeconfig(&folder, &user).to_string(),
         )?;
     }

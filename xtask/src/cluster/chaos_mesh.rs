@@ -19,8 +19,8 @@ const CONTROLLER: &str = "chaos-controller-manager";
 const NAMESPACE: &str = "chaos-mesh";
 
 /// Installs it and waits until its webhook accepts experiments.
-pub fn install(root: &Path, place: &ClusterPaths) -> Result<()> {
-    let binaries = Binaries::found(root, place)?
+pub fn install(root: &Path, paths: &ClusterPaths) -> Result<()> {
+    let binaries = Binaries::found(root, paths)?
         .context("it is not built: `cargo xtask cluster build` does so")?;
     let image = Image {
         name: format!("quorate.local/{NAMESPACE}/{NAMESPACE}:dev"),
@@ -31,14 +31,14 @@ pub fn install(root: &Path, place: &ClusterPaths) -> Result<()> {
         }]],
         ..Image::default()
     };
-    let archive = place.state().join("chaos-mesh.tar");
+    let archive = paths.state().join("chaos-mesh.tar");
     write(&archive, image.archive()?.0)?;
     for node in Node::ALL {
-        node::load(place, node, &archive)?;
+        node::load(paths, node, &archive)?;
     }
 
     let chart = format!("{}/helm/chaos-mesh", sources(root, NAMESPACE, MODULE)?);
-    let kubeconfig = place.kubeconfig("admin").display().to_string();
+    let kubeconfig = paths.kubeconfig("admin").display().to_string();
     let pause = format!("controllerManager.podChaos.podFailure.pauseImage={PAUSE}");
     let values = [
         "images.registry=quorate.local,images.tag=dev",
@@ -56,7 +56,7 @@ pub fn install(root: &Path, place: &ClusterPaths) -> Result<()> {
         binaries.path("helm")?,
         &[&install[..], &into, &as_admin].concat(),
     )?;
-    let kubectl = Kubectl::new(place, &binaries)?;
+    let kubectl = Kubectl::new(paths, &binaries)?;
     // Any experiment works as a probe.
     let mut experiment = root.join(NAMESPACE);
     while experiment.is_dir() {
@@ -66,8 +66,8 @@ pub fn install(root: &Path, place: &ClusterPaths) -> Result<()> {
     let experiment = experiment.display().to_string();
     // Its pod is Ready before it answers.
     process::wait("Chaos Mesh's controller", 60, || {
-        let asked = ["apply", "--dry-run=server", "-f", &experiment];
-        Ok(kubectl.run(&asked).is_ok())
+        let dry_run = ["apply", "--dry-run=server", "-f", &experiment];
+        Ok(kubectl.run(&dry_run).is_ok())
     })?;
     say("Chaos Mesh takes experiments")
 }

@@ -34,7 +34,7 @@ pub struct Options {
 
 impl Options {
     /// Resolves the programs' paths and saves the options for [`Options::load`].
-    pub fn save(&self, place: &ClusterPaths) -> Result<Self> {
+    pub fn save(&self, paths: &ClusterPaths) -> Result<Self> {
         let found = |program: &Option<PathBuf>| -> Result<Option<PathBuf>> {
             let path = program.as_ref().map(|path| {
                 std::fs::canonicalize(path)
@@ -49,78 +49,78 @@ impl Options {
             service_proxy: found(&self.service_proxy)?,
             scheduler: found(&self.scheduler)?,
         };
-        write(&Self::file(place), serde_json::to_vec(&all)?)?;
+        write(&Self::file(paths), serde_json::to_vec(&all)?)?;
         Ok(all)
     }
 
     /// The options that `up` saved, so that a restored node is configured as before.
-    pub fn load(place: &ClusterPaths) -> Result<Self> {
-        let file = Self::file(place);
+    pub fn load(paths: &ClusterPaths) -> Result<Self> {
+        let file = Self::file(paths);
         let text =
             std::fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
         Ok(serde_json::from_slice(&text)?)
     }
 
-    fn file(place: &ClusterPaths) -> PathBuf {
-        place.state().join("options.json")
+    fn file(paths: &ClusterPaths) -> PathBuf {
+        paths.state().join("options.json")
     }
 }
 
 /// Starts etcd and the API server, which waits for it.
-pub fn start_api(place: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
+pub fn start_api(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
     write(
-        &place.state().join("audit-policy.json"),
+        &paths.state().join("audit-policy.json"),
         audit_policy().to_string(),
     )?;
-    process::start(place, "etcd", &binaries.path("etcd")?, &etcd(place))?;
+    process::start(paths, "etcd", &binaries.path("etcd")?, &etcd(paths))?;
     process::start(
-        place,
+        paths,
         "apiserver",
         &binaries.path("kube-apiserver")?,
-        &apiserver(place, options),
+        &apiserver(paths, options),
     )?;
     Ok(())
 }
 
 /// Starts the components that depend on the API server.
-pub fn start_rest(place: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
+pub fn start_rest(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
     let manager = binaries.path("kube-controller-manager")?;
     process::start(
-        place,
+        paths,
         "controller-manager",
         &manager,
-        &controller_manager(place, options.node_grace),
+        &controller_manager(paths, options.node_grace),
     )?;
     match &options.scheduler {
         Some(program) => {
             let arguments = [format!(
                 "--kubeconfig={}",
-                place.kubeconfig("scheduler").display()
+                paths.kubeconfig("scheduler").display()
             )];
-            process::start(place, "scheduler", program, &arguments)?;
+            process::start(paths, "scheduler", program, &arguments)?;
         }
         None => {
             let program = binaries.path("kube-scheduler")?;
-            process::start(place, "scheduler", &program, &secured(place, "scheduler"))?;
+            process::start(paths, "scheduler", &program, &secured(paths, "scheduler"))?;
         }
     }
-    let corefile = place.state().join("Corefile");
-    write(&corefile, self::corefile(place))?;
+    let corefile = paths.state().join("Corefile");
+    write(&corefile, self::corefile(paths))?;
     let arguments = [format!("-conf={}", corefile.display())];
-    process::start(place, "coredns", &binaries.path("coredns")?, &arguments)?;
+    process::start(paths, "coredns", &binaries.path("coredns")?, &arguments)?;
     let kubectl = binaries.path("kubectl")?.display().to_string();
-    let state = place.state().display().to_string();
+    let state = paths.state().display().to_string();
     let arguments = ["cluster".into(), "provision".into(), kubectl, state];
-    process::start(place, "provisioner", &std::env::current_exe()?, &arguments)?;
+    process::start(paths, "provisioner", &std::env::current_exe()?, &arguments)?;
     Ok(())
 }
 
-fn etcd(place: &ClusterPaths) -> Vec<String> {
+fn etcd(paths: &ClusterPaths) -> Vec<String> {
     let clients = format!("http://{HOST}:2379");
     let peers = format!("http://{HOST}:2380");
     vec![
         "--name=quorate".into(),
-        format!("--data-dir={}", place.state().join("etcd").display()),
+        format!("--data-dir={}", paths.state().join("etcd").display()),
         format!("--listen-client-urls={clients}"),
         format!("--advertise-client-urls={clients}"),
         format!("--listen-peer-urls={peers}"),
@@ -129,12 +129,12 @@ fn etcd(place: &ClusterPaths) -> Vec<String> {
     ]
 }
 
-fn apiserver(place: &ClusterPaths, options: &Options) -> Vec<String> {
+fn apiserver(paths: &ClusterPaths, options: &Options) -> Vec<String> {
     let plugins = match options.enforce_owner_references {
         true => "NodeRestriction,OwnerReferencesPermissionEnforcement",
         false => "NodeRestriction",
     };
-    let certificates = place.certificates();
+    let certificates = paths.certificates();
     let file = |name: &str| certificates.join(name).display().to_string();
     vec![
         format!("--bind-address={HOST}"),
@@ -166,9 +166,9 @@ fn apiserver(place: &ClusterPaths, options: &Options) -> Vec<String> {
         "--allow-privileged=true".into(),
         format!(
             "--audit-policy-file={}",
-            place.state().join("audit-policy.json").display()
+            paths.state().join("audit-policy.json").display()
         ),
-        format!("--audit-log-path={}", place.audit_log().display()),
+        format!("--audit-log-path={}", paths.audit_log().display()),
         // No rotation, because tests read the log from its start.
         "--audit-log-maxsize=4000".into(),
     ]
@@ -184,10 +184,10 @@ fn audit_policy() -> serde_json::Value {
     })
 }
 
-fn controller_manager(place: &ClusterPaths, node_grace: u8) -> Vec<String> {
-    let certificates = place.certificates();
+fn controller_manager(paths: &ClusterPaths, node_grace: u8) -> Vec<String> {
+    let certificates = paths.certificates();
     let file = |name: &str| certificates.join(name).display().to_string();
-    let mut arguments = secured(place, "controller-manager");
+    let mut arguments = secured(paths, "controller-manager");
     arguments.extend([
         "--use-service-account-credentials=true".into(),
         format!(
@@ -208,24 +208,24 @@ fn controller_manager(place: &ClusterPaths, node_grace: u8) -> Vec<String> {
 }
 
 /// Flags shared by the control plane components that serve a port.
-fn secured(place: &ClusterPaths, user: &str) -> Vec<String> {
-    let kubeconfig = place.kubeconfig(user);
+fn secured(paths: &ClusterPaths, user: &str) -> Vec<String> {
+    let kubeconfig = paths.kubeconfig(user);
     let kubeconfig = kubeconfig.display();
     vec![
         format!("--bind-address={HOST}"),
         format!("--kubeconfig={kubeconfig}"),
         format!("--authentication-kubeconfig={kubeconfig}"),
         format!("--authorization-kubeconfig={kubeconfig}"),
-        format!("--cert-dir={}", place.certificates().join(user).display()),
+        format!("--cert-dir={}", paths.certificates().join(user).display()),
         // There is one instance, and leader election costs seconds.
         "--leader-elect=false".into(),
     ]
 }
 
 /// A TTL of one second, so that a rescheduled pod is found at once.
-fn corefile(place: &ClusterPaths) -> String {
+fn corefile(paths: &ClusterPaths) -> String {
     format!(
         ".:53 {{\n  bind {HOST}\n  errors\n  kubernetes cluster.local in-addr.arpa ip6.arpa {{\n    kubeconfig {}\n    pods insecure\n    ttl 1\n  }}\n  cache 1\n}}\n",
-        place.kubeconfig("coredns").display()
+        paths.kubeconfig("coredns").display()
     )
 }

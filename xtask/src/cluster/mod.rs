@@ -89,30 +89,30 @@ impl Cluster {
             return provision.run();
         }
         let root = &root()?;
-        let place = ClusterPaths::for_user()?;
+        let paths = ClusterPaths::for_user()?;
         if let Self::Status = self {
-            return status::show(root, &place);
+            return status::show(root, &paths);
         }
         if let Self::Build = self {
-            let _lock = place.lock()?;
-            return Binaries::build(root, &place).map(drop);
+            let _lock = paths.lock()?;
+            return Binaries::build(root, &paths).map(drop);
         }
         require_root()?;
-        let _lock = place.lock()?;
+        let _lock = paths.lock()?;
         match self {
-            Self::Up(options) => up(root, &place, options),
-            Self::Down => down(&place),
+            Self::Up(options) => up(root, &paths, options),
+            Self::Down => down(&paths),
             Self::Cut(of) => {
-                require_running(&place).and_then(|()| network::set_connected(of.node, false))
+                require_running(&paths).and_then(|()| network::set_connected(of.node, false))
             }
-            Self::Heal(of) => heal(&place, of.node),
-            Self::Kill(of) => kill(&place, of.node),
-            Self::Restore(of) => restore(root, &place, of.node),
+            Self::Heal(of) => heal(&paths, of.node),
+            Self::Kill(of) => kill(&paths, of.node),
+            Self::Restore(of) => restore(root, &paths, of.node),
             Self::ChaosMesh => {
-                require_running(&place).and_then(|()| chaos_mesh::install(root, &place))
+                require_running(&paths).and_then(|()| chaos_mesh::install(root, &paths))
             }
             Self::ArgoRollouts(options) => {
-                require_running(&place).and_then(|()| argo_rollouts::install(root, &place, options))
+                require_running(&paths).and_then(|()| argo_rollouts::install(root, &paths, options))
             }
             Self::Status | Self::Build | Self::Provision(_) => Ok(()),
         }
@@ -127,9 +127,9 @@ impl Running {
     /// Finds it.
     pub fn find() -> Result<Self> {
         require_root()?;
-        let place = ClusterPaths::for_user()?;
-        require_running(&place)?;
-        Ok(Self(place))
+        let paths = ClusterPaths::for_user()?;
+        require_running(&paths)?;
+        Ok(Self(paths))
     }
 
     /// Loads an image's archive into every node.
@@ -141,16 +141,16 @@ impl Running {
     }
 }
 
-fn up(root: &Path, place: &ClusterPaths, options: &Options) -> Result<()> {
+fn up(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
     require_tools()?;
-    let binaries = Binaries::build(root, place)?;
-    if place.state().exists() || !process::running(place)?.is_empty() {
+    let binaries = Binaries::build(root, paths)?;
+    if paths.state().exists() || !process::running(paths)?.is_empty() {
         bail!("a cluster or its leftovers already exist: run `cargo xtask cluster down`");
     }
-    let begun = Instant::now();
-    let options = options.save(place)?;
-    start(place, &binaries, &options).with_context(|| {
-        let logs = place.state().join("logs");
+    let started = Instant::now();
+    let options = options.save(paths)?;
+    start(paths, &binaries, &options).with_context(|| {
+        let logs = paths.state().join("logs");
         format!(
             "the cluster did not start: see {}, then `cargo xtask cluster down`",
             logs.display()
@@ -163,34 +163,34 @@ fn up(root: &Path, place: &ClusterPaths, options: &Options) -> Result<()> {
     };
     say(format!(
         "three nodes are Ready after {:.1} s\n\nexport KUBECONFIG={}\nexport PATH={}:{}:$PATH",
-        begun.elapsed().as_secs_f64(),
-        place.kubeconfig("admin").display(),
+        started.elapsed().as_secs_f64(),
+        paths.kubeconfig("admin").display(),
         folder("kubectl")?,
         folder("helm")?,
     ))
 }
 
-fn start(place: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
-    certificates::write_all(place)?;
+fn start(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
+    certificates::write_all(paths)?;
     network::create()?;
-    control_plane::start_api(place, binaries, options)?;
-    node::write_pause(place, binaries)?;
+    control_plane::start_api(paths, binaries, options)?;
+    node::write_pause(paths, binaries)?;
     let mut runtimes = Vec::new();
     for node in Node::ALL {
-        runtimes.push((node, node::start_runtime(place, node, options)?));
+        runtimes.push((node, node::start_runtime(paths, node, options)?));
     }
     for node in Node::ALL {
-        node::load_pause(place, node)?;
+        node::load_pause(paths, node)?;
     }
-    let kubectl = Kubectl::new(place, binaries)?;
+    let kubectl = Kubectl::new(paths, binaries)?;
     process::wait("the API server", 60, || {
         Ok(kubectl.run(&["get", "--raw", "/readyz"]).is_ok())
     })?;
     say("the API server is ready")?;
     kubectl.apply(&volumes::objects())?;
-    control_plane::start_rest(place, binaries, options)?;
+    control_plane::start_rest(paths, binaries, options)?;
     for (node, runtime) in runtimes {
-        node::start_rest(place, node, runtime, binaries, options)?;
+        node::start_rest(paths, node, runtime, binaries, options)?;
     }
     process::wait("the nodes", 60, || {
         Ok(kubectl.ready_nodes()? == Node::ALL.len())
@@ -201,12 +201,12 @@ fn start(place: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result
 }
 
 /// Kills everything, since no state is kept. Processes that would restart others are killed first.
-fn down(place: &ClusterPaths) -> Result<()> {
+fn down(paths: &ClusterPaths) -> Result<()> {
     for node in Node::ALL {
-        node::kill(place, node)?;
+        node::kill(paths, node)?;
     }
     process::kill_all(|| {
-        Ok(process::running(place)?
+        Ok(process::running(paths)?
             .into_iter()
             .map(|p| p.pid)
             .collect())
@@ -215,46 +215,46 @@ fn down(place: &ClusterPaths) -> Result<()> {
         cgroups::remove(node)?;
     }
     network::remove()?;
-    if place.state().exists() {
-        std::fs::remove_dir_all(place.state())?;
+    if paths.state().exists() {
+        std::fs::remove_dir_all(paths.state())?;
     }
     say("the cluster is down; only its binaries are kept")
 }
 
-fn heal(place: &ClusterPaths, node: Node) -> Result<()> {
-    require_running(place)?;
+fn heal(paths: &ClusterPaths, node: Node) -> Result<()> {
+    require_running(paths)?;
     ensure!(
-        status::is_running(place, node)?,
+        status::is_running(paths, node)?,
         "{node} is dead, not only cut off: `cargo xtask cluster restore {node}` starts it again"
     );
     network::set_connected(node, true)
 }
 
-fn kill(place: &ClusterPaths, node: Node) -> Result<()> {
-    require_running(place)?;
+fn kill(paths: &ClusterPaths, node: Node) -> Result<()> {
+    require_running(paths)?;
     // Disconnect first: a machine that loses power closes no connections.
     network::set_connected(node, false)?;
-    node::kill(place, node)
+    node::kill(paths, node)
 }
 
-fn restore(root: &Path, place: &ClusterPaths, node: Node) -> Result<()> {
-    require_running(place)?;
-    let options = Options::load(place)?;
-    let binaries = Binaries::found(root, place)?
+fn restore(root: &Path, paths: &ClusterPaths, node: Node) -> Result<()> {
+    require_running(paths)?;
+    let options = Options::load(paths)?;
+    let binaries = Binaries::found(root, paths)?
         .context("its binaries have gone: `cluster down`, then `up`")?;
     ensure!(
-        !status::is_running(place, node)?,
+        !status::is_running(paths, node)?,
         "{node} runs: `cargo xtask cluster kill {node}` comes first, or `heal {node}` if it was cut off"
     );
     // Some of its processes may still run if it was killed externally.
-    node::kill(place, node)?;
+    node::kill(paths, node)?;
     cgroups::remove(node)?;
-    node::clear_run_dir(place, node)?;
+    node::clear_run_dir(paths, node)?;
     network::delete_pod_links(node)?;
     network::set_connected(node, true)?;
-    let runtime = node::start_runtime(place, node, &options)?;
-    node::load_pause(place, node)?;
-    node::start_rest(place, node, runtime, &binaries, &options)
+    let runtime = node::start_runtime(paths, node, &options)?;
+    node::load_pause(paths, node)?;
+    node::start_rest(paths, node, runtime, &binaries, &options)
 }
 
 fn require_root() -> Result<()> {
@@ -265,9 +265,9 @@ fn require_root() -> Result<()> {
     Ok(())
 }
 
-fn require_running(place: &ClusterPaths) -> Result<()> {
+fn require_running(paths: &ClusterPaths) -> Result<()> {
     ensure!(
-        place.state().exists(),
+        paths.state().exists(),
         "there is no cluster: `cargo xtask cluster up` starts one"
     );
     Ok(())
@@ -304,8 +304,8 @@ struct Kubectl {
 }
 
 impl Kubectl {
-    fn new(place: &ClusterPaths, binaries: &Binaries) -> Result<Self> {
-        let kubeconfig = place.kubeconfig("admin").display().to_string();
+    fn new(paths: &ClusterPaths, binaries: &Binaries) -> Result<Self> {
+        let kubeconfig = paths.kubeconfig("admin").display().to_string();
         Ok(Self {
             program: binaries.path("kubectl")?,
             kubeconfig,

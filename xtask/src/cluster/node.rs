@@ -34,8 +34,8 @@ exec "$@"
 "#;
 
 /// Starts a node's containerd in a new mount namespace, which the other components enter by its pid.
-pub fn start_runtime(place: &ClusterPaths, node: Node, options: &Options) -> Result<Pid> {
-    let folder = place.node(node);
+pub fn start_runtime(paths: &ClusterPaths, node: Node, options: &Options) -> Result<Pid> {
+    let folder = paths.node(node);
     for name in ["run", "lib", "log"] {
         std::fs::create_dir_all(folder.join(name))?;
     }
@@ -64,18 +64,18 @@ pub fn start_runtime(place: &ClusterPaths, node: Node, options: &Options) -> Res
         "--config",
         &config,
     ];
-    start(place, node, "containerd", &line)
+    start(paths, node, "containerd", &line)
 }
 
 /// Waits for containerd and gives it the pause image.
-pub fn load_pause(place: &ClusterPaths, node: Node) -> Result<()> {
-    let socket = place.containerd(node);
+pub fn load_pause(paths: &ClusterPaths, node: Node) -> Result<()> {
+    let socket = paths.containerd(node);
     process::wait(&format!("containerd of {node}"), 20, || Ok(socket.exists()))?;
-    load(place, node, &pause_archive(place))
+    load(paths, node, &pause_archive(paths))
 }
 
 /// Makes the pause image.
-pub fn write_pause(place: &ClusterPaths, binaries: &Binaries) -> Result<()> {
+pub fn write_pause(paths: &ClusterPaths, binaries: &Binaries) -> Result<()> {
     let program = File {
         path: "/pause".into(),
         mode: 0o755,
@@ -87,16 +87,16 @@ pub fn write_pause(place: &ClusterPaths, binaries: &Binaries) -> Result<()> {
         layers: vec![vec![program]],
         ..Image::default()
     };
-    write(&pause_archive(place), image.archive()?.0)
+    write(&pause_archive(paths), image.archive()?.0)
 }
 
-fn pause_archive(place: &ClusterPaths) -> PathBuf {
-    place.state().join("pause.tar")
+fn pause_archive(paths: &ClusterPaths) -> PathBuf {
+    paths.state().join("pause.tar")
 }
 
 /// Loads an image's archive into a node.
-pub fn load(place: &ClusterPaths, node: Node, archive: &Path) -> Result<()> {
-    let socket = place.containerd(node).display().to_string();
+pub fn load(paths: &ClusterPaths, node: Node, archive: &Path) -> Result<()> {
+    let socket = paths.containerd(node).display().to_string();
     let archive = archive.display().to_string();
     let line = ["-a", &socket, "-n", "k8s.io", "images", "import", &archive];
     tool::run("ctr", &line).with_context(|| {
@@ -107,24 +107,24 @@ pub fn load(place: &ClusterPaths, node: Node, archive: &Path) -> Result<()> {
 
 /// Starts its kubelet and service proxy.
 pub fn start_rest(
-    place: &ClusterPaths,
+    paths: &ClusterPaths,
     node: Node,
     runtime: Pid,
     binaries: &Binaries,
     options: &Options,
 ) -> Result<()> {
-    let folder = place.node(node);
+    let folder = paths.node(node);
     let config = folder.join("kubelet.json");
     write(
         &config,
-        kubelet(place, node, options.node_grace).to_string(),
+        kubelet(paths, node, options.node_grace).to_string(),
     )?;
     write(&folder.join("resolv.conf"), "")?;
     let net = format!("--net={}", network::namespace(node).display());
     let mount = format!("--mount=/proc/{}/ns/mnt", runtime.as_raw_nonzero());
     let kubeconfig = format!(
         "--kubeconfig={}",
-        place.kubeconfig(&node.to_string()).display()
+        paths.kubeconfig(&node.to_string()).display()
     );
     let name = format!("--hostname-override={node}");
     let program = binaries.path("kubelet")?.display().to_string();
@@ -138,9 +138,9 @@ pub fn start_rest(
         &format!("--node-ip={}", node.address()),
         &format!("--node-labels=topology.kubernetes.io/zone={}", node.zone()),
     ];
-    start(place, node, "kubelet", &line.map(String::as_str))?;
+    start(paths, node, "kubelet", &line.map(String::as_str))?;
 
-    let kubeconfig = format!("--kubeconfig={}", place.kubeconfig("proxy").display());
+    let kubeconfig = format!("--kubeconfig={}", paths.kubeconfig("proxy").display());
     let own = match &options.service_proxy {
         Some(program) => program.display().to_string(),
         None => binaries.path("kube-proxy")?.display().to_string(),
@@ -155,14 +155,14 @@ pub fn start_rest(
         ];
         line.extend(ours);
     }
-    start(place, node, "proxy", &line)?;
+    start(paths, node, "proxy", &line)?;
     Ok(())
 }
 
-fn start(place: &ClusterPaths, node: Node, part: &str, line: &[&str]) -> Result<Pid> {
+fn start(paths: &ClusterPaths, node: Node, part: &str, line: &[&str]) -> Result<Pid> {
     let line: Vec<String> = line.iter().map(|s| (*s).to_owned()).collect();
     process::start(
-        place,
+        paths,
         &format!("{node}/{part}"),
         Path::new("nsenter"),
         &line,
@@ -170,11 +170,11 @@ fn start(place: &ClusterPaths, node: Node, part: &str, line: &[&str]) -> Result<
 }
 
 /// Ends everything that runs on a node, at once.
-pub fn kill(place: &ClusterPaths, node: Node) -> Result<()> {
+pub fn kill(paths: &ClusterPaths, node: Node) -> Result<()> {
     let prefix = format!("{node}/");
     process::kill_all(|| {
         let mut pids = cgroups::processes(node)?;
-        let running = process::running(place)?.into_iter();
+        let running = process::running(paths)?.into_iter();
         pids.extend(
             running
                 .filter(|p| p.part.starts_with(&prefix))
@@ -186,8 +186,8 @@ pub fn kill(place: &ClusterPaths, node: Node) -> Result<()> {
 
 /// Clears /run, as a reboot does. IP allocations stay in /var/lib, so that a dead pod's address is not reused while clients still
 /// call it.
-pub fn clear_run_dir(place: &ClusterPaths, node: Node) -> Result<()> {
-    std::fs::remove_dir_all(place.node(node).join("run")).context("cannot empty /run")
+pub fn clear_run_dir(paths: &ClusterPaths, node: Node) -> Result<()> {
+    std::fs::remove_dir_all(paths.node(node).join("run")).context("cannot empty /run")
 }
 
 /// A folder with Debian's plugins and the replacement, because containerd searches only one.
@@ -257,8 +257,8 @@ fn containerd(folder: &Path) -> String {
     )
 }
 
-fn kubelet(place: &ClusterPaths, node: Node, node_grace: u8) -> Value {
-    let file = |name: String| place.certificates().join(name);
+fn kubelet(paths: &ClusterPaths, node: Node, node_grace: u8) -> Value {
+    let file = |name: String| paths.certificates().join(name);
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
@@ -272,7 +272,7 @@ fn kubelet(place: &ClusterPaths, node: Node, node_grace: u8) -> Value {
         "clusterDNS": [HOST],
         "clusterDomain": "cluster.local",
         // An empty file: pods must not use the host's DNS servers.
-        "resolvConf": place.node(node).join("resolv.conf"),
+        "resolvConf": paths.node(node).join("resolv.conf"),
         "failSwapOn": false,
         "healthzPort": 0,
         // kubelet renews its lease four times per duration, so this gives four renewals per grace period.
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plugin_of_ones_own_gets_the_range_and_nothing_of_the_bridge() {
+    fn a_custom_plugin_gets_the_pod_range_and_no_bridge_settings() {
         let options = Options {
             cni: Some("/x/quorate-cni".into()),
             ..Options::default()
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bridge_is_a_gateway_and_masks_nothing() {
+    fn the_bridge_is_a_gateway_without_masquerading() {
         let config = cni(Node::ALL[0], "bridge");
         assert_eq!(config["plugins"][0]["isGateway"], true);
         assert!(config["plugins"][0].get("ipMasq").is_none());

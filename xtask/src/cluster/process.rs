@@ -34,22 +34,22 @@ impl Process {
 
 /// Starts a part in the background; it outlives us. Its log is truncated only by `down`.
 pub fn start(
-    place: &ClusterPaths,
+    paths: &ClusterPaths,
     part: &str,
     program: &Path,
     arguments: &[String],
 ) -> Result<Pid> {
-    let log = place.log(part);
+    let log = paths.log(part);
     std::fs::create_dir_all(log.parent().context("no log folder")?)?;
     let log = File::options().create(true).append(true).open(log)?;
     let child = Command::new(program)
         .args(arguments)
         .env_clear()
         .env("PATH", tool::path())
-        .env("HOME", place.state())
-        .env(CLUSTER, place.state())
+        .env("HOME", paths.state())
+        .env(CLUSTER, paths.state())
         .env(PART, part)
-        .current_dir(place.state())
+        .current_dir(paths.state())
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
@@ -61,8 +61,8 @@ pub fn start(
 }
 
 /// The cluster's processes, with their parts.
-pub fn running(place: &ClusterPaths) -> Result<Vec<Process>> {
-    let mark = format!("{CLUSTER}={}", place.state().display());
+pub fn running(paths: &ClusterPaths) -> Result<Vec<Process>> {
+    let mark = format!("{CLUSTER}={}", paths.state().display());
     let mut found = Vec::new();
     for (pid, environment) in environments()? {
         if let Some(part) = part(&environment, &mark) {

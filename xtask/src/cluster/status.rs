@@ -22,8 +22,8 @@ const HOST: [&str; 6] = [
 const NODE: [&str; 3] = ["containerd", "kubelet", "proxy"];
 
 /// Whether all components of a node are running.
-pub fn is_running(place: &ClusterPaths, node: Node) -> Result<bool> {
-    let running = process::running(place)?;
+pub fn is_running(paths: &ClusterPaths, node: Node) -> Result<bool> {
+    let running = process::running(paths)?;
     let mut parts = NODE.map(|part| format!("{node}/{part}")).into_iter();
     Ok(parts.all(|part| runs(&running, &part)))
 }
@@ -34,12 +34,12 @@ fn runs(running: &[Process], part: &str) -> bool {
 }
 
 /// Shows it.
-pub fn show(root: &Path, place: &ClusterPaths) -> Result<()> {
-    let Some(binaries) = Binaries::found(root, place)? else {
+pub fn show(root: &Path, paths: &ClusterPaths) -> Result<()> {
+    let Some(binaries) = Binaries::found(root, paths)? else {
         return say("not built: `cargo xtask cluster up` builds and starts it");
     };
-    let running = process::running(place)?;
-    if running.is_empty() && !place.state().exists() {
+    let running = process::running(paths)?;
+    if running.is_empty() && !paths.state().exists() {
         return say("down: `cargo xtask cluster up` starts it");
     }
     let runs = |part: &str| {
@@ -53,15 +53,15 @@ pub fn show(root: &Path, place: &ClusterPaths) -> Result<()> {
     say(format!("host: {}", HOST.map(runs).join(", ")))?;
     for node in Node::ALL {
         let parts = NODE.map(|part| runs(&format!("{node}/{part}")));
-        let cable = if network::is_connected(node) {
+        let link_state = if network::is_connected(node) {
             ""
         } else {
             ", CUT off"
         };
-        say(format!("{node}: {}{cable}", parts.join(", ")))?;
+        say(format!("{node}: {}{link_state}", parts.join(", ")))?;
     }
-    say(format!("audit log: {}", place.audit_log().display()))?;
-    let kubectl = Kubectl::new(place, &binaries)?;
+    say(format!("audit log: {}", paths.audit_log().display()))?;
+    let kubectl = Kubectl::new(paths, &binaries)?;
     let nodes = kubectl.run(&["get", "nodes", "-L", "topology.kubernetes.io/zone"]);
     say(nodes
         .unwrap_or_else(|error| format!("the API server does not answer: {error:#}"))

@@ -157,12 +157,12 @@ fn decide(object: &Value) -> Option<VolumeAction> {
             && object["metadata"]["deletionTimestamp"].is_null();
         return free.then_some(VolumeAction::Remove);
     }
-    let asked = &spec["resources"]["requests"]["storage"];
+    let requested = &spec["resources"]["requests"]["storage"];
     match status["phase"].as_str()? {
         "Pending" if spec["volumeName"].is_null() => Some(VolumeAction::Make),
         // The API server rejects shrinking and canonicalizes both quantities, so a difference means growth.
-        "Bound" if *asked != status["capacity"]["storage"] => {
-            Some(VolumeAction::Grow(asked.as_str()?.into()))
+        "Bound" if *requested != status["capacity"]["storage"] => {
+            Some(VolumeAction::Grow(requested.as_str()?.into()))
         }
         _ => None,
     }
@@ -231,8 +231,8 @@ pub fn objects() -> Value {
 mod tests {
     use super::*;
 
-    fn claim(phase: &str, asked: &str, has: Option<&str>) -> Value {
-        let volume = has.map(|_| "pvc-1");
+    fn claim(phase: &str, requested: &str, capacity: Option<&str>) -> Value {
+        let volume = capacity.map(|_| "pvc-1");
         json!({
             "kind": "PersistentVolumeClaim",
             "metadata": {"name": "data", "namespace": "n", "uid": "1"},
@@ -240,9 +240,9 @@ mod tests {
                 "accessModes": ["ReadWriteOnce"],
                 "storageClassName": CLASS,
                 "volumeName": volume,
-                "resources": {"requests": {"storage": asked}},
+                "resources": {"requests": {"storage": requested}},
             },
-            "status": {"phase": phase, "capacity": {"storage": has}},
+            "status": {"phase": phase, "capacity": {"storage": capacity}},
         })
     }
 

@@ -13,7 +13,11 @@ use quorate_plan::{AnyKind, ConditionalDefault, conditional_defaults, forbidden_
 pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, mark: &str) -> Result<String> {
     let mut page = String::new();
     let names = &crd.spec.names;
-    let version = crd.spec.versions.first().context("the CRD has no version")?;
+    let version = crd
+        .spec
+        .versions
+        .first()
+        .context("the CRD has no version")?;
     let schema = version
         .schema
         .as_ref()

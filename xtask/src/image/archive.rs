@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_manifest_names_the_config_and_the_config_the_layers_and_nobody_runs_as_root() {
+    fn the_manifest_and_config_are_linked_and_the_user_is_not_root() {
         let image = Image {
             env: vec!["A=1".into()],
             ..image(&[("/bin/a", "1")])
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_layer_brings_its_folders() {
+    fn a_layer_includes_parent_directories() {
         let layer = tar_of(&image(&[("/usr/bin/a", "1")]).layers[0]).unwrap();
         let entries = entries(&layer);
         assert_eq!(

@@ -28,12 +28,12 @@ fn instructions(dockerfile: &str) -> Vec<(String, String)> {
 }
 
 fn all<'a>(found: &'a [(String, String)], name: &str) -> Vec<&'a str> {
-    let of_name = found.iter().filter(|(found, _)| found == name);
-    of_name.map(|(_, rest)| rest.as_str()).collect()
+    let matching = found.iter().filter(|(found, _)| found == name);
+    matching.map(|(_, rest)| rest.as_str()).collect()
 }
 
 #[test]
-fn the_dockerfile_builds_with_our_rust_what_xtask_image_makes() {
+fn the_dockerfile_matches_the_toolchain_and_xtask_image() {
     let found = instructions(&read("Dockerfile"));
     let workspace = workspace().unwrap();
     let xtask = workspace

@@ -82,9 +82,9 @@ impl BuildImage {
         }
         let archive = self.write(&image, workspace)?;
         if let Some(cluster) = cluster {
-            let begun = Instant::now();
+            let started = Instant::now();
             cluster.load(&archive)?;
-            let seconds = begun.elapsed().as_secs_f64();
+            let seconds = started.elapsed().as_secs_f64();
             say(format!("loaded into every node in {seconds:.1} s"))?;
         }
         Ok(())
@@ -240,8 +240,11 @@ mod tests {
             unknown.to_string().contains("quorate-raft-cluster"),
             "{unknown}"
         );
-        let nowhere = made(&["--bin", "quorate=/nowhere"]).unwrap_err();
-        assert!(nowhere.to_string().contains("--no-build"), "{nowhere}");
+        let missing_binary = made(&["--bin", "quorate=/nowhere"]).unwrap_err();
+        assert!(
+            missing_binary.to_string().contains("--no-build"),
+            "{missing_binary}"
+        );
         let form = made(&["--bin", "quorate"]).unwrap_err();
         assert!(form.to_string().contains("BINARY=PATH"), "{form}");
     }

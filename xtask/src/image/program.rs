@@ -32,11 +32,11 @@ pub fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
 fn parse(listed: &str) -> Result<BTreeSet<PathBuf>> {
     let mut found = BTreeSet::new();
     for line in listed.lines().map(str::trim) {
-        let (name, place) = line.split_once(" => ").unwrap_or((line, line));
-        if place.starts_with("not found") {
+        let (name, location) = line.split_once(" => ").unwrap_or((line, line));
+        if location.starts_with("not found") {
             bail!("{name} was not found: install the package that provides it");
         }
-        let path = place.split(" (").next().unwrap_or_default();
+        let path = location.split(" (").next().unwrap_or_default();
         if path.starts_with('/') {
             found.insert(path.into());
         }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn libraries_and_loader_are_taken_and_the_kernels_own_is_not() {
+    fn libraries_and_the_loader_are_included_but_not_the_vdso() {
         let listed = "\tlinux-vdso.so.1 (0x00007f)\n\tlibm.so.6 => /lib/x86_64-linux-gnu/libm.so.6 (0x00007f)\n\t/lib64/ld-linux-x86-64.so.2 (0x00007f)\n";
         let expected = [
             "/lib/x86_64-linux-gnu/libm.so.6",
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn this_very_program_has_a_loader_and_shrinks() {
+    fn the_test_binary_has_a_loader_and_shrinks_when_stripped() {
         let program = std::env::current_exe().unwrap();
         let found = libraries(&program).unwrap();
         assert!(found.iter().all(|path| path.exists()), "{found:?}");

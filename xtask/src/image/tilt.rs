@@ -56,9 +56,9 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
     // `sh -c COMMAND`
     let command = build["args"][2].as_str().unwrap();
     let (make, load) = command.split_once(" && ").unwrap();
-    let words = make.strip_prefix("cargo xtask ").unwrap().split(' ');
-    let words = ["cargo xtask"].into_iter().chain(words);
-    let Task::Image(make) = <Xtask as clap::Parser>::parse_from(words).task else {
+    let arguments = make.strip_prefix("cargo xtask ").unwrap().split(' ');
+    let arguments = ["cargo xtask"].into_iter().chain(arguments);
+    let Task::Image(make) = <Xtask as clap::Parser>::parse_from(arguments).task else {
         panic!("it makes no image: {command}");
     };
     assert!(make.no_load && !make.no_build);

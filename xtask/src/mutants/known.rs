@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn none_is_listed_without_a_reason() {
+    fn every_known_mutant_has_a_reason() {
         let known = parse("# Only slower.\na.rs f: `x` -> `y`\n\n# Words.\nb.rs g: `x` -> `y`\n");
         assert_eq!(known.unwrap().len(), 2);
         assert!(parse("a.rs f: `x` -> `y`\n").is_err());

@@ -120,41 +120,39 @@ impl Mutants {
         say(format!("the sample of `--seed {seed}`"))?;
         let simulator = build(&tree)?;
         let mut baseline = BTreeMap::new();
-        for world in ["raft", "operator", "pools"] {
-            let begun = Instant::now();
+        for simulation in ["raft", "operator", "pools"] {
+            let started = Instant::now();
             let ended = self
-                .simulate(&simulator, world, usize::MAX, MAX_SIMULATION_TIME)
-                .with_context(|| format!("the world {world} fails without a mutant"))?;
+                .simulate(&simulator, simulation, usize::MAX, MAX_SIMULATION_TIME)
+                .with_context(|| format!("the world {simulation} fails without a mutant"))?;
             ensure!(
-                ended == Ended::Itself,
-                "the world {world} hangs without a mutant"
+                ended == Ended::Exited,
+                "the world {simulation} hangs without a mutant"
             );
-            let taken = begun.elapsed();
-            say(format!("baseline: {world} in {} s", taken.as_secs()))?;
-            baseline.insert(world, taken);
+            let elapsed = started.elapsed();
+            say(format!("baseline: {simulation} in {} s", elapsed.as_secs()))?;
+            baseline.insert(simulation, elapsed);
         }
         for subject in &SUBJECTS {
             build_tests(&tree, subject)?;
             let ended = test(&tree, subject, usize::MAX)
                 .with_context(|| format!("{} fails without a mutant", subject.package))?;
-            ensure!(ended == Ended::Itself, "{} hangs", subject.package);
+            ensure!(ended == Ended::Exited, "{} hangs", subject.package);
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let (mut tried, mut seen, mut tested, mut timed_out, mut listed) = (0, 0, 0, 0, 0);
         let mut missed = 0;
         for mutant in &mutants {
-            if begun.elapsed() > Duration::from_mins(self.minutes) {
+            if started.elapsed() > Duration::from_mins(self.minutes) {
                 break;
             }
             tried += 1;
             let name = mutant.name.as_str();
-            let mut worlds = mutant
-                .subject
-                .worlds
-                .iter()
-                .map(|world| self.simulate(&simulator, world, mutant.number, baseline[world]));
-            let noticed = worlds.find(|ended| !matches!(ended, Ok(Ended::Itself)));
-            match noticed {
+            let mut simulations = mutant.subject.worlds.iter().map(|simulation| {
+                self.simulate(&simulator, simulation, mutant.number, baseline[simulation])
+            });
+            let detected = simulations.find(|ended| !matches!(ended, Ok(Ended::Exited)));
+            match detected {
                 Some(Err(_)) => seen += 1,
                 Some(Ok(_)) => {
                     say(format!("timed out {name}"))?;
@@ -163,7 +161,7 @@ impl Mutants {
                 None if known.contains(name) => listed += 1,
                 None if !matches!(
                     test(&tree, mutant.subject, mutant.number),
-                    Ok(Ended::Itself)
+                    Ok(Ended::Exited)
                 ) =>
                 {
                     tested += 1;
@@ -177,7 +175,7 @@ impl Mutants {
         say(format!(
             "{tried} of {all} changes in {} s: {seen} seen by simulations and {tested} by tests, {timed_out} timed out, \
              {listed} known to be invisible, {missed} missed",
-            begun.elapsed().as_secs(),
+            started.elapsed().as_secs(),
         ))?;
         ensure!(
             missed * MUTANTS_PER_ALLOWED_MISS <= tried,
@@ -192,7 +190,7 @@ impl Mutants {
     fn simulate(
         &self,
         simulator: &Path,
-        world: &str,
+        simulation: &str,
         number: usize,
         baseline: Duration,
     ) -> Result<Ended> {
@@ -203,14 +201,14 @@ impl Mutants {
         command
             .arg(format!("--as={MEMORY_LIMIT}"))
             .arg(simulator)
-            .args([world, "--seeds", &self.seeds.to_string()])
+            .args([simulation, "--seeds", &self.seeds.to_string()])
             .args(["--seconds", &seconds.to_string()])
             .env(weave::CHOSEN, number.to_string())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        let begun = Instant::now();
+        let started = Instant::now();
         let hangs = Duration::from_secs(seconds) + baseline.max(MIN_SEED_TIMEOUT);
-        bounded::run(command, || begun.elapsed() > hangs)
+        bounded::run(command, || started.elapsed() > hangs)
     }
 }
 
@@ -241,8 +239,8 @@ fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
         {
             let mut text = String::from_utf8(content)?;
             let is_in = |folder: &&str| file.starts_with(&format!("{}/{folder}/", subject.package));
-            let is_held_elsewhere = file.contains("/tests") || file.contains("/pool/build/");
-            if subject.sources.iter().any(is_in) && !is_held_elsewhere {
+            let is_excluded = file.contains("/tests") || file.contains("/pool/build/");
+            if subject.sources.iter().any(is_in) && !is_excluded {
                 let found = sites::sites(&text).with_context(|| format!("cannot read {file}"))?;
                 let woven = weave::weave(&text, &found, mutants.len());
                 for site in &found {
@@ -281,7 +279,7 @@ fn name(file: &str, source: &str, site: &Site) -> String {
     };
     let (was, function) = (short(&source[site.range.clone()]), &site.function);
     match &site.replacement {
-        Some(instead) => format!("{file} {function}: `{was}` -> `{}`", short(instead)),
+        Some(replacement) => format!("{file} {function}: `{was}` -> `{}`", short(replacement)),
         None => format!("{file} {function}: without `{was}`"),
     }
 }
@@ -331,8 +329,8 @@ fn test(tree: &Path, subject: &Subject, number: usize) -> Result<Ended> {
         .env(weave::CHOSEN, number.to_string())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    let begun = Instant::now();
-    bounded::run(cargo, || begun.elapsed() > TEST_TIMEOUT)
+    let started = Instant::now();
+    bounded::run(cargo, || started.elapsed() > TEST_TIMEOUT)
 }
 
 fn build(tree: &Path) -> Result<PathBuf> {

@@ -40,10 +40,10 @@ impl Finder<'_> {
         &self.source[part.span().byte_range()]
     }
 
-    fn add(&mut self, part: &impl Spanned, instead: Option<String>) {
+    fn add(&mut self, part: &impl Spanned, replacement: Option<String>) {
         self.found.push(Site {
             range: part.span().byte_range(),
-            replacement: instead,
+            replacement,
             function: self.function.clone(),
         });
     }
@@ -93,7 +93,7 @@ fn is_one(expression: &Expr) -> bool {
 fn is_side_effect_only(expression: &Expr) -> bool {
     match expression {
         Expr::Call(_) | Expr::MethodCall(_) => true,
-        Expr::Try(tried) => is_side_effect_only(&tried.expr),
+        Expr::Try(try_expr) => is_side_effect_only(&try_expr.expr),
         // It may be a variable's initialization.
         Expr::Assign(assigned) => !matches!(*assigned.left, Expr::Path(_) | Expr::Tuple(_)),
         Expr::Binary(both) => matches!(
@@ -147,24 +147,24 @@ impl<'a> Visit<'a> for Finder<'_> {
             BinOp::Or(_) => "&&",
             BinOp::Add(_) | BinOp::Sub(_) if is_one(&both.right) => {
                 // Still a sum, so that what was a reference becomes a number.
-                let instead = format!("{} + 0", self.text(&both.left));
-                self.add(both, Some(instead));
+                let replacement = format!("{} + 0", self.text(&both.left));
+                self.add(both, Some(replacement));
                 ""
             }
             _ => "",
         };
         if !other.is_empty() {
             let (left, right) = (self.text(&both.left), self.text(&both.right));
-            let instead = format!("({left}) {other} ({right})");
-            self.add(both, Some(instead));
+            let replacement = format!("({left}) {other} ({right})");
+            self.add(both, Some(replacement));
         }
         visit::visit_expr_binary(self, both);
     }
 
     fn visit_expr_unary(&mut self, unary: &'a syn::ExprUnary) {
         if matches!(unary.op, UnOp::Not(_)) && !is_planted(&unary.expr) {
-            let instead = self.text(&unary.expr).to_owned();
-            self.add(unary, Some(instead));
+            let replacement = self.text(&unary.expr).to_owned();
+            self.add(unary, Some(replacement));
         }
         visit::visit_expr_unary(self, unary);
     }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_change_stands_at_its_place() {
+    fn each_mutation_has_its_source_range() {
         let source = "
             const ONE: bool = 1 < 2;
             fn f(a: u64, v: &mut Vec<u64>) -> bool {

@@ -31,8 +31,8 @@ pub fn weave(source: &str, sites: &[Site], first: usize) -> String {
     let mut added: BTreeMap<usize, (String, String)> = BTreeMap::new();
     for (number, site) in order {
         let (begin, end) = match &site.replacement {
-            Some(instead) => (
-                format!("(if crate::mutant::is({number}) {{ {instead} }} else {{ "),
+            Some(replacement) => (
+                format!("(if crate::mutant::is({number}) {{ {replacement} }} else {{ "),
                 " })",
             ),
             None => (format!("if !crate::mutant::is({number}) {{ "), " }"),
@@ -45,11 +45,11 @@ pub fn weave(source: &str, sites: &[Site], first: usize) -> String {
             .insert_str(0, end);
     }
     let (mut woven, mut at) = (String::new(), 0);
-    for (place, (ends, begins)) in added {
-        woven += &source[at..place];
+    for (position, (ends, begins)) in added {
+        woven += &source[at..position];
         woven += &ends;
         woven += &begins;
-        at = place;
+        at = position;
     }
     woven + &source[at..]
 }
@@ -60,15 +60,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_of_one_place_are_nested() {
+    fn mutations_at_one_site_are_nested() {
         let source = "fn f(a: u8) { if a < 1 { g(); } }";
         let woven = weave(source, &sites(source).unwrap(), 7);
         let is = |number| format!("if crate::mutant::is({number})");
-        let (truth, lie, least) = (is(7), is(8), is(9));
+        let (if_true, if_false, least) = (is(7), is(8), is(9));
         assert_eq!(
             woven,
             format!(
-                "fn f(a: u8) {{ if ({truth} {{ true }} else {{ ({lie} {{ false }} else {{ \
+                "fn f(a: u8) {{ if ({if_true} {{ true }} else {{ ({if_false} {{ false }} else {{ \
                  ({least} {{ (a) <= (1) }} else {{ a < 1 }}) }}) }}) \
                  {{ if !crate::mutant::is(10) {{ g(); }} }} }}"
             )

@@ -11,9 +11,9 @@ use crate::cluster::process;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
     /// It exited successfully.
-    Itself,
+    Exited,
     /// It timed out.
-    ByUs,
+    Killed,
 }
 
 /// Runs a command until it exits or times out. It stays in the terminal's process group, so Ctrl-C reaches it.
@@ -29,12 +29,12 @@ pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Ended> {
     loop {
         if let Some(ended) = child.try_wait()? {
             ensure!(ended.success(), "{command:?}: {ended}");
-            return Ok(Ended::Itself);
+            return Ok(Ended::Exited);
         }
         if is_over() {
             process::kill_all(|| process::with_folder_in_env(&path))?;
             child.wait()?;
-            return Ok(Ended::ByUs);
+            return Ok(Ended::Killed);
         }
         std::thread::sleep(Duration::from_millis(200));
     }
@@ -47,18 +47,21 @@ mod tests {
     #[test]
     fn a_timeout_kills_the_command_and_its_descendants() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let told = || std::fs::read_to_string(file.path()).unwrap();
+        let read_output = || std::fs::read_to_string(file.path()).unwrap();
         let mut command = Command::new("sh");
         let orphan = "env -i FILE=$TMPDIR/x setsid sleep 1000 & echo $TMPDIR > $0; wait";
         command.args(["-c", orphan]).arg(file.path());
-        assert_eq!(run(command, || !told().is_empty()).unwrap(), Ended::ByUs);
+        assert_eq!(
+            run(command, || !read_output().is_empty()).unwrap(),
+            Ended::Killed
+        );
         assert!(
-            process::with_folder_in_env(told().trim())
+            process::with_folder_in_env(read_output().trim())
                 .unwrap()
                 .is_empty()
         );
         let never = || false;
-        assert_eq!(run(Command::new("true"), never).unwrap(), Ended::Itself);
+        assert_eq!(run(Command::new("true"), never).unwrap(), Ended::Exited);
         assert!(run(Command::new("false"), never).is_err());
     }
 }

@@ -62,9 +62,9 @@ impl Soak {
                 continue;
             }
             say(format!("== {}: {}", part.name, part.about))?;
-            let begun = Instant::now();
+            let started = Instant::now();
             let result = soak(root, part);
-            let seconds = begun.elapsed().as_secs();
+            let seconds = started.elapsed().as_secs();
             match result {
                 Ok(()) => {
                     passed.add(part.name, seconds)?;
@@ -100,13 +100,13 @@ fn soak(root: &Path, part: &Part) -> Result<()> {
             command
                 .env("QUORATE_SOAK", "1")
                 .env("PROPTEST_CASES", CASES);
-            let words = format!("{command:?}");
-            if bounded::run(command, || Instant::now() > end)? == Ended::ByUs {
+            let command_line = format!("{command:?}");
+            if bounded::run(command, || Instant::now() > end)? == Ended::Killed {
                 // A killed test leaves its cluster running, which would block the next one.
                 if step.is_on_kubernetes() {
                     Cluster::Down.run(|| Ok(root.into()))?;
                 }
-                bail!("{words} was killed: the part timed out");
+                bail!("{command_line} was killed: the part timed out");
             }
         }
     }
@@ -128,7 +128,7 @@ fn commands(root: &Path, step: &Step) -> Result<Vec<Command>> {
             vec![cargo]
         }
         Step::Simulate(rest) => vec![cargo(&crate::SIMULATOR), simulator(root, rest)?],
-        Step::Hunt(rest) => {
+        Step::FindPlantedBugs(rest) => {
             let mut build = cargo(&crate::SIMULATOR);
             build.args(["--features", "quorate-sim/planted-bugs"]);
             vec![build, simulator(root, rest)?]

@@ -19,9 +19,9 @@ pub enum Step {
     /// The simulator builds and runs; cargo's own `run` takes no `--workspace`.
     Simulate(&'static [&'static str]),
     /// The same, with planted bugs compiled in.
-    Hunt(&'static [&'static str]),
+    FindPlantedBugs(&'static [&'static str]),
 }
-use Step::{Cargo, Hunt, Simulate};
+use Step::{Cargo, FindPlantedBugs, Simulate};
 
 impl Step {
     /// Whether it starts a Kubernetes.
@@ -93,37 +93,37 @@ pub const PARTS: &[Part] = &[
         name: "planted",
         about: "every planted bug that has a recorded seed is found again",
         steps: &[
-            Hunt(&[
+            FindPlantedBugs(&[
                 "raft",
                 "--seeds=20000",
                 "--plant=recorded",
                 "--recorded=lab/sim/src/raft/planted.txt",
             ]),
-            Hunt(&[
+            FindPlantedBugs(&[
                 "operator",
                 "--seeds=20000",
                 "--plant=recorded",
                 "--recorded=lab/sim/src/operator/planted.txt",
             ]),
-            Hunt(&[
+            FindPlantedBugs(&[
                 "pools",
                 "--seeds=20000",
                 "--plant=recorded",
                 "--recorded=lab/sim/src/pools/planted.txt",
             ]),
-            Hunt(&[
+            FindPlantedBugs(&[
                 "cache",
                 "--seeds=20000",
                 "--plant=recorded",
                 "--recorded=lab/sim/src/cache/planted.txt",
             ]),
-            Hunt(&[
+            FindPlantedBugs(&[
                 "logs",
                 "--seeds=20000",
                 "--plant=recorded",
                 "--recorded=lab/sim/src/commit_log/planted.txt",
             ]),
-            Hunt(&[
+            FindPlantedBugs(&[
                 "limits",
                 "--seeds=20000",
                 "--plant=recorded",
@@ -135,9 +135,9 @@ pub const PARTS: &[Part] = &[
         name: "hunts",
         about: "every bug planted in these is found without a recorded seed",
         steps: &[
-            Hunt(&["raft", "--seeds", "10000", "--plant", "all"]),
-            Hunt(&["operator", "--seeds", "40000", "--plant", "all"]),
-            Hunt(&["pools", "--seeds", "1000", "--plant", "all"]),
+            FindPlantedBugs(&["raft", "--seeds", "10000", "--plant", "all"]),
+            FindPlantedBugs(&["operator", "--seeds", "40000", "--plant", "all"]),
+            FindPlantedBugs(&["pools", "--seeds", "1000", "--plant", "all"]),
         ],
     },
     Part {
@@ -145,7 +145,7 @@ pub const PARTS: &[Part] = &[
         about: "10,000 seeds of caches, and every bug planted in them",
         steps: &[
             Simulate(&["cache", "--seeds", "10000"]),
-            Hunt(&["cache", "--seeds", "20000", "--plant", "all"]),
+            FindPlantedBugs(&["cache", "--seeds", "20000", "--plant", "all"]),
         ],
     },
     Part {
@@ -153,7 +153,7 @@ pub const PARTS: &[Part] = &[
         about: "10,000 seeds of commit logs, and every bug planted in them",
         steps: &[
             Simulate(&["logs", "--seeds", "10000"]),
-            Hunt(&["logs", "--seeds", "20000", "--plant", "all"]),
+            FindPlantedBugs(&["logs", "--seeds", "20000", "--plant", "all"]),
         ],
     },
     Part {
@@ -161,7 +161,7 @@ pub const PARTS: &[Part] = &[
         about: "10,000 seeds of rate limiter clusters, and every bug planted in them",
         steps: &[
             Simulate(&["limits", "--seeds", "10000"]),
-            Hunt(&["limits", "--seeds", "20000", "--plant", "all"]),
+            FindPlantedBugs(&["limits", "--seeds", "20000", "--plant", "all"]),
         ],
     },
     Part {
@@ -169,7 +169,10 @@ pub const PARTS: &[Part] = &[
         about: "each write of the operator that fails, and each field that drifts, of each kind",
         steps: &[Cargo(
             UNITS,
-            &["each_write_of_each_operation", "each_field_of_a_set"],
+            &[
+                "each_write_of_each_operation",
+                "drift_in_any_stateful_set_field",
+            ],
         )],
     },
     Part {
@@ -208,7 +211,7 @@ pub const PARTS: &[Part] = &[
                     "--skip=releases::",
                     "--skip=_serves_every_kind_without_the_checkout",
                     "--skip",
-                    "each_demonstration_holds",
+                    "every_demo_passes",
                     "--skip",
                     "a_member_stays_within_its_memory_budget_under_every_load",
                 ],
@@ -255,11 +258,7 @@ pub const PARTS: &[Part] = &[
             BINARIES,
             Cargo(
                 PROCESSES,
-                &[
-                    "--include-ignored",
-                    "--nocapture",
-                    "each_demonstration_holds",
-                ],
+                &["--include-ignored", "--nocapture", "every_demo_passes"],
             ),
         ],
     },
@@ -345,7 +344,14 @@ pub const PARTS: &[Part] = &[
             VARIANTS,
             Cargo(
                 KUBERNETES,
-                &["--ignored", "--nocapture", "--test-threads=1", "clusters_"],
+                &[
+                    "--ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "clusters_claims::",
+                    "clusters_operator::",
+                    "clusters_pods::",
+                ],
             ),
         ],
     },

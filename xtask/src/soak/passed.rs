@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_passed_is_known_to_the_next_run() {
+    fn passed_parts_are_saved_for_the_next_run() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("soak/commit");
         let mut passed = Passed {

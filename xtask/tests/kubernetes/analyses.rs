@@ -35,7 +35,7 @@ pub fn analyse_builds(
 ) -> Result<()> {
     let site = &mut &*demo;
     let run_canary = || {
-        demo.window(load, "builds are analysed", || {
+        demo.measure_fault(load, "builds are analysed", || {
             roll_out(&mut Canary {
                 host: site,
                 load,

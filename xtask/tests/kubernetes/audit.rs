@@ -75,10 +75,10 @@ fn granted(role: &Value) -> BTreeSet<Permission> {
 pub fn evictions(cluster: &Cluster, pod: &str) -> Result<Vec<i64>> {
     let mut entries = entries(cluster, "eviction")?;
     entries.retain(|entry| {
-        let asked = &entry["objectRef"];
-        asked["subresource"] == "eviction"
-            && asked["namespace"] == cluster.namespace
-            && asked["name"] == pod
+        let object_ref = &entry["objectRef"];
+        object_ref["subresource"] == "eviction"
+            && object_ref["namespace"] == cluster.namespace
+            && object_ref["name"] == pod
     });
     let codes = entries.iter();
     Ok(codes
@@ -144,19 +144,19 @@ pub fn mutations_by_agent(cluster: &Cluster, word: &str) -> Result<BTreeMap<Stri
 /// Checks that the operator was denied nothing, and used every permission expected in this tier. The two tiers cover all.
 pub fn check_least_privilege(cluster: &Cluster, tier: Tier) -> Result<()> {
     let entries = entries(cluster, OPERATOR)?;
-    let of_operator = || {
+    let operator_entries = || {
         entries
             .iter()
             .filter(|entry| entry["user"]["username"] == OPERATOR)
     };
-    let denied: Vec<_> = of_operator()
+    let denied: Vec<_> = operator_entries()
         // Only RBAC denials: a request that a quota or a storage class refuses was authorized.
         .filter(|entry| entry["annotations"]["authorization.k8s.io/decision"] == "forbid")
         .map(permission)
         .collect();
     ensure!(denied.is_empty(), "the operator was denied {denied:?}");
 
-    let used: BTreeSet<_> = of_operator().map(permission).collect();
+    let used: BTreeSet<_> = operator_entries().map(permission).collect();
     let mut rights = granted(&cluster.get(&["clusterrole", NAME])?);
     rights.extend(granted(&cluster.within(SYSTEM).get(&["role", LEASE])?));
     rights.retain(|(_, resource, verb)| {
@@ -184,11 +184,15 @@ pub fn check_sole_writer(cluster: &Cluster, instance: &str, others: &[&str]) -> 
     for entry in entries(cluster, instance)? {
         let at = |field: &str| entry["objectRef"][field].as_str().unwrap_or_default();
         let name = at("name");
-        let is_here = at("namespace") == cluster.namespace;
-        let is_owned = is_here && kinds.contains(&at("resource")) && at("subresource").is_empty();
-        let is_its = name == instance || name.starts_with(&format!("{instance}-"));
+        let is_in_namespace = at("namespace") == cluster.namespace;
+        let is_owned =
+            is_in_namespace && kinds.contains(&at("resource")) && at("subresource").is_empty();
+        let belongs_to_instance = name == instance || name.starts_with(&format!("{instance}-"));
         let verb = entry["verb"].as_str().unwrap_or_default();
-        if !is_owned || !is_its || !["create", "update", "patch", "delete"].contains(&verb) {
+        if !is_owned
+            || !belongs_to_instance
+            || !["create", "update", "patch", "delete"].contains(&verb)
+        {
             continue;
         }
         let user = entry["user"]["username"].as_str().context("no username")?;

@@ -50,7 +50,7 @@ pub fn rotate_ca_under_load(cluster: &Cluster) -> Result<()> {
     };
     let load = Load::start("secure", secure.endpoints()?, options)?;
     let before = secure.members()?;
-    secure.window(&load, "certificates and their authority replaced", || {
+    secure.measure_fault(&load, "certificates and their authority replaced", || {
         for secret in [
             of(&old, &[&old, &new])?,
             of(&new, &[&old, &new])?,

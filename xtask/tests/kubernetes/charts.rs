@@ -46,7 +46,11 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     let pods = &more["Deployment quorate-operator"]["spec"]["template"]["spec"];
     ensure!(pods["nodeSelector"]["disk"] == "fast", "{pods}");
     let dashboard = &more["ConfigMap quorate-raft-cluster"]["data"]["raft-cluster.json"];
-    let dashboard: Value = serde_json::from_str(dashboard.as_str().context("the dashboard is not a string")?)?;
+    let dashboard: Value = serde_json::from_str(
+        dashboard
+            .as_str()
+            .context("the dashboard is not a string")?,
+    )?;
     ensure!(dashboard["title"] == "Quorate: RaftCluster");
     ensure!(more.contains_key("PodMonitor quorate"));
     let rules: Value =

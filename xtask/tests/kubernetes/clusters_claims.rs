@@ -119,7 +119,9 @@ fn the_scale_subresource_counts_shards(cluster: &Cluster) -> Result<()> {
             let scale: Value = serde_json::from_str(&demo.cluster.kubectl(&get)?)?;
             let counts = [&scale["spec"]["replicas"], &scale["status"]["replicas"]];
             ensure!(counts.iter().all(|count| **count == shards), "{scale}");
-            let selector = scale["status"]["selector"].as_str().context("no selector")?;
+            let selector = scale["status"]["selector"]
+                .as_str()
+                .context("no selector")?;
             let pods = demo
                 .cluster
                 .kubectl(&["get", "pods", "-oname", "-l", selector])?;

@@ -204,7 +204,9 @@ fn required_spread_is_enforced(cluster: &Cluster) -> Result<()> {
 
     cluster.kubectl(&["label", "nodes", "node3", "pool=small"])?;
     new.wait_ready()?;
-    let (_, advice) = message.split_once("delete the pod ").context("the message names no pod to delete")?;
+    let (_, advice) = message
+        .split_once("delete the pod ")
+        .context("the message names no pod to delete")?;
     old.replace(advice.split(' ').next().unwrap_or_default())?;
     wait("every pod has required anti-affinity", || {
         let pods = cluster.items(&["pods"], &old.selector())?;

@@ -66,7 +66,7 @@ pub fn produce_from_pod(cluster: &Cluster) -> Result<()> {
 
 /// Deletes a broker, and checks that a pod reads what another pod wrote before all faults.
 fn delete_broker(demo: &KindFixture) -> Result<()> {
-    demo.window("a broker's pod deleted", &mut || {
+    demo.measure_fault("a broker's pod deleted", &mut || {
         demo.resource.replace(BROKER)?;
         demo.resource.wait_ready()
     })?;

@@ -38,12 +38,13 @@ impl RaftFixture {
     }
 
     /// Waits until the resource is Degraded with this reason and a message that contains `words`. Returns the message.
-    pub fn wait_degraded(&self, reason: &str, words: &str) -> Result<String> {
-        let what = format!("{} is Degraded: {reason}, {words}", self.name);
+    pub fn wait_degraded(&self, reason: &str, fragment: &str) -> Result<String> {
+        let what = format!("{} is Degraded: {reason}, {fragment}", self.name);
         wait(&what, || {
             let resource = self.resource()?;
             let degraded = condition(&resource, "Degraded").context("no condition Degraded")?;
-            let holds = (degraded.0, degraded.1) == ("True", reason) && degraded.2.contains(words);
+            let holds =
+                (degraded.0, degraded.1) == ("True", reason) && degraded.2.contains(fragment);
             ensure!(holds, "{degraded:?}");
             Ok(Some(degraded.2.to_owned()))
         })

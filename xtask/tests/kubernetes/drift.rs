@@ -10,7 +10,7 @@ use crate::install::SYSTEM;
 
 pub fn check_drift_is_reverted(demo: &RaftFixture, load: &Load) -> Result<()> {
     let cluster = &demo.cluster;
-    demo.window(load, "owned objects edited and deleted", || {
+    demo.measure_fault(load, "owned objects edited and deleted", || {
         let old = cluster.get(&["service", "demo-rcl-client"])?;
         cluster.kubectl(&["delete", "service", "demo-rcl-client"])?;
         wait("the Service is back", || {
@@ -41,7 +41,7 @@ pub fn check_drift_is_reverted(demo: &RaftFixture, load: &Load) -> Result<()> {
         })
     })?;
     let events = cluster.kubectl(&["get", "events"])?;
-    for words in [
+    for fragment in [
         "NetworkPolicy demo-rcl was deleted",
         "PodDisruptionBudget demo-rcl was deleted",
         "Service demo-rcl-peers was edited",
@@ -54,7 +54,7 @@ pub fn check_drift_is_reverted(demo: &RaftFixture, load: &Load) -> Result<()> {
         "StatefulSet demo-rcl was edited",
         "StatefulSet demo-rcl was deleted",
     ] {
-        ensure!(events.contains(words), "no event says: {words}");
+        ensure!(events.contains(fragment), "no event says: {fragment}");
     }
     drift_is_counted(
         cluster,

@@ -16,8 +16,8 @@ pub fn install_chaos_mesh(cluster: &Cluster) -> Result<()> {
     }
     println!("{}", run(cluster_command(&["chaos-mesh"]))?);
     let folder = path("chaos-mesh");
-    let taken = cluster.kubectl(&["apply", "--dry-run=server", "--recursive", "-f", &folder])?;
-    println!("{taken}");
+    let dry_run = cluster.kubectl(&["apply", "--dry-run=server", "--recursive", "-f", &folder])?;
+    println!("{dry_run}");
     Ok(())
 }
 
@@ -58,7 +58,7 @@ fn run_experiment(
         let observed = observed.and_then(|all| all.iter().find(|it| it["type"] == kind));
         Ok(observed.context("the condition is missing")?.clone())
     };
-    demo.window(load, file, || {
+    demo.measure_fault(load, file, || {
         let before = wait(&format!("not yet {expected}"), || {
             Ok(Some(observed()?).filter(|observed| observed["status"] != status))
         })?;
@@ -72,7 +72,8 @@ fn run_experiment(
             Ok(changed.then_some(()))
         })?;
         for alert in alerts.filter(|alert| !alert.is_empty()) {
-            let prometheus = prometheus.context("alerts are expected, but Prometheus is not running")?;
+            let prometheus =
+                prometheus.context("alerts are expected, but Prometheus is not running")?;
             wait(&format!("{alert}, as {file} says"), || {
                 let observed = prometheus.firing(&["page", "ticket"])?;
                 ensure!(

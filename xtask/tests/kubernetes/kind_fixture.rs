@@ -76,7 +76,7 @@ impl KindFixture {
             one_by_one(&format!("{kind}: another pod is new"), left)?;
             resource.wait_ready()
         };
-        self.window("a missing image, then an upgrade", &mut inject)
+        self.measure_fault("a missing image, then an upgrade", &mut inject)
             .map(drop)
     }
 
@@ -84,7 +84,7 @@ impl KindFixture {
     pub fn scale_out_and_in(&self) -> Result<()> {
         let (resource, kind) = (&self.resource, self.resource.kind);
         for (size, pods) in self.hooks.sizes {
-            self.window(&format!("scaled to {size}"), &mut || {
+            self.measure_fault(&format!("scaled to {size}"), &mut || {
                 resource.scale(size)?;
                 one_by_one(&format!("{kind}: nearer to {pods} pods"), || {
                     Ok(resource.members()?.len().abs_diff(pods))
@@ -138,9 +138,9 @@ impl FaultTarget for KindFixture {
         self.resource.wait_ready()
     }
 
-    fn window(&self, fault: &str, inject: Inject<'_>) -> Result<Duration> {
+    fn measure_fault(&self, fault: &str, inject: Inject<'_>) -> Result<Duration> {
         match &self.load {
-            Some(load) => self.resource.window(load, fault, inject),
+            Some(load) => self.resource.measure_fault(load, fault, inject),
             None => inject().map(|()| Duration::ZERO),
         }
     }

@@ -21,7 +21,7 @@ pub fn check_mistakes_are_reported(cluster: &Cluster) -> Result<()> {
     cluster.apply(&garbage)?;
     let tls = |secret: &str| json!({ "members": 1, "tls": { "secretName": secret } });
     let classless = json!({ "members": 1, "storage": { "storageClassName": "missing" } });
-    for (name, spec, reason, words) in [
+    for (name, spec, reason, fragment) in [
         (
             "denied",
             json!({ "members": 3 }),
@@ -52,7 +52,7 @@ pub fn check_mistakes_are_reported(cluster: &Cluster) -> Result<()> {
         });
         cluster.apply(&resource)?;
         let resource = RaftFixture::new(cluster.clone(), name);
-        let message = resource.wait_degraded(reason, words)?;
+        let message = resource.wait_degraded(reason, fragment)?;
         println!("{name}: {message}");
         // A volume that binds late briefly takes precedence over other reasons.
         wait(&format!("{name} shows {reason}"), || {

@@ -97,7 +97,7 @@ pub fn check_burning_budget_blocks_upgrades(demo: &RaftFixture, load: &Load) -> 
     let logs = |filter: &str| demo.patch(&json!({ "logging": { "filter": filter } }));
     let earlier = demo.resource()?["spec"]["logging"].take();
     demo.patch(&json!({ "slo": { "withinMs": 1, "latency": "99.9%" } }))?;
-    demo.window(load, "a revision that reaches all members", || {
+    demo.measure_fault(load, "a revision that reaches all members", || {
         logs("error")?;
         demo.wait_ready()
     })?;
@@ -118,7 +118,7 @@ pub fn check_burning_budget_blocks_upgrades(demo: &RaftFixture, load: &Load) -> 
                 .map(|error| error.to_string());
             Ok(printed.filter(|printed| printed.contains("BudgetBurns")))
         })?;
-        demo.window(load, "back to the revision before", || {
+        demo.measure_fault(load, "back to the revision before", || {
             demo.patch(&json!({ "logging": earlier }))?;
             demo.wait_ready()
         })?;
@@ -131,7 +131,7 @@ pub fn check_burning_budget_blocks_upgrades(demo: &RaftFixture, load: &Load) -> 
         })?;
         load.wait_served()?;
         ensure!(demo.members()? == members, "a member was restarted");
-        demo.window(load, "upgraded though the budget burns", || {
+        demo.measure_fault(load, "upgraded though the budget burns", || {
             let override_annotation = "quorate.dev/ignore-restart-blockers=true";
             demo.cluster
                 .kubectl(&["annotate", demo.kind, demo.name, override_annotation])?;

@@ -31,7 +31,7 @@ pub trait FaultTarget: Sync {
     fn wait_ready(&self) -> Result<()>;
 
     /// Measures, prints and bounds what the clients see from the fault until recovery. Returns the longest time without writes.
-    fn window(&self, fault: &str, inject: Inject<'_>) -> Result<Duration>;
+    fn measure_fault(&self, fault: &str, inject: Inject<'_>) -> Result<Duration>;
 
     /// The member binary, if a disruption budget protects the pods.
     fn program(&self) -> Option<&'static str>;
@@ -84,12 +84,12 @@ pub fn in_windows(targets: FaultTargets<'_>, fault: &str, inject: Inject<'_>) ->
     let Some((first, rest)) = targets.split_first() else {
         return inject().map(|()| Duration::ZERO);
     };
-    let mut of_rest = Duration::ZERO;
-    let without = first.window(fault, &mut || {
-        of_rest = in_windows(rest, fault, inject)?;
+    let mut other_outage = Duration::ZERO;
+    let without = first.measure_fault(fault, &mut || {
+        other_outage = in_windows(rest, fault, inject)?;
         Ok(())
     })?;
-    Ok(without.max(of_rest))
+    Ok(without.max(other_outage))
 }
 
 /// The node with the most leaders.

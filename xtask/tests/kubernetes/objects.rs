@@ -129,7 +129,13 @@ impl ApiClient {
         let mut all = Vec::new();
         for kind in kinds {
             let list = self.get(namespace, &[*kind, "-l", selector])?;
-            all.extend(list["items"].as_array().context("no items")?.iter().cloned());
+            all.extend(
+                list["items"]
+                    .as_array()
+                    .context("no items")?
+                    .iter()
+                    .cloned(),
+            );
         }
         Ok(json!(all))
     }

@@ -49,9 +49,9 @@ pub fn process(program: &str, variable: &str) -> Result<Option<i32>> {
             continue;
         };
         let environment = std::fs::read(folder.join("environ")).unwrap_or_default();
-        let is_it = command.starts_with(program.as_bytes())
+        let is_match = command.starts_with(program.as_bytes())
             && String::from_utf8_lossy(&environment).contains(&variable);
-        if is_it {
+        if is_match {
             let pid = folder.file_name().and_then(|name| name.to_str());
             return Ok(Some(pid.context("invalid PID")?.parse()?));
         }

@@ -49,7 +49,7 @@ impl RaftCluster {
         let demo = &self.demo;
         let leader = demo.leader()?;
         let fault = "the leader's pod deleted";
-        let without = demo.window(&self.load, fault, || demo.replace(&leader))?;
+        let without = demo.measure_fault(&self.load, fault, || demo.replace(&leader))?;
         demo.wait_ready()?;
         Ok(without)
     }
@@ -83,8 +83,8 @@ impl FaultTarget for RaftCluster {
         self.demo.wait_ready()
     }
 
-    fn window(&self, fault: &str, inject: Inject<'_>) -> Result<Duration> {
-        self.demo.window(&self.load, fault, inject)
+    fn measure_fault(&self, fault: &str, inject: Inject<'_>) -> Result<Duration> {
+        self.demo.measure_fault(&self.load, fault, inject)
     }
 
     fn program(&self) -> Option<&'static str> {
@@ -201,8 +201,8 @@ fn a_pod_reads_by_dns_name(demo: &RaftFixture) -> Result<()> {
     });
     demo.cluster.apply(&pod)?;
     wait("a pod reads by DNS name", || {
-        let said = demo.cluster.kubectl(&["logs", "reader"])?;
-        Ok((said == "value").then_some(()))
+        let logs = demo.cluster.kubectl(&["logs", "reader"])?;
+        Ok((logs == "value").then_some(()))
     })
 }
 
@@ -215,7 +215,7 @@ fn scale_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) ->
     };
     for &members in sizes {
         let fault = format!("scaled to {members}, operators killed");
-        demo.window(load, &fault, || {
+        demo.measure_fault(load, &fault, || {
             demo.scale(members)?;
             kill_operators(demo, tier.kills())?;
             demo.wait_ready()
@@ -240,7 +240,7 @@ fn scaled_to_three(demo: &RaftFixture, load: &Load) -> Result<()> {
     if !skipped("an operator is paused") {
         return pause_leading_operator(demo, load);
     }
-    demo.window(load, "scaled to 3", || {
+    demo.measure_fault(load, "scaled to 3", || {
         demo.scale(3)?;
         demo.wait_ready()
     })?;
@@ -249,7 +249,7 @@ fn scaled_to_three(demo: &RaftFixture, load: &Load) -> Result<()> {
 
 /// The paused operator resumes after another has taken over, finds that it lost the lease, and returns to standby.
 fn pause_leading_operator(demo: &RaftFixture, load: &Load) -> Result<()> {
-    demo.window(load, "scaled to 3, the operator paused", || {
+    demo.measure_fault(load, "scaled to 3, the operator paused", || {
         let (paused, pid) = leading_operator(&demo.cluster)?;
         signal(pid, Signal::STOP)?;
         demo.scale(3)?;

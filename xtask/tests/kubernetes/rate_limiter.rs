@@ -35,12 +35,12 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         run_own_faults: |demo| check_standalone(&demo.resource.cluster),
         delete: Resource::delete,
     };
-    let questions = RateLimitWorkload {
+    let workload = RateLimitWorkload {
         // The clients share two cores with the cluster.
         pause: Duration::from_millis(200),
         faults: FAULTS,
     };
-    KindFixture::start(demo, hooks, questions)
+    KindFixture::start(demo, hooks, workload)
 }
 
 /// Checks that planned membership changes lost no counter.
@@ -66,8 +66,8 @@ fn check_standalone(cluster: &Cluster) -> Result<()> {
     };
     let alone = alone.create_from_example(EXAMPLE, json!({}))?;
     let url = alone.served_by(1)?.remove(0);
-    let question = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
-    let response = curl(&["--data", question, &format!("{url}/api/v1/check")])?;
+    let request = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
+    let response = curl(&["--data", request, &format!("{url}/api/v1/check")])?;
     ensure!(response.contains(r#""allowed":true"#), "{response}");
     ensure!(
         alone.scale(2).is_err(),

@@ -156,7 +156,7 @@ fn upgrade(resource: &Resource, load: Load) -> Result<()> {
         new_image: NEW_IMAGE,
         members: resource.claims()?.len(),
     };
-    upgrade.run(|step, run| resource.window(&load, step, run).map(drop))?;
+    upgrade.run(|step, run| resource.measure_fault(&load, step, run).map(drop))?;
     load.finish(&resource.endpoints()?)
 }
 

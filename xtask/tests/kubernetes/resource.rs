@@ -72,7 +72,7 @@ impl Resource {
     }
 
     /// Measures a fault while the clients follow the endpoints, because pods move. Returns the longest time without writes.
-    pub fn window(
+    pub fn measure_fault(
         &self,
         load: &Load,
         fault: &str,
@@ -84,7 +84,9 @@ impl Resource {
             load.set_endpoints(endpoints);
             Ok(())
         };
-        poll_during(follow, || load.window(fault, Expect::Service, inject))
+        poll_during(follow, || {
+            load.measure_fault(fault, Expect::Service, inject)
+        })
     }
 
     /// The label selector of its objects. It includes the kind, because another kind may use the same name.

@@ -53,7 +53,7 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
     install_prometheus_crds(&cluster)?;
     install_chaos_mesh(&cluster)?;
     load_release(GOOD)?;
-    demo.window(load, "older charts upgraded", || {
+    demo.measure_fault(load, "older charts upgraded", || {
         upgrade_operator(&cluster, &image(GOOD))?;
         helm_test(&cluster)?;
         wait("the members run the next build", || {

@@ -156,15 +156,15 @@ impl RealSet {
 
     async fn patch_pod_status(&self, pod: &str, patch: &Value) -> Result<()> {
         let pods = self.api::<Pod>();
-        let said = pods
+        let reported = pods
             .patch_status(pod, &PatchParams::default(), &Patch::Merge(patch))
             .await;
-        match said {
+        match reported {
             // The pod was deleted or replaced in the meantime.
             Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {
                 Ok(())
             }
-            said => Ok(said.map(drop)?),
+            reported => Ok(reported.map(drop)?),
         }
     }
 
@@ -181,10 +181,10 @@ impl RealSet {
             let objects = self.objects().await?;
             for pod in objects.pods.values() {
                 let wanted = status_of(&self.name, pod, &model.down);
-                let said = serde_json::to_value(&pod.status)?;
-                let as_said = said["phase"] == wanted["phase"]
-                    && said["conditions"][0]["status"] == wanted["conditions"][0]["status"];
-                if !as_said && !is_terminating(pod) && !is_ended(pod) {
+                let reported = serde_json::to_value(&pod.status)?;
+                let as_reported = reported["phase"] == wanted["phase"]
+                    && reported["conditions"][0]["status"] == wanted["conditions"][0]["status"];
+                if !as_reported && !is_terminating(pod) && !is_ended(pod) {
                     self.patch_pod_status(
                         pod.metadata.name.as_deref().unwrap(),
                         &json!({ "status": wanted }),

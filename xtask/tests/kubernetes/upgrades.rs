@@ -124,7 +124,7 @@ pub fn with_new_cluster(
 
 fn upgrade_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let started = Instant::now();
-    demo.window(load, "upgraded, operators killed", || {
+    demo.measure_fault(load, "upgraded, operators killed", || {
         demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
         kill_operators(demo, tier.kills())?;
         demo.wait_ready()?;
@@ -156,7 +156,7 @@ fn a_bad_image_stops_at_one(
     }
     let fault = format!("{} and back", bad.image);
     let watch = Watch::start(demo)?;
-    demo.window(load, &fault, || {
+    demo.measure_fault(load, &fault, || {
         demo.patch(&json!({ "image": bad.image, "version": bad.version }))?;
         if bad.fault == Some("crashes") {
             kill_operators(demo, tier.kills())?;

@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 pub fn check_validation_cases(cluster: &Cluster) -> Result<()> {
     // The namespace that the cases use.
     let cluster = &cluster.within("default");
-    let (mut tried, mut faults) = (0, Vec::new());
+    let (mut submitted, mut faults) = (0, Vec::new());
     for kind in kinds() {
         let cases: Vec<Case> = serde_saphyr::from_str(kind.example().cases)?;
         for case in &cases {
@@ -31,10 +31,10 @@ pub fn check_validation_cases(cluster: &Cluster) -> Result<()> {
                 ));
             }
         }
-        tried += cases.len();
+        submitted += cases.len();
     }
     ensure!(faults.is_empty(), "{faults:#?}");
-    println!("{tried} cases were validated by the API server");
+    println!("{submitted} cases were validated by the API server");
     Ok(())
 }
 

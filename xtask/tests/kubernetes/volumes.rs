@@ -21,7 +21,7 @@ pub fn volumes_grow(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let set = demo
         .cluster
         .get(&["statefulset", &demo.stateful_set_name()])?;
-    demo.window(load, "volumes grown, operators killed", || {
+    demo.measure_fault(load, "volumes grown, operators killed", || {
         allow_expansion(demo, false)?;
         demo.patch(&json!({ "storage": { "size": "12Gi" } }))?;
         println!(
@@ -99,7 +99,7 @@ pub fn lose_volume_while_killing_operators(
         .find(|name| **name != leader)
         .context("no follower")?;
     let fault = "a follower's volume lost, operators killed";
-    demo.window(load, fault, || {
+    demo.measure_fault(load, fault, || {
         let claim = claim_of(victim);
         demo.cluster
             .kubectl(&["delete", "pvc", &claim, "--wait=false"])?;

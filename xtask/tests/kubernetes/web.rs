@@ -76,7 +76,7 @@ impl FaultTarget for Web {
     }
 
     /// It has no clients.
-    fn window(&self, _: &str, inject: Inject<'_>) -> Result<Duration> {
+    fn measure_fault(&self, _: &str, inject: Inject<'_>) -> Result<Duration> {
         inject().map(|()| Duration::ZERO)
     }
 
@@ -147,17 +147,19 @@ fn resolve(name: &str) -> Result<Option<Ipv4Addr>> {
     let socket = UdpSocket::bind("0.0.0.0:0")?;
     socket.set_read_timeout(Some(Duration::from_secs(2)))?;
     // RFC 1035, section 4.1: one question, recursion desired, type A, class IN.
-    let mut question = vec![0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+    let mut query = vec![0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in name.split('.') {
-        question.push(u8::try_from(label.len())?);
-        question.extend(label.bytes());
+        query.push(u8::try_from(label.len())?);
+        query.extend(label.bytes());
     }
-    question.extend([0, 0, 1, 0, 1]);
-    socket.send_to(&question, (NAMESERVER, 53))?;
+    query.extend([0, 0, 1, 0, 1]);
+    socket.send_to(&query, (NAMESERVER, 53))?;
     let mut response = [0; 512];
     let length = socket.recv(&mut response)?;
     // The only answer ends with the address.
-    let address: [u8; 4] = *response[..length].last_chunk().context("the DNS response is too short")?;
+    let address: [u8; 4] = *response[..length]
+        .last_chunk()
+        .context("the DNS response is too short")?;
     Ok((response[7] == 1).then_some(address.into()))
 }
 

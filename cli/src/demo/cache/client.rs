@@ -55,9 +55,9 @@ impl Connection {
         Ok(Self(BufReader::new(stream)))
     }
 
-    pub async fn call(&mut self, words: &[&str]) -> anyhow::Result<Reply> {
-        let mut request = format!("*{}\r\n", words.len());
-        for word in words {
+    pub async fn call(&mut self, arguments: &[&str]) -> anyhow::Result<Reply> {
+        let mut request = format!("*{}\r\n", arguments.len());
+        for word in arguments {
             request += &format!("${}\r\n{word}\r\n", word.len());
         }
         self.0.get_mut().write_all(request.as_bytes()).await?;
@@ -111,18 +111,24 @@ impl Client {
     }
 
     /// Sends a command to the owner of its key (the second word), following redirects. An error clears the cached owner.
-    pub async fn call(&mut self, words: &[&str]) -> anyhow::Result<Reply> {
-        let key = words.get(1).context("a key")?;
+    pub async fn call(&mut self, arguments: &[&str]) -> anyhow::Result<Reply> {
+        let key = arguments.get(1).context("a key")?;
         for _ in 0..3 {
             let address = match self.owners.get(*key) {
                 Some(known) => known.clone(),
                 None => fastrand::choice(&self.members).context("a member")?.clone(),
             };
-            let reply = self.call_at(&address, words).await;
+            let reply = self.call_at(&address, arguments).await;
             // `MOVED SLOT HOST:PORT`
             let moved = reply.as_ref().err().and_then(|error| {
-                let words = error.to_string();
-                Some(words.strip_prefix("MOVED ")?.split_once(' ')?.1.to_owned())
+                let arguments = error.to_string();
+                Some(
+                    arguments
+                        .strip_prefix("MOVED ")?
+                        .split_once(' ')?
+                        .1
+                        .to_owned(),
+                )
             });
             if let Some(to) = moved {
                 self.owners.insert((*key).to_owned(), to);
@@ -144,13 +150,13 @@ impl Client {
         self.owners.get(key).map(String::as_str)
     }
 
-    async fn call_at(&mut self, address: &str, words: &[&str]) -> anyhow::Result<Reply> {
+    async fn call_at(&mut self, address: &str, arguments: &[&str]) -> anyhow::Result<Reply> {
         if !self.connections.contains_key(address) {
             let connection = Connection::open(address).await?;
             self.connections.insert(address.to_owned(), connection);
         }
         let connection = self.connections.get_mut(address);
-        connection.context("a connection")?.call(words).await
+        connection.context("a connection")?.call(arguments).await
     }
 }
 
@@ -160,12 +166,12 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// A fake member that accepts one connection and sends these replies in order.
-    async fn member(answers: &'static [&'static str]) -> String {
+    async fn member(replies: &'static [&'static str]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            for reply in answers {
+            for reply in replies {
                 let mut request = [0; 1024];
                 assert!(stream.read(&mut request).await.unwrap() > 0);
                 stream.write_all(reply.as_bytes()).await.unwrap();

@@ -24,12 +24,14 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     );
     let load = Load::start(scene).await?;
     scene.say("eight clients write continuously, each to 50 keys of one shard");
-    for (shard, signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
+    for (shard, signal, description) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
         scene.pause(5).await;
         let (name, address) = primary(scene, *shard).await?;
         let keys = load.keys_at(&address);
         load.take_longest_gaps(&keys);
-        scene.say(format!("{name}, the primary of shard {shard}, is {words}"));
+        scene.say(format!(
+            "{name}, the primary of shard {shard}, is {description}"
+        ));
         scene.signal(&name, *signal)?;
         let successor = scene.wait("a replica is promoted", async || {
             let (now, _) = primary(scene, *shard).await?;

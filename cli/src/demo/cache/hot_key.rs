@@ -67,8 +67,8 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         // Under uniform load some key ranks first too, but with few reads.
         others.retain(|(_, theirs)| theirs * 2 > reads);
         let others: Vec<_> = others.into_iter().map(|(other, _)| other).collect();
-        let words = format!("{name} was found among {KEYS} keys, with no false positive");
-        claims.push(Claim::unless(words, &others));
+        let description = format!("{name} was found among {KEYS} keys, with no false positive");
+        claims.push(Claim::unless(description, &others));
         before = name;
     }
     if let Some(ended) = clients.try_join_next() {

@@ -38,7 +38,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     );
     let address = members(scene).await?.first().context("a member")?.clone();
     let mut claims = Vec::new();
-    for (strategy, words) in [
+    for (strategy, description) in [
         (
             Strategy::Plain,
             "GET and SET: every client that misses recomputes it",
@@ -52,7 +52,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             "LEASE ... EARLY: one client recomputes it before it expires",
         ),
     ] {
-        scene.say(words);
+        scene.say(description);
         let source = Arc::<Backend>::default();
         let mut clients = JoinSet::new();
         for _ in 0..CLIENTS {
@@ -75,13 +75,16 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         scene.say(format!(
             "    {served} requests: {made} recomputations, up to {most} at once; the slowest request took {waited} ms"
         ));
-        let words = match strategy {
+        let description = match strategy {
             Strategy::Plain => "without a lease, many clients recompute at once",
             Strategy::Lease => "with a lease, only one client recomputes at a time",
             Strategy::Early => "with early refresh, only one client recomputes at a time",
         };
         let is_alone = made > 0 && most == 1;
-        claims.push(Claim::new(is_alone == (strategy != Strategy::Plain), words));
+        claims.push(Claim::new(
+            is_alone == (strategy != Strategy::Plain),
+            description,
+        ));
         Connection::open(&address)
             .await?
             .call(&["DEL", "value"])
@@ -135,12 +138,12 @@ async fn get(strategy: Strategy, cache: &mut Connection, source: &Backend) -> an
     let (found, token) = match strategy {
         Strategy::Plain => (cache.call(&["GET", "value"]).await?, None),
         Strategy::Lease | Strategy::Early => {
-            let words = if strategy == Strategy::Early {
+            let description = if strategy == Strategy::Early {
                 &lease[..]
             } else {
                 &lease[..3]
             };
-            let response = cache.call(words).await?;
+            let response = cache.call(description).await?;
             let [found, turn] = response.list() else {
                 anyhow::bail!("LEASE answered {response:?}");
             };

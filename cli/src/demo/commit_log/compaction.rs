@@ -90,10 +90,10 @@ async fn rebuilt(scene: &Harness, written: &Table, leader: Leader) -> Result<Cla
     let (left, mut table) = (log.len(), Table::new());
     scene.say(format!("{left} records remain on {}", pod(leader)));
     apply(&mut table, log.into_values());
-    let words = format!(
+    let description = format!(
         "{left} records on {} yield the same {} rows as the full changelog",
         pod(leader),
         written.len()
     );
-    Ok(Claim::new(table == *written, words))
+    Ok(Claim::new(table == *written, description))
 }

@@ -105,8 +105,8 @@ impl<'a> Consumer<'a> {
                 return Ok(());
             }
             self.commit(&cursors)?;
-            for spot in read.into_keys() {
-                *ledger.entries().committed.entry(spot).or_default() += 1;
+            for position in read.into_keys() {
+                *ledger.entries().committed.entry(position).or_default() += 1;
             }
             let beat = HeartbeatRequest {
                 group: GROUP.into(),

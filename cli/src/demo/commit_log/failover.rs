@@ -21,12 +21,12 @@ pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
     scene.say("three brokers replicate a partition; a record is acknowledged when it is on the disks of all in-sync replicas");
     let load = Load::start(scene, 1).await?;
     scene.say("a producer writes increasing numbers, and retries unacknowledged batches");
-    for (signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
+    for (signal, description) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
         scene.pause(10).await;
         let leader = wait_in_sync(scene).await?;
         load.wait_written(scene).await?;
         let name = pod(leader);
-        scene.say(format!("{name}, the leader, is {words}"));
+        scene.say(format!("{name}, the leader, is {description}"));
         scene.signal(&name, *signal)?;
         let successor = wait_next_leader(scene, leader).await?;
         scene.say(format!(
@@ -49,12 +49,12 @@ pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
     scene.pause(5).await;
     let written = load.stop().await?;
     let read = wait(scene, "all is read", |client| read_all(client).map(Some)).await?;
-    let is_there = written
+    let is_intact = written
         .iter()
-        .all(|(spot, one)| read.get(spot) == Some(one));
+        .all(|(position, one)| read.get(position) == Some(one));
     Ok(vec![
         Claim::new(
-            is_there,
+            is_intact,
             format!(
                 "all {} records are at their acknowledged offsets",
                 written.len()

@@ -58,7 +58,7 @@ pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
         let entries = ledger.entries();
         let mut ends = (0..PARTITIONS).filter_map(last);
         Ok(ends
-            .all(|(spot, _)| entries.committed.contains_key(spot))
+            .all(|(position, _)| entries.committed.contains_key(position))
             .then_some(()))
     };
     scene

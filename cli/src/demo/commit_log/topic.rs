@@ -51,15 +51,15 @@ impl<T: Send + 'static> ClientThread<T> {
 pub async fn wait<T: Send + 'static>(
     scene: &Harness,
     what: &str,
-    ask: impl Fn(&mut Client) -> Result<Option<T>> + Clone + Send + 'static,
+    query: impl Fn(&mut Client) -> Result<Option<T>> + Clone + Send + 'static,
 ) -> Result<T> {
-    let asked = async || {
-        ClientThread::start(scene, REQUEST_TIMEOUT, ask.clone())
+    let attempt = async || {
+        ClientThread::start(scene, REQUEST_TIMEOUT, query.clone())
             .await?
             .join()
             .await
     };
-    scene.wait(what, asked).await
+    scene.wait(what, attempt).await
 }
 
 /// Creates the topic with these settings.
@@ -81,8 +81,8 @@ pub async fn create(scene: &Harness, partitions: i32, settings: &[(&str, &str)])
     let create = move |client: &mut Client| {
         let made = client.request_any(5, &request)?.topics.pop();
         let error = made.context("the response contains no topic")?.error;
-        let is_there = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&error);
-        ensure!(is_there, "{error}");
+        let exists = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&error);
+        ensure!(exists, "{error}");
         Ok(Some(()))
     };
     wait(scene, "the topic is created", create).await
@@ -108,12 +108,12 @@ pub struct Leader {
 async fn wait_for_leader(
     scene: &Harness,
     what: &str,
-    is_so: impl Fn(&MetadataPartition) -> bool + Clone + Send + 'static,
+    predicate: impl Fn(&MetadataPartition) -> bool + Clone + Send + 'static,
 ) -> Result<Leader> {
     wait(scene, what, move |client| {
         let first = first_partition(client)?;
         let (broker, epoch) = (first.leader, first.leader_epoch);
-        Ok((broker >= 0 && is_so(&first)).then_some(Leader { broker, epoch }))
+        Ok((broker >= 0 && predicate(&first)).then_some(Leader { broker, epoch }))
     })
     .await
 }
@@ -151,8 +151,8 @@ pub fn read_next(
         let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
             if record.offset >= cursor.next {
                 let owned = |part: Option<&[u8]>| part.map(<[u8]>::to_vec);
-                let spot = (cursor.index, record.offset);
-                records.insert(spot, (owned(record.key), owned(record.value)));
+                let position = (cursor.index, record.offset);
+                records.insert(position, (owned(record.key), owned(record.value)));
             }
         });
         ensure!(is_read, "a batch cannot be read");

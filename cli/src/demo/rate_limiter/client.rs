@@ -17,14 +17,14 @@ pub(super) async fn post(member: &str, path: &str, document: &Value) -> anyhow::
     let document = document.to_string();
     let length = document.len();
     let request = format!("POST {path} HTTP/1.0\r\ncontent-length: {length}\r\n\r\n{document}");
-    let asked = async {
+    let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(request.as_bytes()).await?;
         let mut response = String::new();
         stream.read_to_string(&mut response).await?;
         anyhow::Ok(response)
     };
-    let response = timeout(REQUEST_TIMEOUT, asked).await??;
+    let response = timeout(REQUEST_TIMEOUT, exchange).await??;
     let document = response
         .split_once("\r\n\r\n")
         .map(|(_, document)| document);

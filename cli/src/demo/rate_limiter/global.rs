@@ -41,8 +41,8 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         "the limit is {LIMIT} requests an hour; three members receive more than that concurrently"
     ));
     let mut claims = Vec::new();
-    for (mode, words) in SHARING_MODES {
-        scene.say(format!("{mode}: {words}"));
+    for (mode, description) in SHARING_MODES {
+        scene.say(format!("{mode}: {description}"));
         let descriptor = [json!({ mode: "everybody" })];
         let (mut sums, mut last) = ([0; 3], Instant::now());
         while last.elapsed() < QUIET {

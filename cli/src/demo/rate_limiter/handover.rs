@@ -23,24 +23,25 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     let users: Vec<_> = (0..USERS)
         .map(|user| json!({ "user": format!("u{user}") }))
         .collect();
-    let mut had = vec![0; USERS];
+    let mut allowed_counts = vec![0; USERS];
     scene.say(format!(
         "each of {USERS} users may send {LIMIT} requests a day; they send to all members continuously"
     ));
-    let ask = async |had: &mut Vec<usize>, requests: usize| {
+    let send_requests = async |allowed_counts: &mut Vec<usize>, requests: usize| {
         for member in &members {
             // A terminating member does not respond.
             let more = allowed(member, &users, requests).await.unwrap_or_default();
-            had.iter_mut()
+            allowed_counts
+                .iter_mut()
                 .zip(more)
                 .for_each(|(sum, more)| *sum += more);
         }
     };
-    ask(&mut had, 3).await;
+    send_requests(&mut allowed_counts, 3).await;
     let pods = scene.pods();
     for pod in &pods[..if scene.brief { 1 } else { 3 }] {
         let name = pod["metadata"]["name"].as_str().context("a name")?;
-        let total: usize = had.iter().sum();
+        let total: usize = allowed_counts.iter().sum();
         scene.say(format!(
             "{name} is terminated; {total} requests were allowed so far"
         ));
@@ -51,7 +52,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         let before = restarts(&pods);
         scene.signal(name, Signal::TERM)?;
         let back = scene.wait("the member has restarted", async || {
-            ask(&mut had, 1).await;
+            send_requests(&mut allowed_counts, 1).await;
             Ok((restarts(&scene.pods()) != before).then_some(()))
         });
         back.await?;
@@ -61,9 +62,9 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     }
     // Use up the remaining quota.
     for _ in 0..3 {
-        ask(&mut had, LIMIT / 2).await;
+        send_requests(&mut allowed_counts, LIMIT / 2).await;
     }
-    let (least, most) = (had.iter().min(), had.iter().max());
+    let (least, most) = (allowed_counts.iter().min(), allowed_counts.iter().max());
     let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
     Ok(vec![Claim::new(
         most <= LIMIT,

@@ -74,7 +74,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         })
         .await?;
     let mut claims = Vec::new();
-    for (policy, words) in POLICIES {
+    for (policy, description) in POLICIES {
         let each = allowed(&members[0], &users(policy), LIMIT).await?;
         let expected = match policy {
             "Local" => LIMIT / 3,
@@ -89,7 +89,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         let holds = (least, most) == (expected, expected);
         claims.push(Claim::new(
             holds,
-            format!("partitioned, with {policy}: {words}"),
+            format!("partitioned, with {policy}: {description}"),
         ));
     }
     scene

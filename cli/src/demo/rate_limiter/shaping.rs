@@ -29,17 +29,17 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             "burst {burst}: {BURST} requests arrive at once; the rate is {RATE_PER_SECOND} per second"
         ));
         let started = Instant::now();
-        let mut going = JoinSet::new();
+        let mut in_flight = JoinSet::new();
         for _ in 0..BURST {
             let response = post(member, "/api/v1/check", &json!({})).await?;
             let delay = response["delayMs"].as_u64().unwrap_or(0);
             let is_allowed = response["allowed"] == true;
-            going.spawn(async move {
+            in_flight.spawn(async move {
                 sleep(Duration::from_millis(delay)).await;
                 (started.elapsed(), is_allowed)
             });
         }
-        let mut gone = going.join_all().await;
+        let mut gone = in_flight.join_all().await;
         gone.sort_unstable();
         draw(scene, &gone);
         let allowed = gone.iter().filter(|(_, is_allowed)| *is_allowed).count();

@@ -33,31 +33,31 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         users.collect()
     };
     let (loud, quiet, partner) = (users("loud"), users("quiet"), users("partner"));
-    let (mut of_loud, mut of_quiet, mut of_partner) = (vec![0; USERS], 0, 0);
+    let (mut loud_allowed, mut quiet_allowed, mut partner_allowed) = (vec![0; USERS], 0, 0);
     // In each round the noisy tenant exceeds its limit, and each user of the quiet tenant sends one request.
     for round in 1..=5 {
         // The first user starts early, and reaches the per-user limit.
         let first = allowed(member, &loud[..1], USER_LIMIT / 2).await?;
         let all = allowed(member, &loud, USER_LIMIT / 2).await?;
-        of_loud[0] += first[0];
-        of_loud
+        loud_allowed[0] += first[0];
+        loud_allowed
             .iter_mut()
             .zip(all)
             .for_each(|(sum, more)| *sum += more);
         let more: usize = allowed(member, &quiet, 1).await?.iter().sum();
-        of_quiet += more;
-        of_partner += allowed(member, &partner, USER_LIMIT / 2)
+        quiet_allowed += more;
+        partner_allowed += allowed(member, &partner, USER_LIMIT / 2)
             .await?
             .iter()
             .sum::<usize>();
-        let total: usize = of_loud.iter().sum();
+        let total: usize = loud_allowed.iter().sum();
         scene.say(format!(
             "    round {round}: the noisy tenant has used {total}; {more} of the quiet tenant's {USERS} requests were allowed"
         ));
         scene.pause(5).await;
     }
-    let total: usize = of_loud.iter().sum();
-    let most = of_loud.iter().max().copied().unwrap_or(0);
+    let total: usize = loud_allowed.iter().sum();
+    let most = loud_allowed.iter().max().copied().unwrap_or(0);
     Ok(vec![
         Claim::new(
             total == TENANT_LIMIT,
@@ -67,9 +67,12 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             most <= USER_LIMIT,
             format!("none of its users exceeded {USER_LIMIT}; the maximum was {most}"),
         ),
-        Claim::new(of_quiet == 5 * USERS, "the quiet tenant was never denied"),
         Claim::new(
-            of_partner == 5 * USERS * USER_LIMIT / 2,
+            quiet_allowed == 5 * USERS,
+            "the quiet tenant was never denied",
+        ),
+        Claim::new(
+            partner_allowed == 5 * USERS * USER_LIMIT / 2,
             "the partner, which sent the most, was never denied",
         ),
     ])

@@ -19,7 +19,7 @@ fn killed_primaries_fail_over_without_losing_acknowledged_writes() -> Result<()>
     let load = cache.load()?;
     for shard in 0..2 {
         let Member { name, pid, .. } = primary(&cache, shard)?;
-        load.window(&format!("primary {name} killed"), Expect::Service, || {
+        load.measure_fault(&format!("primary {name} killed"), Expect::Service, || {
             signal(pid, Signal::KILL)?;
             wait_failover(&cache, shard, &name)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)
@@ -40,11 +40,11 @@ fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
     ensure!(sums.len() == 2 && sums[0] == sums[1], "{read}");
     let address = endpoint.trim_start_matches("redis://");
     let checked = cache.paste(&[&format!("redis-cli --cluster check {address}")])?;
-    for words in [
+    for fragment in [
         "[OK] All nodes agree about slots configuration.",
         "[OK] All 16384 slots covered.",
     ] {
-        ensure!(checked.contains(words), "{checked}");
+        ensure!(checked.contains(fragment), "{checked}");
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ fn replica_acknowledged_writes_survive_a_pause_a_partition_and_an_upgrade() -> R
     let cache = Cache::of(&spec("Replica"), tempfile::tempdir()?)?;
     let load = cache.load()?;
     let stopped = primary(&cache, 0)?;
-    load.window("primary stopped", Expect::Service, || {
+    load.measure_fault("primary stopped", Expect::Service, || {
         signal(stopped.pid, Signal::STOP)?;
         let served =
             wait_failover(&cache, 0, &stopped.name).and_then(|()| load.wait_served_during_fault());
@@ -65,12 +65,12 @@ fn a_cache_serves_on_full_disks_and_starts_empty_after_power_loss() -> Result<()
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let cache = Cache::of(&spec("Replica"), folder)?;
     let load = cache.load()?;
-    load.window("no space on any disk", Expect::Service, || {
+    load.measure_fault("no space on any disk", Expect::Service, || {
         disk.set_capacity(0);
         load.wait_served_during_fault()
     })?;
     let killed = [primary(&cache, 0)?];
-    load.window("primary killed, then space again", Expect::Outage, || {
+    load.measure_fault("primary killed, then space again", Expect::Outage, || {
         signal(killed[0].pid, Signal::KILL)?;
         cache.up.wait_restarted(&killed, DEADLINE)?;
         disk.set_capacity(CAPACITY_BYTES);
@@ -84,7 +84,7 @@ fn a_cache_serves_on_full_disks_and_starts_empty_after_power_loss() -> Result<()
         cache.up.wait("a write", DEADLINE, || {
             Ok(redis_cli(&cache, "set before 1")? == "OK\n")
         })?;
-        load.window(&format!("power lost ({crash:?})"), Expect::Outage, || {
+        load.measure_fault(&format!("power lost ({crash:?})"), Expect::Outage, || {
             cache.up.lose_power(&disk, crash, DEADLINE)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)
         })?;
@@ -100,7 +100,7 @@ fn partition_primary(cache: &Cache, load: &Load) -> Result<()> {
     let old = primary(cache, 0)?;
     let all = cache.up.members()?.into_iter().map(|member| member.address);
     let others: Vec<_> = all.filter(|address| *address != old.address).collect();
-    load.window("primary cut off", Expect::Service, || {
+    load.measure_fault("primary cut off", Expect::Service, || {
         let cut = NetworkPartition::between(old.address, &others)?;
         wait_failover(cache, 0, &old.name)?;
         load.wait_served_during_fault()?;
@@ -114,7 +114,7 @@ fn partition_primary(cache: &Cache, load: &Load) -> Result<()> {
 fn upgrade(cache: &Cache, load: &Load, mut spec: Value) -> Result<()> {
     spec["ttlJitterPercent"] = json!(50);
     let old = cache.up.members()?;
-    load.window("upgraded", Expect::Service, || {
+    load.measure_fault("upgraded", Expect::Service, || {
         cache
             .up
             .run(&["apply", "-f", &manifest(&spec, &cache.folder)?])?;

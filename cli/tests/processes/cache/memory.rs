@@ -169,17 +169,26 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
             .try_for_each(|number| round(address, number, &mut rng))
     };
     std::thread::scope(|scope| {
-        let loads = members.iter().zip(LOADS).map(|(member, (words, round))| {
-            let address = format!("{}:6379", member.address);
-            let load = scope.spawn(move || run(&address, round));
-            (member, words, load)
-        });
-        for (member, words, load) in loads.collect::<Vec<_>>() {
+        let loads = members
+            .iter()
+            .zip(LOADS)
+            .map(|(member, (description, round))| {
+                let address = format!("{}:6379", member.address);
+                let load = scope.spawn(move || run(&address, round));
+                (member, description, load)
+            });
+        for (member, description, load) in loads.collect::<Vec<_>>() {
             let ended = load.join();
-            ended.ok().context("the client panicked")?.context(words)?;
+            ended
+                .ok()
+                .context("the client panicked")?
+                .context(description)?;
             let peak = peak_megabytes(member.pid)?;
-            println!("cache: {words}: {peak} MB at most, of {MEGABYTES}");
-            ensure!(peak * 100 <= MEGABYTES * MAX_PERCENT, "{words}: {peak} MB");
+            println!("cache: {description}: {peak} MB at most, of {MEGABYTES}");
+            ensure!(
+                peak * 100 <= MEGABYTES * MAX_PERCENT,
+                "{description}: {peak} MB"
+            );
         }
         Ok(())
     })

@@ -26,7 +26,7 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
     let mut before = slots(&cache, &http)?;
     for shards in [4, 3] {
         let wanted = shards.to_string();
-        load.window(&format!("{shards} shards"), Expect::Service, || {
+        load.measure_fault(&format!("{shards} shards"), Expect::Service, || {
             let scale = ["scale", "cache/demo", "--replicas", &wanted];
             cache.up.run(&scale)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)

@@ -87,7 +87,7 @@ fn killed_and_restarted_brokers_lose_no_records() -> Result<()> {
     println!("commit log: one broker became {BROKERS}, which have everything, in {seconds:.1} s");
     for _ in 0..if is_soak() { 20 } else { 3 } {
         let leader = log.wait_in_sync(&addresses)?;
-        load.window(&format!("leader {leader} killed"), Expect::Service, || {
+        load.measure_fault(&format!("leader {leader} killed"), Expect::Service, || {
             signal(log.broker(leader)?.pid, Signal::KILL)?;
             load.wait_acknowledged(RECORDS)
         })?;
@@ -98,7 +98,7 @@ fn killed_and_restarted_brokers_lose_no_records() -> Result<()> {
     let before: Vec<_> = log.up.members()?;
     std::fs::write(&file, resource(BROKERS, "info,quorate_commit_log=debug"))?;
     log.up.run(&["apply", "-f", path(&file)?])?;
-    load.window("brokers restarted one by one", Expect::Service, || {
+    load.measure_fault("brokers restarted one by one", Expect::Service, || {
         log.up.wait("all are restarted", DEADLINE * 2, || {
             let now = log.up.members()?;
             Ok(now.len() == BROKERS

@@ -46,7 +46,7 @@ fn records_survive_a_paused_or_partitioned_leader() -> Result<()> {
     let log = Log::start_cluster(tempfile::tempdir()?)?;
     let (load, addresses) = log.loaded()?;
     let leader = log.wait_in_sync(&addresses)?;
-    load.window("leader stopped", Expect::Service, || {
+    load.measure_fault("leader stopped", Expect::Service, || {
         let pid = log.broker(leader)?.pid;
         signal(pid, Signal::STOP)?;
         let served = log
@@ -57,7 +57,7 @@ fn records_survive_a_paused_or_partitioned_leader() -> Result<()> {
         log.wait_healthy(&addresses)
     })?;
     let leader = log.wait_in_sync(&addresses)?;
-    load.window("leader cut off from the others", Expect::Service, || {
+    load.measure_fault("leader cut off from the others", Expect::Service, || {
         let own = log.broker(leader)?.address;
         let all = log.up.members()?.into_iter().map(|member| member.address);
         let cut =
@@ -79,7 +79,7 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
     let log = Log::start_cluster(folder)?;
     let (load, addresses) = log.loaded()?;
     for crash in [Crash::Lose, Crash::Tear(7), Crash::Tear(8)] {
-        load.window(&format!("power lost ({crash:?})"), Expect::Outage, || {
+        load.measure_fault(&format!("power lost ({crash:?})"), Expect::Outage, || {
             let lost = log.up.lose_power(&disk, crash, DEADLINE)?;
             println!("commit log: {lost} bytes had not been synced");
             log.wait_healthy(&addresses)
@@ -88,9 +88,12 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
     let kcat = format!("kcat -b {addresses} -p 0");
     let write = format!("seq 9999 | {kcat} -P -t other -X retries=0");
     log.paste(&[&write])?;
-    load.window("no space on any disk", Expect::Outage, || {
+    load.measure_fault("no space on any disk", Expect::Outage, || {
         disk.set_capacity(0);
-        let refused = log.paste(&[&write]).err().context("the write succeeded on a full disk")?;
+        let refused = log
+            .paste(&[&write])
+            .err()
+            .context("the write succeeded on a full disk")?;
         ensure!(refused.to_string().contains("Broker: "), "{refused}");
         let read = log.paste(&[&format!("{kcat} -C -t {TOPIC} -c 9 -q")])?;
         ensure!(read == numbers(0..9), "{read:?}");
@@ -110,12 +113,15 @@ fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
         for (what, is_flip) in [("has a bit flipped", true), ("is cut short", false)] {
             let leader = log.wait_in_sync(&addresses)?;
             let broker = log.broker((leader + after_leader) % BROKERS as i64)?;
-            let of_it = format!("find state/volumes -path '*{}*/topics/*.log'", broker.name);
-            let largest = log.paste(&[&format!("ls -S $({of_it}) | head -1")])?;
+            let find_segments =
+                format!("find state/volumes -path '*{}*/topics/*.log'", broker.name);
+            let largest = log.paste(&[&format!("ls -S $({find_segments}) | head -1")])?;
             let segment = log.folder.path().join(largest.trim());
             let whole = std::fs::read(&segment)?;
-            let whole = whole.get(..2 * DAMAGED_AT).context("the segment is too short")?;
-            load.window(
+            let whole = whole
+                .get(..2 * DAMAGED_AT)
+                .context("the segment is too short")?;
+            load.measure_fault(
                 &format!("a {role}'s segment {what}"),
                 Expect::Service,
                 || {
@@ -163,8 +169,8 @@ fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<(
     log.up.wait("the status locates the damage", DEADLINE, || {
         let resource = log.up.get(KIND, "demo")?;
         let printed = condition(&resource, "Degraded").context("no condition")?;
-        let names_it = printed.2.contains("harmed") && printed.2.contains(".log");
-        ensure!(printed.1 == "DataOffline" && names_it, "{printed:?}");
+        let names_segment = printed.2.contains("harmed") && printed.2.contains(".log");
+        ensure!(printed.1 == "DataOffline" && names_segment, "{printed:?}");
         Ok(true)
     })
 }

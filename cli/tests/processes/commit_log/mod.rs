@@ -107,7 +107,7 @@ fn a_killed_broker_keeps_acknowledged_records_and_group_offsets() -> Result<()> 
             std::thread::sleep(STABLE_UPTIME);
         }
         let member = log.up.members()?.remove(0);
-        load.window("the broker killed", Expect::Service, || {
+        load.measure_fault("the broker killed", Expect::Service, || {
             signal(member.pid, Signal::KILL)?;
             log.up.wait("the next process is known", DEADLINE, || {
                 let members = log.up.members()?;

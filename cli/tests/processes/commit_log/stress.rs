@@ -26,14 +26,14 @@ fn ten_thousand_unfinished_requests_do_not_block_producers() -> Result<()> {
     let log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
     let (load, address) = (log.load()?, log.addresses()?);
     ensure!(log.consume_next(&address)? == numbers(0..READ));
-    load.window("10,000 half-open connections", Expect::Service, || {
-        let crowd = (0..CONNECTIONS).map(|_| {
+    load.measure_fault("10,000 half-open connections", Expect::Service, || {
+        let connections = (0..CONNECTIONS).map(|_| {
             let mut one = TcpStream::connect(&address)?;
             // The start of a 1 MiB request.
             one.write_all(&[0, 16, 0, 0, 0, 0])?;
             Ok(one)
         });
-        let _crowd = crowd.collect::<Result<Vec<_>>>()?;
+        let _connections = connections.collect::<Result<Vec<_>>>()?;
         load.wait_acknowledged(RECORDS)
     })?;
     let pid = log.broker(0)?.pid;
@@ -60,8 +60,8 @@ fn a_thousand_partitions_survive_a_broker_failure() -> Result<()> {
     let address = format!("{}:9092", log.broker(0)?.address);
     // The leader and ISR size of each partition.
     let partitions = || -> Result<Vec<(i64, usize)>> {
-        let ask = format!("kcat -b {address} -L -J -t many -X allow.auto.create.topics=true");
-        let printed: Value = serde_json::from_str(&log.paste(&[&ask])?)?;
+        let command = format!("kcat -b {address} -L -J -t many -X allow.auto.create.topics=true");
+        let printed: Value = serde_json::from_str(&log.paste(&[&command])?)?;
         let all = printed["topics"][0]["partitions"]
             .as_array()
             .context("no partitions")?;
@@ -71,9 +71,9 @@ fn a_thousand_partitions_survive_a_broker_failure() -> Result<()> {
         });
         Ok(all.collect())
     };
-    let after = |what: &str, is_so: &dyn Fn() -> Result<bool>| {
+    let after = |what: &str, predicate: &dyn Fn() -> Result<bool>| {
         let started = Instant::now();
-        log.up.wait(what, DEADLINE, is_so)?;
+        log.up.wait(what, DEADLINE, predicate)?;
         println!("commit log: {what} after {:.1?}", started.elapsed());
         anyhow::Ok(())
     };

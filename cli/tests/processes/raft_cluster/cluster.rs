@@ -188,7 +188,7 @@ impl Cluster {
     }
 
     /// Measures a fault during which the group must keep serving. `inject` returns once the fault is repaired.
-    pub fn window(
+    pub fn measure_fault(
         &mut self,
         fault: &str,
         inject: impl FnOnce(&mut Self) -> Result<()>,
@@ -212,7 +212,7 @@ impl Cluster {
         inject: impl FnOnce(&mut Self) -> Result<()>,
     ) -> Result<()> {
         let load = Arc::clone(&self.load);
-        load.window(fault, expect, || inject(self)).map(drop)
+        load.measure_fault(fault, expect, || inject(self)).map(drop)
     }
 
     /// Finishes the run if `result` is `Ok`. After a failure the members stop at once, because they hold files on a disk that

@@ -25,19 +25,19 @@ fn an_experiment_is_checked_and_its_fault_is_always_removed() -> Result<()> {
         ("all disks slow by a file", DISKS_SLOW),
     ];
     for (what, file) in files {
-        cluster.window(what, |cluster| {
+        cluster.measure_fault(what, |cluster| {
             let run = ["chaos", "run", file, "--seconds", "4"];
             println!("{}", cluster.up.run(&run)?);
             Ok(())
         })?;
     }
-    cluster.window(
+    cluster.measure_fault(
         "a member cut off by a file, whose run is killed",
         |cluster| {
             let mut run = begin(cluster, CUT_OFF)?;
             let wait = |what, expected| {
-                let is_so = || Ok(is_partitioned(&before)? == expected);
-                cluster.up.wait(what, DEADLINE, is_so)
+                let is_expected = || Ok(is_partitioned(&before)? == expected);
+                cluster.up.wait(what, DEADLINE, is_expected)
             };
             wait("the member is cut off", true)?;
             run.kill()?;
@@ -47,10 +47,13 @@ fn an_experiment_is_checked_and_its_fault_is_always_removed() -> Result<()> {
     )?;
     cluster.outage("no quorum by a file, interrupted", |cluster| {
         let mut run = begin(cluster, NO_QUORUM)?;
-        cluster.up.wait("the status reports the fault", DEADLINE, || {
-            let resource = cluster.up.get(KIND, &cluster.name)?;
-            Ok(condition(&resource, "Degraded").is_some_and(|degraded| degraded.1 == "NoLeader"))
-        })?;
+        cluster
+            .up
+            .wait("the status reports the fault", DEADLINE, || {
+                let resource = cluster.up.get(KIND, &cluster.name)?;
+                Ok(condition(&resource, "Degraded")
+                    .is_some_and(|degraded| degraded.1 == "NoLeader"))
+            })?;
         signal(run.id() as i32, Signal::INT)?;
         let ended = run.wait()?;
         ensure!(ended.code() == Some(1), "{ended}");

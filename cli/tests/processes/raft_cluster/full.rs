@@ -68,9 +68,11 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
             condition(resource, "Degraded")
                 .is_some_and(|(status, reason, _)| (status, reason) == ("True", "DiskFull"))
         };
-        cluster.up.wait("the status reports the fault", DEADLINE, || {
-            Ok(is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
-        })?;
+        cluster
+            .up
+            .wait("the status reports the fault", DEADLINE, || {
+                Ok(is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
+            })?;
 
         // A member that dies now restarts on a full disk. The other two elect a leader and serve reads.
         let old = cluster.leader()?;
@@ -131,7 +133,7 @@ fn a_log_rolls_to_a_smaller_segment_when_space_is_short() -> Result<()> {
     let large = cluster.state().join("large");
     std::fs::write(&large, vec![7; 1 << 20])?;
     let large = format!("@{}", large.display());
-    let result = cluster.window("logs roll on a short disk", |cluster| {
+    let result = cluster.measure_fault("logs roll on a short disk", |cluster| {
         let before = cluster.members()?;
         let endpoint = cluster.up.endpoints(KIND, &cluster.name)?.remove(0);
         let url = format!("{endpoint}/kv/large");

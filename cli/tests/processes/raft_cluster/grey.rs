@@ -37,18 +37,20 @@ fn degrade_leader_disk(
     fault: Fault,
     reasons: &[&str],
 ) -> Result<()> {
-    cluster.window(&format!("the leader's disk: {fault:?}"), |cluster| {
+    cluster.measure_fault(&format!("the leader's disk: {fault:?}"), |cluster| {
         let old = cluster.leader()?;
         let volume: PathBuf = ["default", &format!("data-{}", old.name)].iter().collect();
         disk.inject(&volume, fault)?;
         wait_new_leader(cluster, &old)?;
-        cluster.up.wait("the status reports the fault", DEADLINE, || {
-            let resource = cluster.up.get(KIND, &cluster.name)?;
-            let degraded = condition(&resource, "Degraded").context("no condition")?;
-            let printed = degraded.0 == "True" && reasons.contains(&degraded.1);
-            ensure!(printed, "{degraded:?}");
-            Ok(true)
-        })?;
+        cluster
+            .up
+            .wait("the status reports the fault", DEADLINE, || {
+                let resource = cluster.up.get(KIND, &cluster.name)?;
+                let degraded = condition(&resource, "Degraded").context("no condition")?;
+                let printed = degraded.0 == "True" && reasons.contains(&degraded.1);
+                ensure!(printed, "{degraded:?}");
+                Ok(true)
+            })?;
         disk.heal();
         cluster.wait_ready(DEADLINE)
     })
@@ -73,7 +75,7 @@ fn a_leader_with_a_failing_disk_slow_disk_or_slow_cpu_steps_down() -> Result<()>
         // Under many writes a slow disk briefly looks stalled.
         .and_then(|()| degrade_leader_disk(&mut cluster, &disk, SLOW, &["DiskSlow", "DiskStalled"]))
         .and_then(|()| {
-            cluster.window("the leader's core is slow", |cluster| {
+            cluster.measure_fault("the leader's core is slow", |cluster| {
                 let old = cluster.leader()?;
                 let slow = SlowCore::of(old.pid);
                 wait_new_leader(cluster, &old)?;

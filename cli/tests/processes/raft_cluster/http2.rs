@@ -27,14 +27,14 @@ fn h2spec_passes_except_for_known_failures() -> Result<()> {
         .args(["--path", "/kv/h2spec"])
         .output()
         .context("please install Go 1.26")?;
-    let said = String::from_utf8_lossy(&output.stdout);
-    println!("{said}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    println!("{stdout}");
     ensure!(
-        said.contains("tests, "),
+        stdout.contains("tests, "),
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let found = said.lines().map(str::trim);
+    let found = stdout.lines().map(str::trim);
     let found: BTreeSet<&str> = found.filter(|line| line.starts_with('×')).collect();
     ensure!(found == BTreeSet::from(KNOWN), "{found:?}");
     cluster.finish()

@@ -11,7 +11,7 @@ fn the_leader_is_killed_five_times() -> Result<()> {
     let mut cluster = Cluster::start("kills", &Spec::default(), &[])?;
     for n in 1..=5 {
         let leader = cluster.leader()?;
-        cluster.window(&format!("leader killed ({n})"), |cluster| {
+        cluster.measure_fault(&format!("leader killed ({n})"), |cluster| {
             signal(leader.pid, Signal::KILL)?;
             cluster
                 .up
@@ -31,7 +31,7 @@ fn a_follower_and_then_the_leader_is_paused_and_resumed() -> Result<()> {
             "leader" => cluster.leader()?,
             _ => cluster.follower()?,
         };
-        cluster.window(&format!("{who} stopped"), |cluster| {
+        cluster.measure_fault(&format!("{who} stopped"), |cluster| {
             signal(member.pid, Signal::STOP)?;
             cluster.wait_served()?;
             signal(member.pid, Signal::CONT)?;
@@ -53,7 +53,7 @@ fn the_leader_is_partitioned_and_healed() -> Result<()> {
     let mut cluster = Cluster::start("cuts", &Spec::default(), &[])?;
     let leader = cluster.leader()?;
     let others = cluster.addresses_but(&leader)?;
-    cluster.window("leader cut off", |cluster| {
+    cluster.measure_fault("leader cut off", |cluster| {
         let cut = NetworkPartition::between(leader.address, &others)?;
         cluster.up.wait("a new leader is elected", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;

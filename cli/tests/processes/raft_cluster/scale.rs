@@ -40,7 +40,7 @@ fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
             .get("statefulsets", &format!("{}-rcl", cluster.name))
     };
     let (before, members) = (set(cluster)?, cluster.members()?);
-    cluster.window("volumes grown", |cluster| {
+    cluster.measure_fault("volumes grown", |cluster| {
         let size = Some(size);
         cluster.apply(&Spec {
             size,
@@ -51,8 +51,11 @@ fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
         })?;
         cluster.wait_ready(SCALE_TIMEOUT)
     })?;
-    let asked = set(cluster)?["spec"]["volumeClaimTemplates"][0]["spec"].take();
-    ensure!(asked["resources"]["requests"]["storage"] == size, "{asked}");
+    let claim_spec = set(cluster)?["spec"]["volumeClaimTemplates"][0]["spec"].take();
+    ensure!(
+        claim_spec["resources"]["requests"]["storage"] == size,
+        "{claim_spec}"
+    );
     ensure!(cluster.members()? == members, "{members:?}");
     Ok(())
 }
@@ -65,7 +68,7 @@ fn volumes_grow_and_the_group_scales_up_down_and_up() -> Result<()> {
     let mut seen: BTreeSet<String> = identities(&cluster)?.into_values().collect();
     ensure!(seen.len() == 3);
     for members in [5u32, 3, 5] {
-        cluster.window(&format!("scaled to {members}"), |cluster| {
+        cluster.measure_fault(&format!("scaled to {members}"), |cluster| {
             let target = format!("raftcluster/{}", cluster.name);
             cluster
                 .up
@@ -127,7 +130,7 @@ fn fail_a_disk(
     let before = identities(cluster)?;
     let victim = cluster.follower()?;
     let folder = volume(cluster, &victim.name)?;
-    cluster.window(fault, |cluster| {
+    cluster.measure_fault(fault, |cluster| {
         fail(&folder, victim.pid)?;
         cluster
             .up

@@ -19,7 +19,7 @@ const PEER_PORT: u16 = 7071;
 fn members_outlive_a_killed_up_and_are_adopted() -> Result<()> {
     let mut cluster = Cluster::start("adopted", &Spec::default(), &[])?;
     let before = cluster.members()?;
-    cluster.window("quorate up killed and started again", |cluster| {
+    cluster.measure_fault("quorate up killed and started again", |cluster| {
         cluster.up.stop(Signal::KILL, DEADLINE)?;
         let refused = cluster.up.get(KIND, &cluster.name).unwrap_err().to_string();
         ensure!(
@@ -64,14 +64,14 @@ fn a_restarted_up_does_not_trust_a_stored_ready_status() -> Result<()> {
         let ended = cluster.up.stop(Signal::TERM, DEADLINE)?;
         ensure!(ended.success(), "{ended}");
 
-        let taken = TcpListener::bind((member.address, PEER_PORT))?;
+        let listener = TcpListener::bind((member.address, PEER_PORT))?;
         let printed = refused(&quorate(), cluster)?;
         let (port, address) = (PEER_PORT.to_string(), member.address.to_string());
         ensure!(
             printed.contains(&port) && printed.contains(&address),
             "{printed}"
         );
-        drop(taken);
+        drop(listener);
 
         // A copy of `quorate` in its own folder has no member binaries next to it.
         let alone = cluster.state().with_file_name("quorate");
@@ -120,7 +120,7 @@ fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>>
 #[ignore = "a long fault run: make soak PART=processes"]
 fn groups_do_not_collide_in_one_up_nor_in_two() -> Result<()> {
     let mut cluster = Cluster::start("side", &Spec::default(), &[])?;
-    cluster.window("two more groups came and went", |cluster| {
+    cluster.measure_fault("two more groups came and went", |cluster| {
         let file = cluster.state().with_file_name("beside.yaml");
         let path = file.to_str().context("non-UTF-8 path")?;
         std::fs::write(&file, manifest("beside", &Spec::default()))?;

@@ -110,13 +110,13 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     wait_commands_work()?;
 
     // With a Secret that would fail the next start, the members keep their certificates and the resource is Degraded.
-    let says = |words: &str| {
-        secured.up.wait(words, DEADLINE, || {
+    let wait_for_message = |fragment: &str| {
+        secured.up.wait(fragment, DEADLINE, || {
             let resource = secured.resource()?;
             let degraded = condition(&resource, "Degraded").context("no condition")?;
             ensure!(
                 (degraded.0, degraded.1) == ("True", "BadCertificates")
-                    && degraded.2.contains(words),
+                    && degraded.2.contains(fragment),
                 "{degraded:?}"
             );
             Ok(true)
@@ -125,11 +125,11 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     let mut useless = secret()?;
     useless["stringData"]["tls.crt"] = json!("none");
     secured.apply(&useless)?;
-    says("tls.crt holds no certificate")?;
+    wait_for_message("tls.crt holds no certificate")?;
     secured.apply(&certificates("certificates", "another-rcl")?)?;
-    says("lacks secure-rcl-0.secure-rcl-peers.default.svc.cluster.local")?;
+    wait_for_message("lacks secure-rcl-0.secure-rcl-peers.default.svc.cluster.local")?;
     secured.up.run(&["delete", "secret", "certificates"])?;
-    says("there is no Secret `certificates`")?;
+    wait_for_message("there is no Secret `certificates`")?;
     secured.apply(&secret()?)?;
     secured.up.wait("all is well again", DEADLINE, || {
         let resource = secured.resource()?;

@@ -56,7 +56,7 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
         version: Some("0.2.0".into()),
         ..Spec::default()
     };
-    cluster.window("upgraded", |cluster| {
+    cluster.measure_fault("upgraded", |cluster| {
         cluster.apply(&upgraded)?;
         cluster
             .up
@@ -72,7 +72,7 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
         version: Some("0.3.0".into()),
         ..Spec::default()
     };
-    cluster.window("broken upgrade", |cluster| {
+    cluster.measure_fault("broken upgrade", |cluster| {
         cluster.apply(&bad)?;
         cluster
             .up
@@ -87,10 +87,10 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
         cluster.up.wait("Degraded names the pod", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
             let found = condition(&resource, "Degraded");
-            let (status, reason, words) = found.context("Degraded is not observed")?;
+            let (status, reason, message) = found.context("Degraded is not observed")?;
             let holds =
-                status == "True" && reason == "UpgradeStopped" && words.contains("upgrade-rcl-2");
-            ensure!(holds, "Degraded={status} {reason}: {words}");
+                status == "True" && reason == "UpgradeStopped" && message.contains("upgrade-rcl-2");
+            ensure!(holds, "Degraded={status} {reason}: {message}");
             Ok(true)
         })?;
         cluster.wait_served()?;
@@ -99,7 +99,7 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
         Ok(())
     })?;
 
-    cluster.window("reverted", |cluster| {
+    cluster.measure_fault("reverted", |cluster| {
         cluster.apply(&upgraded)?;
         cluster
             .up

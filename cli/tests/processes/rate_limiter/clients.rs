@@ -35,12 +35,12 @@ fn third_party_clients_find_the_service_and_its_limits() -> Result<()> {
     let mut up = start(folder.path(), &json!({ "rules": [rule] }))?;
     let address = format!("{}:8081", up.members()?.remove(0).address);
 
-    let ask = format!("{client} -dial_string {address} -domain shop -descriptors user=ann");
-    let answers = [sh(&ask)?, sh(&ask)?, sh(&ask)?];
-    let refused = answers
+    let command = format!("{client} -dial_string {address} -domain shop -descriptors user=ann");
+    let responses = [sh(&command)?, sh(&command)?, sh(&command)?];
+    let refused = responses
         .each_ref()
         .map(|it| it.contains("overall_code:OVER_LIMIT"));
-    ensure!(refused == [false, false, true], "{answers:?}");
+    ensure!(refused == [false, false, true], "{responses:?}");
 
     // grpcurl and ghz have no proto files, and use server reflection.
     let body = json!({ "domain": "shop", "descriptors": [{ "entries": [{ "key": "user", "value": "bob" }] }] });

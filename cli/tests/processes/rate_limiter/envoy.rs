@@ -53,8 +53,8 @@ fn python(folder: &str, program: &str, argument: &str) -> Result<String> {
     let mut python = Command::new("python3");
     let python = python.env("PYTHONPATH", folder);
     let output = python.args(["-c", program, argument]).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program}: {said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program}: {printed}");
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
@@ -65,8 +65,8 @@ fn get_as_user(user: &str) -> Result<(String, Vec<(String, String)>)> {
 
 /// The status and the headers of a response. The shell expands `user`.
 fn get(url: &str, user: &str) -> Result<(String, Vec<(String, String)>)> {
-    let said = sh(&format!(r#"curl -sS -i -H "x-user: {user}" {url}"#))?;
-    let mut lines = said.lines().map(str::trim);
+    let printed = sh(&format!(r#"curl -sS -i -H "x-user: {user}" {url}"#))?;
+    let mut lines = printed.lines().map(str::trim);
     let status = lines.next().and_then(|line| line.split(' ').nth(1));
     let status = status.context("no status")?.to_owned();
     let headers = lines.map_while(|line| line.split_once(": "));
@@ -122,13 +122,16 @@ fn envoy_enforces_the_rules() -> Result<()> {
     up.wait("Envoy proxies to the upstream", DEADLINE, || {
         Ok(sh(&format!("curl -sS {SHOP}"))? == "open\n")
     })?;
-    let answers = (0..5)
+    let responses = (0..5)
         .map(|_| get_as_user("ann"))
         .collect::<Result<Vec<_>>>()?;
-    let statuses: Vec<_> = answers.iter().map(|(status, _)| status.as_str()).collect();
+    let statuses: Vec<_> = responses
+        .iter()
+        .map(|(status, _)| status.as_str())
+        .collect();
     ensure!(
         statuses == ["200", "200", "200", "429", "429"],
-        "{answers:?}"
+        "{responses:?}"
     );
     ensure!(
         get_as_user("bob")?.0 == "200",
@@ -136,7 +139,7 @@ fn envoy_enforces_the_rules() -> Result<()> {
     );
 
     // Clients get Envoy's own older headers, and those that the limiter adds.
-    let (_, first) = &answers[0];
+    let (_, first) = &responses[0];
     let header = |name: &str| {
         let found = first.iter().find(|(it, _)| it == name);
         let found = found.map(|(_, value)| value.as_str());

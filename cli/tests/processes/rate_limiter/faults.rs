@@ -67,7 +67,7 @@ impl Limiter {
     /// Checks that one fault lets no extra request through. `inject` returns when the fault is over.
     fn with_fault(&self, fault: &str, inject: impl FnOnce() -> Result<()> + Send) -> Result<()> {
         let mut more = AllowedCounts::default();
-        self.load.window(fault, Expect::Service, || {
+        self.load.measure_fault(fault, Expect::Service, || {
             // Include unready members, because not every client checks readiness.
             let members = self.up.members()?;
             std::thread::scope(|scope| {
@@ -291,9 +291,9 @@ fn non_voters_own_counters_and_their_failure_is_detected() -> Result<()> {
     ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
     wait_no_counter_in_doubt(&up)?;
     let last = members.last().context("no member")?;
-    let decides = |asked: &Member| -> Result<bool> {
+    let decides = |queried: &Member| -> Result<bool> {
         // The chance that it owns none of the 120 users is one in a hundred million.
-        let keys = ["owned", "lent", "daily"].map(|key| owners(key, &url(asked)));
+        let keys = ["owned", "lent", "daily"].map(|key| owners(key, &url(queried)));
         let owners = keys.into_iter().collect::<Result<Vec<_>>>()?;
         Ok(owners.iter().flatten().any(|it| it.name == last.name))
     };

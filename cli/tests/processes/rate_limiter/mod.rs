@@ -73,7 +73,9 @@ fn the_example_limits_http_and_redis_clients() -> Result<()> {
         Ok(answer.contains("ratelimit-policy: \"per-address\";q=100;w=1"))
     })?;
     let endpoint = up.endpoints(KIND, "demo")?.remove(0);
-    let address = endpoint.strip_prefix("http://").context("not an HTTP URL")?;
+    let address = endpoint
+        .strip_prefix("http://")
+        .context("not an HTTP URL")?;
     let (host, _) = address.split_once(':').context("no port")?;
     let throttle = format!("redis-cli -h {host} cl.throttle somebody 0 1 3600");
     let refused = [sh(&throttle)?, sh(&throttle)?].map(|printed| printed.starts_with('1'));

@@ -134,8 +134,8 @@ impl LogChecker {
     /// # Errors
     /// Records beyond it were acknowledged.
     pub fn check_end(&self, end: RecordPosition) -> Result<(), Anomaly> {
-        let of_all = self.acknowledged.range((end.0, 0)..=(end.0, usize::MAX));
-        match of_all.map(|(_, last)| last + 1).max() {
+        let partition_offsets = self.acknowledged.range((end.0, 0)..=(end.0, usize::MAX));
+        match partition_offsets.map(|(_, last)| last + 1).max() {
             Some(acknowledged) if acknowledged > end.1 => Err(Anomaly::Unseen(end, acknowledged)),
             _ => Ok(()),
         }

@@ -24,7 +24,7 @@ mod tests {
         file.sync_all()
     }
 
-    fn ail(methods: &[&str], symptom: FaultEffect) -> DiskFault {
+    fn disk_fault(methods: &[&str], symptom: FaultEffect) -> DiskFault {
         let methods = methods.iter().map(|name| (*name).to_owned());
         DiskFault {
             folders: vec!["n/a".into()],
@@ -39,7 +39,7 @@ mod tests {
         let at = folder.path();
         let (a, b) = (at.join("n/a/f"), at.join("n/b/f"));
         fs::create_dir_all(at.join("n/a")).unwrap();
-        let fails = ail(&["write"], FaultEffect::Fails(5));
+        let fails = disk_fault(&["write"], FaultEffect::Fails(5));
         let error = DiskFaultGuard::inject(at, &fails).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::NotFound, "nothing is mounted");
 
@@ -54,7 +54,8 @@ mod tests {
         append(&a, "3").unwrap();
 
         let long = Duration::from_millis(50);
-        let guard = DiskFaultGuard::inject(at, &ail(&["fsync"], FaultEffect::Slow(long))).unwrap();
+        let guard =
+            DiskFaultGuard::inject(at, &disk_fault(&["fsync"], FaultEffect::Slow(long))).unwrap();
         let begun = Instant::now();
         append(&a, "4").unwrap();
         assert!(begun.elapsed() >= long);

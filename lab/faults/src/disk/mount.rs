@@ -80,10 +80,10 @@ pub fn unmount_if_stale(folder: &Path) -> io::Result<bool> {
         .args(["-u", "-z"])
         .arg(folder)
         .output()?;
-    let said = String::from_utf8_lossy(&unmount.stderr);
+    let stderr = String::from_utf8_lossy(&unmount.stderr);
     match unmount.status.success() {
         true => Ok(true),
-        false => Err(io::Error::other(said.trim().to_owned())),
+        false => Err(io::Error::other(stderr.trim().to_owned())),
     }
 }
 
@@ -427,17 +427,17 @@ impl Filesystem for FuseHandler {
         reply: ReplyWrite,
     ) {
         let size = data.len() as u32;
-        let answer = move |result: io::Result<()>| match result {
+        let send_reply = move |result: io::Result<()>| match result {
             Ok(()) => reply.written(size),
             Err(error) => reply.error(error.into()),
         };
         if ino.0 == CONTROL_INODE {
-            return answer(self.0.add_fault(fh.0, data));
+            return send_reply(self.0.add_fault(fh.0, data));
         }
         let data = data.to_vec();
         self.0.run_with_faults(ino.0, "write", move |shared| {
             let file = shared.and_then(|shared| shared.file(fh.0));
-            answer(file.and_then(|file| file.write_all_at(&data, offset)));
+            send_reply(file.and_then(|file| file.write_all_at(&data, offset)));
         });
     }
 

@@ -147,7 +147,10 @@ impl World {
             } else {
                 timeout
             };
-            let input = Input::Proposed { ticket, outcome };
+            let input = Input::Proposed {
+                proposal_id: ticket,
+                outcome,
+            };
             self.queue.after(
                 delay,
                 Happens::Control {

@@ -87,12 +87,12 @@ impl Store {
     ) -> Option<()> {
         let (key, value) = (key(number), format!("{write};"));
         let ttl = (ttl / 1000).to_string();
-        let words: Vec<&str> = match (expires(number), appends) {
+        let args: Vec<&str> = match (expires(number), appends) {
             (true, _) => vec!["SET", &key, &value, "PX", &ttl],
             (false, true) => vec!["APPEND", &key, &value],
             (false, false) => vec!["SET", &key, &value],
         };
-        self.run(&words, now).map(drop)
+        self.run(&args, now).map(drop)
     }
 
     /// Reads a key. Returns `None` if the slot is not served here.
@@ -111,19 +111,16 @@ impl Store {
         }))
     }
 
-    fn run(&mut self, words: &[&str], now: Time) -> Option<String> {
+    fn run(&mut self, args: &[&str], now: Time) -> Option<String> {
         let mut session = Session::new(1);
         session.readonly = true;
         let (mut out, now) = (Vec::new(), self.wall(now));
-        let request = Request::of(words);
+        let request = Request::of(args);
         let outcome = self
             .engine
             .execute(&mut session, request.args(), now, &mut out);
         let reply = String::from_utf8_lossy(&out).into_owned();
-        assert!(
-            !reply.starts_with('-'),
-            "{words:?} is answered with {reply}"
-        );
+        assert!(!reply.starts_with('-'), "{args:?} is answered with {reply}");
         matches!(outcome, Outcome::Done).then_some(reply)
     }
 }

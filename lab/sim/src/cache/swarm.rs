@@ -88,11 +88,11 @@ impl Swarm {
         let (partitions, one_way, pauses, leader_changes) = (some(), some(), some(), some());
         let (crashes, restarts, indeterminate_proposals, outages) =
             (some(), some(), some(), some() && some());
-        let mut odds = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
+        let mut draw_rate = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
         let network = FaultRates {
-            loss: if one_crash { 0 } else { odds(10) },
-            duplicate: odds(60),
-            delay: if one_crash { 0 } else { odds(30) },
+            loss: if one_crash { 0 } else { draw_rate(10) },
+            duplicate: draw_rate(60),
+            delay: if one_crash { 0 } else { draw_rate(30) },
         };
         let scales = if one_crash { 0 } else { rng.u32(..5) };
         let max_shards = if scales == 0 {

@@ -413,8 +413,8 @@ impl World {
         let (network, counters) = (&mut self.network, &mut self.counters);
         let arrivals = match at == target {
             true => vec![now + 1],
-            false => network.arrivals(at, target, now, &mut self.rng, |odd| {
-                counters.add(match odd {
+            false => network.arrivals(at, target, now, &mut self.rng, |message_fault| {
+                counters.add(match message_fault {
                     MessageFault::Lost => "messages lost",
                     MessageFault::Duplicated => "messages delivered twice",
                     MessageFault::Reordered => "messages delivered after newer ones",
@@ -489,7 +489,10 @@ impl World {
             match effect {
                 control::Effect::Send { to, message } => self.send(at, &to, message),
                 control::Effect::Read { round } => self.read(at, round),
-                control::Effect::Propose { ticket, command } => self.propose(at, ticket, command),
+                control::Effect::Propose {
+                    proposal_id: ticket,
+                    command,
+                } => self.propose(at, ticket, command),
             }
         }
         self.sleep(at);

@@ -75,14 +75,22 @@ impl World {
                 generation,
                 ticket,
                 commands,
-                is_abandoned: told,
-            } => self.commit(at, generation, ticket, commands, told),
+                is_abandoned: is_reported,
+            } => self.commit(at, generation, ticket, commands, is_reported),
         }
     }
 
-    fn commit(&mut self, at: usize, generation: u64, ticket: u64, commands: Bytes, told: bool) {
-        let is_indeterminate = self.swarm.unknown_outcomes && !told && self.rng.u8(..12) == 0;
-        if !told && (is_indeterminate || !self.reaches_majority(at)) {
+    fn commit(
+        &mut self,
+        at: usize,
+        generation: u64,
+        ticket: u64,
+        commands: Bytes,
+        is_reported: bool,
+    ) {
+        let is_indeterminate =
+            self.swarm.unknown_outcomes && !is_reported && self.rng.u8(..12) == 0;
+        if !is_reported && (is_indeterminate || !self.reaches_majority(at)) {
             self.counters.add("proposals with an unknown outcome");
             if self.rng.bool() {
                 let late = Event::Commit {
@@ -101,13 +109,19 @@ impl World {
                 Happens::Control {
                     at,
                     generation,
-                    input: Input::Proposed { ticket, response },
+                    input: Input::Proposed {
+                        proposal_id: ticket,
+                        response,
+                    },
                 },
             );
         }
         let response = Some(self.apply(at, commands));
-        if !told {
-            let input = Input::Proposed { ticket, response };
+        if !is_reported {
+            let input = Input::Proposed {
+                proposal_id: ticket,
+                response,
+            };
             // Deliver the outcome after the new metadata.
             let delay = self.rng.u64(400..2000);
             self.queue.after(
@@ -166,9 +180,11 @@ impl World {
                 let more = old.is_some_and(|old| old.isr.len() < partition_state.isr.len());
                 self.counters.add_if("ISR expansions", more);
                 let is_first = partition_state.replicas.first() == Some(&partition_state.leader);
-                let is_well = was.is_some_and(|was| partition_state.isr.contains(&was));
-                self.counters
-                    .add_if("preferred leader elections", is_new && is_first && is_well);
+                let is_in_isr = was.is_some_and(|was| partition_state.isr.contains(&was));
+                self.counters.add_if(
+                    "preferred leader elections",
+                    is_new && is_first && is_in_isr,
+                );
             }
         }
     }
@@ -249,10 +265,10 @@ fn describe(state: &ClusterMetadata) -> String {
                 leader,
                 epoch,
                 isr,
-                elr: stand_by,
+                elr: eligible,
                 ..
             } = partition_state;
-            format!("{leader} in {epoch} of {isr:?} and {stand_by:?}")
+            format!("{leader} in {epoch} of {isr:?} and {eligible:?}")
         });
         // The offsets topic has many partitions.
         let first: Vec<_> = partitions.take(3).collect();

@@ -358,10 +358,10 @@ impl World {
 
     /// The replica that this message proposes to add to an ISR.
     fn joining_replica(&self, message: &Message) -> Option<usize> {
-        let Message::Request(ask) = message else {
+        let Message::Request(request) = message else {
             return None;
         };
-        let mut new = ask.commands.iter().filter_map(|command| {
+        let mut new = request.commands.iter().filter_map(|command| {
             let Command::AlterIsr(sync) = command else {
                 return None;
             };

@@ -42,11 +42,11 @@ impl Oracle {
     }
 
     /// Records a read by a consumer at position `next`.
-    pub fn read(&mut self, next: i64, spot: RecordPosition, value: u64) {
-        assert_ok(self.records.read(next, spot, value));
+    pub fn read(&mut self, next: i64, position: RecordPosition, value: u64) {
+        assert_ok(self.records.read(next, position, value));
         // All tombstones of a key have the same value, so they are not checked for duplicates.
         if key_of(value) != value {
-            assert_ok(self.records.check_unique(spot, value));
+            assert_ok(self.records.check_unique(position, value));
         }
     }
 

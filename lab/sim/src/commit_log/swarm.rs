@@ -84,20 +84,20 @@ impl Swarm {
         let mut more = || !new_disks && some();
         let (partitioned, one_way, pauses) = (more(), more(), more());
         let (slow_disks, unknown_outcomes, outages) = (more(), more(), more() && more());
-        let mut odds = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
+        let mut draw_rate = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
         let network = FaultRates {
-            loss: if new_disks { 0 } else { odds(10) },
-            duplicate: odds(60),
-            delay: if new_disks { 0 } else { odds(30) },
+            loss: if new_disks { 0 } else { draw_rate(10) },
+            duplicate: draw_rate(60),
+            delay: if new_disks { 0 } else { draw_rate(30) },
         };
         // Drawn from a clone of the generator, so that the other draws of each seed are unchanged.
-        let aside = rng.clone().u8(..12);
-        let damaged_tails = brokers > 2 && !new_disks && aside < 4;
-        let compacts = aside.is_multiple_of(4);
-        let delayed_isr_expansions = brokers > 2 && !new_disks && (5..8).contains(&aside);
+        let variant = rng.clone().u8(..12);
+        let damaged_tails = brokers > 2 && !new_disks && variant < 4;
+        let compacts = variant.is_multiple_of(4);
+        let delayed_isr_expansions = brokers > 2 && !new_disks && (5..8).contains(&variant);
         let waits = new_disks || damaged_tails;
         let (partitions, min_isr) = (rng.i32(1..=3), rng.i32(1..=2));
-        let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && aside >= 10;
+        let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && variant >= 10;
         Swarm {
             brokers,
             partitions,
@@ -121,7 +121,7 @@ impl Swarm {
             unknown_outcomes,
             new_disks,
             damaged_tails,
-            damaged_sole_replica: !new_disks && (8..10).contains(&aside),
+            damaged_sole_replica: !new_disks && (8..10).contains(&variant),
             compacts,
             delayed_isr_expansions,
             is_unflushed,

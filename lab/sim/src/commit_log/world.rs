@@ -362,8 +362,8 @@ impl World {
             return;
         };
         let flushes = process.broker.begin_flush(process.clock.at(now));
-        let stands_still = self.nodes[at].slow_until.saturating_sub(now);
-        let delay = stands_still + self.rng.u64(100..1500);
+        let stall = self.nodes[at].slow_until.saturating_sub(now);
+        let delay = stall + self.rng.u64(100..1500);
         self.queue.after(
             delay,
             Event::Flushed {
@@ -415,8 +415,8 @@ impl World {
         let (network, counters) = (&mut self.network, &mut self.counters);
         let arrivals = match at == to {
             true => vec![now + 1],
-            false => network.arrivals(at, to, now, &mut self.rng, |odd| {
-                counters.add(match odd {
+            false => network.arrivals(at, to, now, &mut self.rng, |message_fault| {
+                counters.add(match message_fault {
                     MessageFault::Lost => "messages lost",
                     MessageFault::Duplicated => "messages delivered twice",
                     MessageFault::Reordered => "messages delivered after newer ones",
@@ -434,8 +434,8 @@ impl World {
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        let told = [5, at as u64, envelope.from as u64, envelope.number as u64];
-        self.trace.event(now, &told, || {
+        let trace_fields = [5, at as u64, envelope.from as u64, envelope.number as u64];
+        self.trace.event(now, &trace_fields, || {
             format!("{at} <- {}: {}", envelope.from, brief(&envelope.message))
         });
         if envelope.message.is_for_controller() {
@@ -463,7 +463,9 @@ impl World {
             match effect {
                 Effect::Send { to, message } => process.broker.send_message(to, message),
                 Effect::Propose {
-                    ticket, commands, ..
+                    proposal_id: ticket,
+                    commands,
+                    ..
                 } => proposals.push((ticket, commands)),
             }
         }
@@ -509,8 +511,8 @@ fn brief(message: &Message) -> String {
     match message {
         Message::Metadata(state) => format!("state {}", state.version),
         message => {
-            let words = format!("{message:?}");
-            words.chars().take(400).collect()
+            let description = format!("{message:?}");
+            description.chars().take(400).collect()
         }
     }
 }

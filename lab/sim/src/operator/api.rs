@@ -241,7 +241,7 @@ impl Api {
         }
         for change in outcome.changes {
             let uid = self.serial().to_string();
-            let born = |metadata: &mut ObjectMeta, what: &str| {
+            let init_metadata = |metadata: &mut ObjectMeta, what: &str| {
                 metadata.uid = Some(format!("{what}-{uid}"));
                 metadata.creation_timestamp = Some(Time(now));
                 metadata.name.clone().unwrap_or_default()
@@ -249,14 +249,15 @@ impl Api {
             match change {
                 Change::CreateClaim(mut claim) => {
                     self.claims
-                        .insert(born(&mut claim.metadata, "claim"), claim);
+                        .insert(init_metadata(&mut claim.metadata, "claim"), claim);
                 }
                 Change::UpdateClaim(claim) => {
                     self.claims
                         .insert(claim.metadata.name.clone().unwrap_or_default(), claim);
                 }
                 Change::CreatePod(mut pod) => {
-                    self.pods.insert(born(&mut pod.metadata, "pod"), *pod);
+                    self.pods
+                        .insert(init_metadata(&mut pod.metadata, "pod"), *pod);
                 }
                 Change::DeletePod { name, uid } => {
                     self.delete_pod(&name, &uid, now);

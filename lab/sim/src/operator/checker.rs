@@ -75,7 +75,7 @@ impl ClusterState<'_> {
             let pod = self.nodes.pod_of(id).and_then(|pod| self.api.pods.get(pod));
             pod.is_some_and(|pod| !is_terminating(pod))
         };
-        let voters = configuration.voters().map(|seat| seat.id);
+        let voters = configuration.voters().map(|group_member| group_member.id);
         voters
             .filter(|id| alive.contains(id) && self.group.is_caught_up(*id) && stays(*id))
             .collect()
@@ -164,9 +164,9 @@ impl Checker {
             return Ok(());
         };
         let base = self.assumed_healthy(state);
-        let counts = configuration
-            .voters()
-            .any(|seat| base.contains(&seat.id) && victims.contains(&seat.id));
+        let counts = configuration.voters().any(|group_member| {
+            base.contains(&group_member.id) && victims.contains(&group_member.id)
+        });
         if counts && !configuration.is_quorum(|id| base.contains(&id) && !victims.contains(&id)) {
             return Err(format!(
                 "{what}: that leaves no quorum of healthy, caught-up voters ({} were healthy)",
@@ -239,10 +239,10 @@ impl Checker {
         disk: &Disk,
         what: &str,
     ) -> Result<(), String> {
-        let seat = state
+        let group_member = state
             .member(disk.id)
-            .filter(|seat| seat.part != Suffrage::Learner);
-        let (Some(_), Some(configuration)) = (seat, state.configuration()) else {
+            .filter(|group_member| group_member.part != Suffrage::Learner);
+        let (Some(_), Some(configuration)) = (group_member, state.configuration()) else {
             return Ok(());
         };
         if disk.content == MemberState::Running {
@@ -309,7 +309,7 @@ impl Checker {
             .filter(|id| {
                 state
                     .member(*id)
-                    .is_some_and(|seat| seat.part != Suffrage::Learner)
+                    .is_some_and(|group_member| group_member.part != Suffrage::Learner)
             })
             .collect();
         if granted.is_empty() {
@@ -339,13 +339,13 @@ impl Checker {
             return Ok(());
         };
         let (now, base) = (state.healthy(), &self.healthy_at_read);
-        for seat in configuration.voters() {
-            let above = ordinal(&SET, &seat.name)
+        for group_member in configuration.voters() {
+            let above = ordinal(&SET, &group_member.name)
                 .is_some_and(|ordinal| ordinal > from && ordinal < replicas);
-            if above && !now.contains(&seat.id) && !base.contains(&seat.id) {
+            if above && !now.contains(&group_member.id) && !base.contains(&group_member.id) {
                 return Err(format!(
                     "an upgrade goes on, though {} is not back",
-                    seat.name
+                    group_member.name
                 ));
             }
         }
@@ -364,7 +364,7 @@ impl Checker {
 
     /// Checks the removal of an identity.
     pub fn check_remove(&self, state: &ClusterState<'_>, id: Id) -> Result<(), String> {
-        let Some((configuration, seat)) =
+        let Some((configuration, group_member)) =
             state.configuration().and_then(|c| Some((c, c.member(id)?)))
         else {
             return Ok(());
@@ -374,11 +374,12 @@ impl Checker {
             .disks
             .values()
             .any(|disk| disk.id == id && disk.content == MemberState::Running);
-        let stays = ordinal(&SET, &seat.name).is_some_and(|ordinal| ordinal < self.wanted_at_read);
+        let stays =
+            ordinal(&SET, &group_member.name).is_some_and(|ordinal| ordinal < self.wanted_at_read);
         if sound && stays {
             return Err(format!(
                 "{} is removed, though its disk is healthy",
-                seat.name
+                group_member.name
             ));
         }
         let left = Configuration {
@@ -386,7 +387,7 @@ impl Checker {
             members: configuration
                 .members
                 .iter()
-                .filter(|seat| seat.id != id)
+                .filter(|group_member| group_member.id != id)
                 .cloned()
                 .collect(),
         };
@@ -395,13 +396,13 @@ impl Checker {
             configuration,
             &left,
             &self.assumed_healthy(state),
-            &format!("{} is removed", seat.name),
+            &format!("{} is removed", group_member.name),
         )
     }
 
     /// Checks the promotion of a learner.
     pub fn check_promote(&self, state: &ClusterState<'_>, id: Id) -> Result<(), String> {
-        let Some((configuration, seat)) =
+        let Some((configuration, group_member)) =
             state.configuration().and_then(|c| Some((c, c.member(id)?)))
         else {
             return Ok(());
@@ -409,21 +410,25 @@ impl Checker {
         if !state.group.is_caught_up(id) {
             return Err(format!(
                 "{} is promoted, though it does not hold the log",
-                seat.name
+                group_member.name
             ));
         }
         let mut base = self.assumed_healthy(state);
         base.insert(id);
         let mut grown = configuration.clone();
-        for seat in grown.members.iter_mut().filter(|seat| seat.id == id) {
-            seat.part = Suffrage::Voter;
+        for group_member in grown
+            .members
+            .iter_mut()
+            .filter(|group_member| group_member.id == id)
+        {
+            group_member.part = Suffrage::Voter;
         }
         self.check_change(
             state,
             configuration,
             &grown,
             &base,
-            &format!("{} is promoted", seat.name),
+            &format!("{} is promoted", group_member.name),
         )
     }
 

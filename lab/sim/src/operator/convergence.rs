@@ -28,8 +28,10 @@ impl World {
             let Some(disk) = self.nodes.disk_of(&pod) else {
                 return Some(format!("{pod} does not run"));
             };
-            let seat = configuration.member(disk.id);
-            if seat.is_none_or(|seat| seat.part != Suffrage::Voter || seat.name != pod) {
+            let group_member = configuration.member(disk.id);
+            if group_member.is_none_or(|group_member| {
+                group_member.part != Suffrage::Voter || group_member.name != pod
+            }) {
                 return Some(format!("{pod} does not vote"));
             }
             if !self.group.is_caught_up(disk.id) {

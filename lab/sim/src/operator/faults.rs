@@ -191,12 +191,12 @@ impl World {
     /// Whether a founder lost its disk after the bootstrap request. It may have been the only voter and accepted writes, so
     /// the operator leaves recovery to the user.
     fn founder_is_gone(&self) -> bool {
-        let asked = self
+        let requested = self
             .group_in_status()
             .filter(|group| group["asked"] == true);
         let mut disks = self.nodes.disks.values();
         self.group.configuration().is_none()
-            && asked
+            && requested
                 .is_some_and(|group| !disks.any(|disk| group["incarnation"] == format_id(disk.id)))
     }
 
@@ -237,10 +237,10 @@ impl World {
 
     /// Loses the founder's disk before status records the bootstrap. No second group may be bootstrapped afterwards.
     fn lose_new_group(&mut self) {
-        let unsaid = self
+        let is_unrecorded = self
             .group_in_status()
             .is_some_and(|group| group["formed"] == false);
-        let Some(seat) = self
+        let Some(group_member) = self
             .group
             .configuration()
             .and_then(|current| {
@@ -249,11 +249,11 @@ impl World {
                     .first()
                     .filter(|_| current.members.len() == 1)
             })
-            .filter(|_| unsaid)
+            .filter(|_| is_unrecorded)
         else {
             return;
         };
-        let (pod, id) = (seat.name.clone(), seat.id);
+        let (pod, id) = (group_member.name.clone(), group_member.id);
         let Some(process) = self.nodes.processes.get(&pod) else {
             return;
         };

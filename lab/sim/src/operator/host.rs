@@ -111,7 +111,7 @@ impl<'w> SimHost<'w> {
         seen.observed.metrics = self.metrics(&seen);
         let world = &mut *self.world;
         // Keep the responses of deleted pods, to replay them for their replacements.
-        world.answers.extend(seen.observed.members.clone());
+        world.status_responses.extend(seen.observed.members.clone());
         // Decide now, because cloning the snapshot is expensive.
         let again = faults && world.rng.u8(..) < 24;
         world.stale = again.then(|| (at, seen.clone()));
@@ -130,11 +130,8 @@ impl<'w> SimHost<'w> {
         };
         let slo = desired.slo();
         let shown = seen.observed.pods.keys().filter_map(|pod| {
-            let answered = world.nodes.request_stats(pod, world.now)?;
-            Some((
-                pod.clone(),
-                slo.fake_metrics(answered.requests, answered.errors),
-            ))
+            let stats = world.nodes.request_stats(pod, world.now)?;
+            Some((pod.clone(), slo.fake_metrics(stats.requests, stats.errors)))
         });
         shown.collect()
     }
@@ -143,7 +140,7 @@ impl<'w> SimHost<'w> {
     fn query_members(&mut self, observed: &Observed) -> BTreeMap<String, StatusResponse> {
         let world = &mut *self.world;
         let faults = world.faults_allowed();
-        let mut answers = BTreeMap::new();
+        let mut responses = BTreeMap::new();
         for name in observed.pods.keys() {
             let uid = world
                 .nodes
@@ -152,10 +149,10 @@ impl<'w> SimHost<'w> {
                 .map(|process| process.pod_uid.clone())
                 .unwrap_or_default();
             let status = world.nodes.status(name, &world.group, world.now);
-            let old = world.answers.get(name).filter(|_| faults);
+            let old = world.status_responses.get(name).filter(|_| faults);
             let of_earlier = old.is_some_and(|old| old.pod_uid != uid);
             let often = if of_earlier { 128 } else { 12 };
-            let answer = match old.filter(|_| world.rng.u8(..) < often) {
+            let response = match old.filter(|_| world.rng.u8(..) < often) {
                 Some(old) => old.clone(),
                 None => StatusResponse {
                     pod_uid: uid,
@@ -163,9 +160,9 @@ impl<'w> SimHost<'w> {
                     status,
                 },
             };
-            answers.insert(name.clone(), answer);
+            responses.insert(name.clone(), response);
         }
-        answers
+        responses
     }
 
     fn remember(&mut self, at: i64, seen: &Snapshot) {
@@ -189,13 +186,13 @@ impl<'w> SimHost<'w> {
         let repair = needs_repair(&self.world.group, &seen.observed, self.world.now);
         self.count_seen(&seen.observed);
         // The operator must ignore responses that are stale or from previous pods.
-        let of_pod = |(name, answer): (&String, &StatusResponse)| {
+        let of_pod = |(name, response): (&String, &StatusResponse)| {
             let pod = seen.observed.pods.get(name)?;
-            let is_its_own = pod.metadata.uid.as_ref() == Some(&answer.pod_uid);
-            is_its_own.then(|| answer.at.as_millisecond())
+            let is_its_own = pod.metadata.uid.as_ref() == Some(&response.pod_uid);
+            is_its_own.then(|| response.at.as_millisecond())
         };
-        let answers = seen.observed.members.iter().filter_map(of_pod);
-        let usable = answers.filter(|at| at + 5000 >= self.world.now);
+        let responses = seen.observed.members.iter().filter_map(of_pod);
+        let usable = responses.filter(|at| at + 5000 >= self.world.now);
         let as_of = usable.fold(at, i64::min);
         let world = &mut *self.world;
         world.checker.wanted_at_read = spec[COUNT.as_str()]
@@ -206,8 +203,8 @@ impl<'w> SimHost<'w> {
         world.checker.deletes_scaled_at_read =
             spec["storage"]["retention"]["whenScaled"] == "Delete";
         world.checker.repair_needed_at_read = repair;
-        world.check(|checker, scene| {
-            checker.on_observe(scene, as_of);
+        world.check(|checker, cluster_state| {
+            checker.on_observe(cluster_state, as_of);
             Ok(())
         });
     }
@@ -221,10 +218,10 @@ impl<'w> SimHost<'w> {
             "StatefulSet not seen by its controller, of a formed group",
             unseen,
         );
-        let of_earlier = observed.members.iter().any(|(name, answer)| {
+        let of_earlier = observed.members.iter().any(|(name, response)| {
             let uid = observed.pods[name].metadata.uid.as_ref();
-            let is_ready = answer.status.as_ref().is_ok_and(|status| status.ready);
-            is_ready && uid != Some(&answer.pod_uid)
+            let is_ready = response.status.as_ref().is_ok_and(|status| status.ready);
+            is_ready && uid != Some(&response.pod_uid)
         });
         world
             .counters
@@ -287,7 +284,7 @@ impl<'w> SimHost<'w> {
                 .then_some(())
                 .ok_or_else(|| HostError::Conflict(name.clone())),
             Action::DeleteClaim { name, uid } => {
-                world.check(|checker, scene| checker.check_wipe(scene, name));
+                world.check(|checker, cluster_state| checker.check_wipe(cluster_state, name));
                 if world.api.delete_claim(name, uid, now) {
                     Ok(())
                 } else {
@@ -303,7 +300,7 @@ impl<'w> SimHost<'w> {
                 if !same {
                     return Err(HostError::Conflict(name.clone()));
                 }
-                world.check(|checker, scene| checker.check_restart(scene, name));
+                world.check(|checker, cluster_state| checker.check_restart(cluster_state, name));
                 world.stop_pod(name);
                 Ok(())
             }
@@ -319,7 +316,7 @@ impl<'w> SimHost<'w> {
     fn send(&mut self, pod: &str, pod_uid: &str, request: &MemberRequest) -> Result<(), HostError> {
         let world = &mut *self.world;
         let lost = || HostError::Unavailable("the request timed out".into());
-        let fate = if world.faults_allowed() {
+        let fault_roll = if world.faults_allowed() {
             world.rng.u8(..)
         } else {
             255
@@ -329,11 +326,11 @@ impl<'w> SimHost<'w> {
             .faults
             .get(pod)
             .is_some_and(|pod_faults| pod_faults.silent > world.now);
-        if fate < 12 || silent {
+        if fault_roll < 12 || silent {
             world.counters.add("member request lost");
             return Err(lost());
         }
-        if fate < 36 {
+        if fault_roll < 36 {
             world.counters.add("member request delivered again later");
             let due = world.now + world.rng.i64(0..6000);
             world.late.push(DelayedRequest {
@@ -343,12 +340,12 @@ impl<'w> SimHost<'w> {
                 request: request.clone(),
             });
         }
-        let answer = world.deliver(pod, pod_uid, request);
-        if fate > 24 && fate < 44 {
+        let response = world.deliver(pod, pod_uid, request);
+        if fault_roll > 24 && fault_roll < 44 {
             world.counters.add("answer of a member lost");
             return Err(lost());
         }
-        answer.map_err(HostError::Refused)
+        response.map_err(HostError::Refused)
     }
 }
 
@@ -357,20 +354,20 @@ fn needs_repair(group: &FakeGroup, observed: &Observed, now: i64) -> bool {
     let Some(configuration) = group.configuration() else {
         return false;
     };
-    configuration.voters().any(|seat| {
-        let Some(answer) = observed.members.get(&seat.name) else {
+    configuration.voters().any(|group_member| {
+        let Some(response) = observed.members.get(&group_member.name) else {
             return false;
         };
-        let pod = observed.pods.get(&seat.name);
+        let pod = observed.pods.get(&group_member.name);
         let same = pod.is_some_and(|pod| {
-            pod.metadata.uid.as_ref() == Some(&answer.pod_uid)
+            pod.metadata.uid.as_ref() == Some(&response.pod_uid)
                 && pod.metadata.deletion_timestamp.is_none()
         });
-        let fresh = timestamp(now).duration_since(answer.at).as_millis() <= 5000;
+        let fresh = timestamp(now).duration_since(response.at).as_millis() <= 5000;
         let lost = |status: &MemberStatus| {
-            status.state == MemberState::Damaged || status.incarnation != format_id(seat.id)
+            status.state == MemberState::Damaged || status.incarnation != format_id(group_member.id)
         };
-        same && fresh && answer.status.as_ref().is_ok_and(lost)
+        same && fresh && response.status.as_ref().is_ok_and(lost)
     })
 }
 
@@ -420,18 +417,18 @@ impl Host for SimHost<'_> {
                 .as_ref()
                 .is_none_or(|live| live.spec != set.spec);
             let is_around_pods = current.is_none() && !world.api.pods.is_empty();
-            let is_anew = current.is_none() && world.api.has_own_claims();
+            let is_recreated = current.is_none() && world.api.has_own_claims();
             if seen == current && differs {
                 // Orphaned pods get their StatefulSet back even while the resource is paused.
                 if !is_around_pods {
                     world.check(|checker, _| checker.check_not_paused("a StatefulSet is applied"));
                 }
-                world.check(|checker, scene| checker.check_apply(scene, &set));
+                world.check(|checker, cluster_state| checker.check_apply(cluster_state, &set));
                 world.trace_set(&set);
             }
             let applied = world.api.apply(object, seen, now);
             // The first revision becomes current. If it is broken and status named no stable one, no good one is left.
-            world.beyond_survival |= is_anew && world.newest_is_broken();
+            world.beyond_survival |= is_recreated && world.newest_is_broken();
             world.counters.add_if("Apply", applied.is_ok());
             applied
         })

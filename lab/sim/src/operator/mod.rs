@@ -38,6 +38,8 @@ static KIND: LazyLock<&'static dyn AnyKind> = LazyLock::new(|| {
 static COUNT: LazyLock<String> = LazyLock::new(|| {
     let subresources = KIND.crd().spec.versions.remove(0).subresources;
     let scale = subresources.and_then(|those| those.scale);
-    let path = scale.expect("the kind has no scale subresource").spec_replicas_path;
+    let path = scale
+        .expect("the kind has no scale subresource")
+        .spec_replicas_path;
     path.trim_start_matches(".spec.").to_owned()
 });

@@ -42,7 +42,7 @@ pub(super) struct Process {
     ends: Option<i64>,
     pub running: bool,
     version: String,
-    answered: RequestStats,
+    request_stats: RequestStats,
 }
 
 /// A pod's transient faults. Each field is the time in milliseconds at which the fault ends.
@@ -154,7 +154,7 @@ impl Nodes {
                     ends: None,
                     running: false,
                     version: version(pod),
-                    answered: RequestStats::default(),
+                    request_stats: RequestStats::default(),
                 };
                 self.processes.insert(name.clone(), process);
             }
@@ -238,7 +238,7 @@ impl Nodes {
             return false;
         };
         process.running = false;
-        process.answered = RequestStats::default();
+        process.request_stats = RequestStats::default();
         process.starts = now + rng.i64(200..5000);
         if let Some(faults) = self.faults.get_mut(pod) {
             // An isolated member restarts without a leader.
@@ -262,7 +262,8 @@ impl Nodes {
     fn serve_traffic(&mut self, group: &FakeGroup) {
         let leader = group.leader.and_then(|id| self.pod_of(id));
         let leader = leader.and_then(|pod| self.processes.get(pod));
-        let led_badly = leader.is_some_and(|process| process.version.ends_with(FAULTY_SUFFIX));
+        let has_faulty_leader =
+            leader.is_some_and(|process| process.version.ends_with(FAULTY_SUFFIX));
         for process in self
             .processes
             .values_mut()
@@ -270,8 +271,8 @@ impl Nodes {
         {
             let disk = self.disks.get(&process.claim_uid);
             if disk.is_some_and(|disk| is_ready(disk, group)) {
-                let errs = led_badly || process.version.ends_with(FAULTY_SUFFIX);
-                process.answered.add_traffic(errs);
+                let returns_errors = has_faulty_leader || process.version.ends_with(FAULTY_SUFFIX);
+                process.request_stats.add_traffic(returns_errors);
             }
         }
     }
@@ -281,7 +282,7 @@ impl Nodes {
         let process = self.processes.get(pod).filter(|process| process.running)?;
         let faults = self.faults.get(pod);
         let is_silent = faults.is_some_and(|faults| faults.silent > now);
-        (!is_silent).then_some(process.answered)
+        (!is_silent).then_some(process.request_stats)
     }
 
     /// Lets running members learn from the leader that they were added or removed.
@@ -407,7 +408,7 @@ impl Nodes {
             groups.extend(view.map(|view| if alone { leaderless(view) } else { view }));
         }
         let damaged = disk.content == MemberState::Damaged;
-        let can_set_aside = damaged && disk.can_quarantine;
+        let is_quarantinable = damaged && disk.can_quarantine;
         let blocker = RestartBlocker {
             code: "SendingSnapshot".into(),
             message: "a snapshot is being sent".into(),
@@ -418,7 +419,7 @@ impl Nodes {
             name: pod.to_owned(),
             version: process.version.clone(),
             cluster: disk.cluster.clone(),
-            incarnation: format_id(if damaged && !can_set_aside {
+            incarnation: format_id(if damaged && !is_quarantinable {
                 0
             } else {
                 disk.id
@@ -426,7 +427,7 @@ impl Nodes {
             state: disk.content,
             reason: damaged.then(|| "a checksum does not hold".into()),
             ready: !alone && is_ready(disk, group),
-            can_quarantine: can_set_aside,
+            can_quarantine: is_quarantinable,
             restart_blockers: Vec::from_iter((faults.busy > now).then_some(blocker)),
             groups,
             ..healthy_member()
@@ -438,7 +439,7 @@ fn is_ready(disk: &Disk, group: &FakeGroup) -> bool {
     let votes = group
         .configuration()
         .and_then(|configuration| configuration.member(disk.id))
-        .is_some_and(|seat| seat.part != Suffrage::Learner);
+        .is_some_and(|group_member| group_member.part != Suffrage::Learner);
     disk.content == MemberState::Running
         && votes
         && group.leader.is_some()

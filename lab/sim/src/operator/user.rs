@@ -95,8 +95,8 @@ impl World {
             return;
         }
         let rare = self.has_orphaned_pods() || self.has_unreached_learner();
-        let hurries = rare && self.faults_allowed() && self.rng.u8(..) < 64;
-        if self.now < self.user.next && !hurries {
+        let acts_early = rare && self.faults_allowed() && self.rng.u8(..) < 64;
+        if self.now < self.user.next && !acts_early {
             return;
         }
         self.user.next = self.now + self.rng.i64(800..10_000);
@@ -129,8 +129,8 @@ impl World {
     /// Responds to a rollout that awaits a command. Returns whether there was one.
     fn respond_to_rollout(&mut self) -> bool {
         let status = self.api.resource.as_ref().map(|it| &it["status"]);
-        let said = status.and_then(|status| user_response(status, &self.user.version));
-        let Some((what, text)) = said else {
+        let response = status.and_then(|status| user_response(status, &self.user.version));
+        let Some((what, text)) = response else {
             return false;
         };
         self.counters.add(what);
@@ -239,9 +239,10 @@ impl World {
 
     fn has_unreached_learner(&self) -> bool {
         let current = self.group.configuration();
-        let seats = current.into_iter().flat_map(|current| &current.members);
-        let mut learners = seats.filter(|seat| seat.part == Suffrage::Learner);
-        learners.any(|seat| !self.group.held.contains_key(&seat.id))
+        let group_members = current.into_iter().flat_map(|current| &current.members);
+        let mut learners =
+            group_members.filter(|group_member| group_member.part == Suffrage::Learner);
+        learners.any(|group_member| !self.group.held.contains_key(&group_member.id))
     }
 
     /// Completes a foreground deletion. The user then recreates the resource, and later deletes the old claims.

@@ -42,7 +42,7 @@ pub(super) struct World {
     /// A stale observation to replay, with the time at which it was current.
     pub stale: Option<(i64, Snapshot)>,
     /// The members' last status responses.
-    pub answers: BTreeMap<String, StatusResponse>,
+    pub status_responses: BTreeMap<String, StatusResponse>,
     pub late: Vec<DelayedRequest>,
     pub user: User,
     expectations: Expectations,
@@ -88,7 +88,7 @@ impl World {
             checker: Checker::default(),
             counters: Counters::default(),
             stale: None,
-            answers: BTreeMap::new(),
+            status_responses: BTreeMap::new(),
             late: Vec::new(),
             user,
             expectations: Expectations::default(),
@@ -169,7 +169,7 @@ impl World {
     /// Runs a check. The first violation ends the seed.
     pub fn check(
         &mut self,
-        ask: impl FnOnce(&mut Checker, &ClusterState<'_>) -> Result<(), String>,
+        run_check: impl FnOnce(&mut Checker, &ClusterState<'_>) -> Result<(), String>,
     ) {
         let state = ClusterState {
             api: &self.api,
@@ -177,7 +177,7 @@ impl World {
             group: &self.group,
             now: self.now,
         };
-        if let Err(verdict) = ask(&mut self.checker, &state) {
+        if let Err(verdict) = run_check(&mut self.checker, &state) {
             self.fail(verdict);
         }
     }
@@ -243,7 +243,7 @@ impl World {
         if host.killed {
             expectations = Expectations::default();
             self.stale = None;
-            self.answers.clear();
+            self.status_responses.clear();
             self.trace(|| "the operator restarts".into());
         }
         self.expectations = expectations;
@@ -339,9 +339,9 @@ impl World {
                 }
                 if disk.content == MemberState::Empty {
                     // Unless it was lost, status records the earlier bootstrap.
-                    let told = (!self.status_lost).then(|| "the status".to_owned());
+                    let status_source = (!self.status_lost).then(|| "the status".to_owned());
                     let known = super::checker::evidence_of_group(&self.api, &self.nodes, disk.id);
-                    let known = known.or(told);
+                    let known = known.or(status_source);
                     self.group.bootstrap(disk.id, pod);
                     if let Some(disk) = self.nodes.disks.get_mut(&claim) {
                         disk.content = MemberState::Running;
@@ -389,8 +389,8 @@ impl World {
                         .map_err(refuse)
                 })
             }
-            GroupRequest::Quarantine(asked) => {
-                if id(&asked.incarnation) != disk.id {
+            GroupRequest::Quarantine(target) => {
+                if id(&target.incarnation) != disk.id {
                     return Err("another disk has come into its place".into());
                 }
                 match disk.content {
@@ -425,13 +425,13 @@ impl World {
     /// Applies a membership change, and checks it only if the group will accept it.
     fn change(
         &mut self,
-        asked: Id,
+        target: Id,
         index: u64,
         check: impl FnOnce(&mut Checker, &ClusterState<'_>) -> Result<(), String>,
         make: impl FnOnce(&mut FakeGroup) -> Result<(), String>,
     ) -> Result<(), String> {
         let current = self.group.configuration();
-        let will = self.group.leader == Some(asked)
+        let will = self.group.leader == Some(target)
             && current
                 .is_some_and(|c| c.index == index && c.index <= self.group.commit && !c.is_joint());
         if will {

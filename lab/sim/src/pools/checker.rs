@@ -114,9 +114,10 @@ impl Checker {
             if may_be_busy {
                 return Err(format!("{pod} is scaled in without being drained"));
             }
-            let seats = self.configuration.iter().flat_map(|c| &c.members);
-            let mut seats = seats.filter(|seat| seat.part != Suffrage::Learner);
-            if grouped && seats.any(|seat| seat.name == *pod) {
+            let group_members = self.configuration.iter().flat_map(|c| &c.members);
+            let mut group_members =
+                group_members.filter(|group_member| group_member.part != Suffrage::Learner);
+            if grouped && group_members.any(|group_member| group_member.name == *pod) {
                 return Err(format!("{pod} is scaled in while it votes"));
             }
         }
@@ -173,7 +174,7 @@ impl Checker {
         };
         let votes = configuration
             .member(id)
-            .is_some_and(|seat| seat.part != Suffrage::Learner);
+            .is_some_and(|group_member| group_member.part != Suffrage::Learner);
         let alone = configuration.voters().count() == 1;
         let counts = |other| other != id && self.healthy.contains(&other);
         if self.is_disabled

@@ -73,12 +73,12 @@ impl<'w> SimHost<'w> {
     }
 
     fn snapshot(&mut self) -> Snapshot {
-        let answers = self.poll_members();
+        let responses = self.poll_members();
         let world = &mut *self.world;
         let pods = &world.api.pods;
-        let own = answers.iter().filter_map(|(name, answer)| {
-            let is_its_own = pods[name].metadata.uid.as_ref() == Some(&answer.pod_uid);
-            let status = answer.status.as_ref().ok().filter(|_| is_its_own)?;
+        let own = responses.iter().filter_map(|(name, response)| {
+            let is_its_own = pods[name].metadata.uid.as_ref() == Some(&response.pod_uid);
+            let status = response.status.as_ref().ok().filter(|_| is_its_own)?;
             Some((name, &status.restart_blockers))
         });
         let idle = own.clone().filter(|(_, blockers)| blockers.is_empty());
@@ -113,7 +113,7 @@ impl<'w> SimHost<'w> {
                 stateful_sets: world.api.sets.clone(),
                 pods: world.api.pods.clone(),
                 claims: world.api.claims.clone(),
-                members: answers,
+                members: responses,
                 objects: world.api.objects.values().cloned().collect(),
                 ..Observed::default()
             },
@@ -127,26 +127,26 @@ impl<'w> SimHost<'w> {
         let (faults, mut has_stale_status) = (world.faults_allowed(), false);
         for (name, pod) in &world.api.pods {
             let pod_uid = pod.metadata.uid.clone().unwrap_or_default();
-            let old = world.answers.get(name).filter(|_| faults);
+            let old = world.status_responses.get(name).filter(|_| faults);
             let old = old.filter(|old| old.pod_uid != pod_uid && world.rng.bool());
             if let Some(old) = old {
                 has_stale_status |= old.status.as_ref().is_ok_and(|status| status.ready);
                 continue;
             }
-            let answer = StatusResponse {
+            let response = StatusResponse {
                 pod_uid,
                 at: timestamp(world.now),
                 status: world.members.status(name, world.now),
             };
-            world.answers.insert(name.clone(), answer);
+            world.status_responses.insert(name.clone(), response);
         }
         world
             .counters
             .add_if("ready answer of an earlier pod", has_stale_status);
-        let answers = world.answers.iter();
-        let answers = answers.filter(|(name, _)| world.api.pods.contains_key(*name));
-        answers
-            .map(|(name, answer)| (name.clone(), answer.clone()))
+        let responses = world.status_responses.iter();
+        let responses = responses.filter(|(name, _)| world.api.pods.contains_key(*name));
+        responses
+            .map(|(name, response)| (name.clone(), response.clone()))
             .collect()
     }
 
@@ -216,12 +216,12 @@ impl<'w> SimHost<'w> {
                     world.count("member request lost");
                     return Err(lost());
                 }
-                let answer = world.members.deliver(pod, pod_uid, request, world.now);
+                let response = world.members.deliver(pod, pod_uid, request, world.now);
                 if roll < 24 {
                     world.count("answer of a member lost");
                     return Err(lost());
                 }
-                answer.map_err(HostError::Refused)?;
+                response.map_err(HostError::Refused)?;
             }
             // This simulation never expands volumes.
             Action::GrowClaim { .. } | Action::OwnPod { .. } | Action::OrphanSet { .. } => {

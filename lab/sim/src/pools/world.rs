@@ -37,7 +37,7 @@ pub(super) struct World {
     /// `None` if Argo Rollouts is not installed.
     pub runs: Option<Runs>,
     /// Each member's latest status.
-    pub answers: BTreeMap<String, StatusResponse>,
+    pub status_responses: BTreeMap<String, StatusResponse>,
     memory: Expectations,
     pub next_reconcile: i64,
     /// The number of the operator's attempted writes, and the time of the last.
@@ -96,7 +96,7 @@ impl World {
             counters: Counters::default(),
             controller: Controller::default(),
             runs: None,
-            answers: BTreeMap::new(),
+            status_responses: BTreeMap::new(),
             memory: Expectations::default(),
             next_reconcile: now,
             writes: 0,
@@ -260,7 +260,7 @@ impl World {
         let round = block_on(reconcile(&mut host, kind, &key, &mut memory));
         if host.killed {
             memory = Expectations::default();
-            self.answers.clear();
+            self.status_responses.clear();
             self.trace(|| "the operator restarts".into());
         }
         self.memory = memory;
@@ -326,7 +326,9 @@ impl World {
         let conditions = status["conditions"].as_array();
         let mut conditions = conditions.into_iter().flatten();
         let ready = conditions.find(|condition| condition["type"] == expected);
-        if expected == "Degraded" && ready.is_none_or(|told| told["reason"] != "RolledBack") {
+        if expected == "Degraded"
+            && ready.is_none_or(|ready_condition| ready_condition["reason"] != "RolledBack")
+        {
             return Some(format!("expected the reason RolledBack, found {ready:?}"));
         }
         let is_current = |ready: &&Value| {
@@ -334,7 +336,7 @@ impl World {
         };
         match ready {
             Some(ready) if is_current(&ready) => None,
-            told => Some(format!("Ready is {told:?}")),
+            ready_condition => Some(format!("Ready is {ready_condition:?}")),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_group_core::{Reply, Request};
-use quorate_raft::{Change, MemberId, Raft, Role, Ticket};
+use quorate_raft::{Change, CorrelationId, MemberId, Raft, Role};
 
 use super::GROUP;
 use super::counters::Reached;
@@ -16,7 +16,7 @@ pub(super) struct Admin {
     /// The slots that shall hold voters.
     pub wanted: BTreeSet<usize>,
     pub bootstrapped: bool,
-    pending: Option<(Ticket, Time)>,
+    pending: Option<(CorrelationId, Time)>,
     /// Identities whose removal was requested. Like the operator, it never adds them again, because such a member takes a
     /// new identity as soon as it learns of its removal.
     removed: BTreeSet<MemberId>,
@@ -35,13 +35,13 @@ impl Admin {
 
 impl World {
     pub(super) fn administrate(&mut self) {
-        let impatient = self.swarm.overlapping_changes;
-        let pause = self.rng.u64(if impatient { 1..8 } else { 5..40 });
+        let overlaps = self.swarm.overlapping_changes;
+        let pause = self.rng.u64(if overlaps { 1..8 } else { 5..40 });
         self.queue.after(ms(pause), Event::Admin);
         self.restart_removed();
         let now = self.now();
         let waits = self.admin.pending.is_some_and(|(_, until)| now < until);
-        if waits && !(impatient && self.admin.bootstrapped) {
+        if waits && !(overlaps && self.admin.bootstrapped) {
             return;
         }
         if !self.admin.bootstrapped {
@@ -77,8 +77,8 @@ impl World {
 
     fn request(&mut self, slot: usize, request: Request) {
         let until = self.now() + ms(700);
-        let ticket = self.send_request(slot, Requester::Admin, request);
-        self.admin.pending = Some((ticket, until));
+        let correlation_id = self.send_request(slot, Requester::Admin, request);
+        self.admin.pending = Some((correlation_id, until));
     }
 
     fn bootstrap(&mut self) {
@@ -90,11 +90,11 @@ impl World {
         }
     }
 
-    pub(super) fn on_admin_reply(&mut self, ticket: Ticket, reply: Reply) {
+    pub(super) fn on_admin_reply(&mut self, correlation_id: CorrelationId, reply: Reply) {
         if self
             .admin
             .pending
-            .is_some_and(|(waited, _)| waited == ticket)
+            .is_some_and(|(waited, _)| waited == correlation_id)
         {
             self.admin.pending = None;
         }

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_group_core::{Request, request_in};
-use quorate_raft::{Change, Configuration, Entry, Index, MemberId, Payload, Term, Ticket};
+use quorate_raft::{Change, Configuration, CorrelationId, Entry, Index, MemberId, Payload, Term};
 
 /// Counts how often each operation was requested, refused and committed.
 #[derive(Debug, Default)]
 pub struct Attempts {
     counts: BTreeMap<Operation, AttemptCounts>,
-    by_ticket: BTreeMap<Ticket, Operation>,
+    by_correlation_id: BTreeMap<CorrelationId, Operation>,
     /// Committed entries are counted up to here.
     counted: Index,
     /// The latest committed configuration and its index.
@@ -86,16 +86,16 @@ impl Operation {
 
 impl Attempts {
     /// Records a request.
-    pub fn record_request(&mut self, ticket: Ticket, request: &Request) {
+    pub fn record_request(&mut self, correlation_id: CorrelationId, request: &Request) {
         if let Some(what) = Operation::from_request(request.clone()) {
             self.counts.entry(what.clone()).or_default().requested += 1;
-            self.by_ticket.insert(ticket, what);
+            self.by_correlation_id.insert(correlation_id, what);
         }
     }
 
     /// Records that a request was refused.
-    pub fn refuse(&mut self, ticket: Ticket) {
-        if let Some(what) = self.by_ticket.get(&ticket)
+    pub fn refuse(&mut self, correlation_id: CorrelationId) {
+        if let Some(what) = self.by_correlation_id.get(&correlation_id)
             && let Some(effect) = self.counts.get_mut(what)
         {
             effect.refused += 1;
@@ -129,10 +129,10 @@ impl Attempts {
     }
 
     /// Every position at which the request's operation was committed.
-    pub fn positions(&self, ticket: Ticket) -> &[(Index, Term)] {
+    pub fn positions(&self, correlation_id: CorrelationId) -> &[(Index, Term)] {
         let effect = self
-            .by_ticket
-            .get(&ticket)
+            .by_correlation_id
+            .get(&correlation_id)
             .and_then(|it| self.counts.get(it));
         effect.map_or(&[][..], |effect| &effect.committed)
     }
@@ -169,7 +169,7 @@ mod tests {
     }
 
     /// Requests the same change once per correlation id, and commits the log up to just before it.
-    fn asked(tickets: std::ops::Range<Ticket>) -> Attempts {
+    fn attempts_with(correlation_ids: std::ops::Range<CorrelationId>) -> Attempts {
         let mut attempts = Attempts::default();
         let change = Change::Reconfigure {
             promote: ids(&[3]),
@@ -179,7 +179,8 @@ mod tests {
             expected: 2,
             change,
         };
-        tickets.for_each(|ticket| attempts.record_request(ticket, &request));
+        correlation_ids
+            .for_each(|correlation_id| attempts.record_request(correlation_id, &request));
         attempts.commit(&[
             configuration(1, &[1, 2], &[], &[]),
             configuration(2, &[1, 2], &[], &[3]),
@@ -189,7 +190,7 @@ mod tests {
 
     #[test]
     fn one_of_two_attempts_at_a_change_may_be_refused() {
-        let mut attempts = asked(7..9);
+        let mut attempts = attempts_with(7..9);
         attempts.refuse(7);
         attempts.commit(&[
             configuration(3, &[2, 3], &[1, 2], &[]),
@@ -201,7 +202,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "was refused but is in the log")]
     fn refused_but_committed_change_is_detected() {
-        let mut attempts = asked(7..8);
+        let mut attempts = attempts_with(7..8);
         attempts.refuse(7);
         attempts.commit(&[configuration(3, &[2, 3], &[1, 2], &[])]);
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_group_core::{
     Effect, Input, Lane, PeerBody, PeerMessage, Reply, Task, TaskResult, encode_message,
 };
-use quorate_raft::{Body, Contact, MemberId, SnapshotMeta, Term, Ticket};
+use quorate_raft::{Body, CorrelationId, MemberAddress, MemberId, SnapshotMeta, Term};
 
 use super::GROUP;
 use super::counters::Reached;
@@ -51,7 +51,10 @@ impl World {
                 _ => self.send(slot, to, &contact, &message),
             },
             Effect::Task { task, .. } => self.enqueue(slot, task),
-            Effect::Reply { ticket, reply } => self.replied(slot, ticket, reply),
+            Effect::Reply {
+                correlation_id,
+                reply,
+            } => self.replied(slot, correlation_id, reply),
             Effect::DropSegments { below } => {
                 let Some(log) = &mut process.log else { return };
                 let first = log.log().first_segment();
@@ -65,9 +68,9 @@ impl World {
             }
             Effect::TransferStarted {
                 to,
-                degradation: ailment,
+                degradation: cause,
                 ..
-            } => self.on_auto_transfer(slot, to, ailment),
+            } => self.on_auto_transfer(slot, to, cause),
             Effect::Changed => {}
         }
     }
@@ -163,7 +166,7 @@ impl World {
         self.queue.after(delay, Event::Start { slot });
     }
 
-    fn send(&mut self, slot: usize, to: MemberId, contact: &Contact, message: &PeerMessage) {
+    fn send(&mut self, slot: usize, to: MemberId, contact: &MemberAddress, message: &PeerMessage) {
         let now = self.now();
         let node = &self.slots[slot];
         let (Some(from), Some(process)) = (node.identity, &node.process) else {
@@ -393,10 +396,13 @@ impl World {
         let agrees = raft.term_at(meta.index) == Some(meta.term);
         let keeps = agrees && raft.last_index() > meta.index;
         let id = raft.id();
-        let mut asked = self.tickets.iter().filter(|(_, asked)| asked.slot == slot);
-        let waits = asked.any(|(ticket, _)| {
-            let mut places = self.attempts.positions(*ticket).iter();
-            places.any(|(index, term)| {
+        let mut pending = self
+            .pending_requests
+            .iter()
+            .filter(|(_, pending)| pending.slot == slot);
+        let waits = pending.any(|(correlation_id, _)| {
+            let mut positions = self.attempts.positions(*correlation_id).iter();
+            positions.any(|(index, term)| {
                 *index <= meta.index && self.safety.leader_of(*term) == Some(id)
             })
         });
@@ -408,23 +414,24 @@ impl World {
         }
     }
 
-    fn replied(&mut self, slot: usize, ticket: Ticket, reply: Reply) {
+    fn replied(&mut self, slot: usize, correlation_id: CorrelationId, reply: Reply) {
         let now = self.now();
-        let Some(asked) = self.tickets.remove(&ticket) else {
-            panic!("request {ticket} was answered twice, or was never made: {reply:?}")
+        let Some(pending) = self.pending_requests.remove(&correlation_id) else {
+            panic!("request {correlation_id} was answered twice, or was never made: {reply:?}")
         };
         let name = &self.slots[slot].name;
-        self.trace.event(now, &[5, slot as u64, ticket], || {
-            format!("{name} answers {:?} with {reply:?}", asked.requester)
-        });
+        self.trace
+            .event(now, &[5, slot as u64, correlation_id], || {
+                format!("{name} answers {:?} with {reply:?}", pending.requester)
+            });
         if let Reply::Refused(_) = reply {
-            self.attempts.refuse(ticket);
+            self.attempts.refuse(correlation_id);
         }
-        match asked.requester {
+        match pending.requester {
             Requester::Client { client, op, since } => {
-                self.on_client_reply(client, ticket, slot, &op, since, reply)
+                self.on_client_reply(client, correlation_id, slot, &op, since, reply)
             }
-            Requester::Admin => self.on_admin_reply(ticket, reply),
+            Requester::Admin => self.on_admin_reply(correlation_id, reply),
             Requester::Nemesis => self.on_nemesis_reply(reply),
         }
     }

@@ -86,8 +86,10 @@ impl World {
         if let Some(client) = self.clients.iter().find(|client| !client.is_idle()) {
             return Some(format!("a client waits: {client:?}"));
         }
-        if let Some((ticket, asked)) = self.tickets.iter().next() {
-            return Some(format!("request {ticket} was never answered: {asked:?}"));
+        if let Some((correlation_id, pending)) = self.pending_requests.iter().next() {
+            return Some(format!(
+                "request {correlation_id} was never answered: {pending:?}"
+            ));
         }
         let Some(leader) = self.leader().and_then(|slot| self.raft(slot)) else {
             return Some("there is no leader".into());

@@ -86,10 +86,10 @@ impl World {
         let pause = ms(self.rng.u64(..if again { 20 } else { 600 }));
         self.queue.after(pause, Event::Start { slot });
         if again {
-            let lives = ms(self.rng.u64(2..80));
+            let crash_delay = ms(self.rng.u64(2..80));
             let power_loss = false;
             self.queue
-                .after(pause + lives, Event::Crash { slot, power_loss });
+                .after(pause + crash_delay, Event::Crash { slot, power_loss });
         }
     }
 
@@ -100,8 +100,9 @@ impl World {
         self.kill(slot, power_loss);
         self.queue.after(ms(1), Event::Start { slot });
         if power_loss {
-            let (lives, power_loss) = (ms(self.rng.u64(2..40)), false);
-            self.queue.after(lives, Event::Crash { slot, power_loss });
+            let (crash_delay, power_loss) = (ms(self.rng.u64(2..40)), false);
+            self.queue
+                .after(crash_delay, Event::Crash { slot, power_loss });
         }
     }
 
@@ -225,10 +226,10 @@ impl World {
         let Some(id) = self.slots[slot].identity else {
             return;
         };
-        let proven = self.slots[slot]
+        let confirmed_durable = self.slots[slot]
             .process
             .as_ref()
-            .and_then(|process| Some(process.log.as_ref()?.log().proven()));
+            .and_then(|process| Some(process.log.as_ref()?.log().confirmed_durable()));
         self.kill(slot, self.swarm.power_losses);
         self.queue.after(ms(10), Event::Start { slot });
         if self.rng.u8(..3) == 0 {
@@ -241,7 +242,9 @@ impl World {
             assert!(forgotten.is_ok(), "{forgotten:?}");
             return;
         }
-        let Some(proven) = proven else { return };
+        let Some(confirmed_durable) = confirmed_durable else {
+            return;
+        };
         if self.rng.u8(..4) == 0 {
             self.nemesis.lost = Some(id);
             self.slots[slot].damaged = true;
@@ -262,8 +265,8 @@ impl World {
             && file
                 .file_stem()
                 .and_then(|stem| stem.to_str()?.parse().ok())
-                == Some(proven.segment);
-        let end = if last { proven.offset } else { len };
+                == Some(confirmed_durable.segment);
+        let end = if last { confirmed_durable.offset } else { len };
         if end > 0 && disk.flip(&file, self.rng.u64(..end), self.rng.u8(..8)) {
             self.nemesis.lost = Some(id);
             self.slots[slot].damaged = true;
@@ -278,7 +281,8 @@ impl World {
         let configuration = raft.configuration();
         let settled =
             raft.is_ready() && raft.configuration_committed() && !configuration.is_joint();
-        let well = configuration.voters == self.wanted_ids() && configuration.voters.len() >= 3;
+        let is_healthy =
+            configuration.voters == self.wanted_ids() && configuration.voters.len() >= 3;
         // Every voter must be on the current configuration, or it might decide by an older one.
         let agreed = (0..self.slots.len())
             .filter_map(|slot| self.raft(slot))
@@ -290,7 +294,7 @@ impl World {
         let member = self.slots[slot]
             .identity
             .is_some_and(|id| configuration.is_voter(id));
-        self.nemesis.lost.is_none() && settled && well && agreed && all_up && member
+        self.nemesis.lost.is_none() && settled && is_healthy && agreed && all_up && member
     }
 
     /// Clears all temporary faults and restarts stopped members.

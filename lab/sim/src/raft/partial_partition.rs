@@ -155,10 +155,10 @@ impl World {
                     .filter(|member| member.active)
                     .map(|member| member.id)
                     .collect();
-                let answers = |id: &MemberId| *id == raft.id() || active.contains(id);
+                let responds = |id: &MemberId| *id == raft.id() || active.contains(id);
                 raft.role() == Role::Leader
                     && raft.is_ready()
-                    && is_quorum(raft.configuration(), answers)
+                    && is_quorum(raft.configuration(), responds)
             });
         let Some(partition) = &mut self.partial_partition else {
             return;

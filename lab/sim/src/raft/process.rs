@@ -13,7 +13,7 @@ use quorate_group_core::{
     Config, Context, Groups, Input, LogWriter, PeerMessage, Record, Task, TaskResult,
     open_identity, recover, run,
 };
-use quorate_raft::{Contact, MemberId, WriteId};
+use quorate_raft::{MemberAddress, MemberId, WriteId};
 use quorate_store::{
     Batch, Disk, FileSystem, MapStore, MemFs, Read, StateError, StateStore, TornTail,
 };
@@ -90,7 +90,7 @@ pub struct Process {
     /// Up to here writes are durable.
     pub durable: WriteId,
     /// Messages that wait for a write.
-    pub held: Vec<(WriteId, MemberId, Contact, PeerMessage)>,
+    pub held: Vec<(WriteId, MemberId, MemberAddress, PeerMessage)>,
     /// Tasks that change the state, one at a time.
     pub state_lane: VecDeque<Task>,
     /// Running tasks, by number.
@@ -134,8 +134,8 @@ impl Slot {
     }
 
     /// The slot's peer contact.
-    pub fn contact(&self) -> Contact {
-        Contact {
+    pub fn contact(&self) -> MemberAddress {
+        MemberAddress {
             name: self.name.clone(),
             address: format!("{}:7071", self.name),
         }

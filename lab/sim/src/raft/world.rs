@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use fastrand::Rng;
 use quorate_group_core::{Input, decode_message};
-use quorate_raft::{Contact, MemberId, Ticket};
+use quorate_raft::{CorrelationId, MemberAddress, MemberId};
 
 use super::admin::Admin;
 use super::attempts::Attempts;
@@ -47,7 +47,7 @@ pub(super) enum Event {
     /// A message arrives.
     Deliver {
         from: MemberId,
-        contact: Contact,
+        contact: MemberAddress,
         to: MemberId,
         slot: usize,
         bytes: Bytes,
@@ -73,7 +73,10 @@ pub(super) enum Event {
     /// A client starts or retries an operation.
     Client { client: usize },
     /// A client times out, or its connection broke.
-    ClientTimeout { client: usize, ticket: Ticket },
+    ClientTimeout {
+        client: usize,
+        correlation_id: CorrelationId,
+    },
     /// The administrator checks the group.
     Admin,
     /// A fault happens.
@@ -140,7 +143,7 @@ pub(super) struct World {
     pub machine: RecordingMachine,
     pub counters: Counters,
     pub trace: Trace,
-    pub tickets: BTreeMap<Ticket, PendingRequest>,
+    pub pending_requests: BTreeMap<CorrelationId, PendingRequest>,
     pub last_id: u64,
     pub phase: Phase,
     pub phase_since: Time,
@@ -173,7 +176,7 @@ impl World {
             machine: RecordingMachine::default(),
             counters: Counters::default(),
             trace: Trace::new(print),
-            tickets: BTreeMap::new(),
+            pending_requests: BTreeMap::new(),
             last_id: 1,
             phase: Phase::Faults,
             phase_since: 0,
@@ -238,7 +241,10 @@ impl World {
             Event::Start { slot } => self.start(slot),
             Event::Crash { slot, power_loss } => self.crash_now(slot, power_loss),
             Event::Client { client } => self.client_step(client),
-            Event::ClientTimeout { client, ticket } => self.on_client_timeout(client, ticket),
+            Event::ClientTimeout {
+                client,
+                correlation_id,
+            } => self.on_client_timeout(client, correlation_id),
             Event::Admin => self.administrate(),
             Event::Fault => self.fault(),
             Event::RestoreLinks if self.phase == Phase::PartialPartition => {}
@@ -459,7 +465,7 @@ impl World {
     fn deliver(
         &mut self,
         from: MemberId,
-        contact: Contact,
+        contact: MemberAddress,
         to: MemberId,
         slot: usize,
         bytes: Bytes,
@@ -521,20 +527,25 @@ impl World {
         node.paused_until = 0;
         node.frozen = (0, false);
         let incarnation = node.incarnation;
-        let broken: Vec<Ticket> = self
-            .tickets
+        let broken: Vec<CorrelationId> = self
+            .pending_requests
             .iter()
-            .filter(|(_, asked)| asked.slot == slot && asked.incarnation == incarnation)
+            .filter(|(_, pending)| pending.slot == slot && pending.incarnation == incarnation)
             .map(|(at, _)| *at)
             .collect();
-        for ticket in broken {
+        for correlation_id in broken {
             if let Some(PendingRequest {
                 requester: Requester::Client { client, .. },
                 ..
-            }) = self.tickets.remove(&ticket)
+            }) = self.pending_requests.remove(&correlation_id)
             {
-                self.queue
-                    .after(ms(1), Event::ClientTimeout { client, ticket });
+                self.queue.after(
+                    ms(1),
+                    Event::ClientTimeout {
+                        client,
+                        correlation_id,
+                    },
+                );
             }
         }
     }

@@ -32,7 +32,7 @@ impl World {
         }
     }
 
-    pub(super) fn read(&mut self, at: usize, life: u64) {
+    pub(super) fn read(&mut self, at: usize, generation: u64) {
         let read_started = self.nodes[at].clock(self.now());
         match self.has_quorum(at) {
             true => {
@@ -41,24 +41,26 @@ impl World {
                     delay,
                     Event::ServeRead {
                         at,
-                        life,
+                        generation,
                         asked: read_started,
                     },
                 );
             }
-            false => self.queue.after(RETRY_INTERVAL, Event::Read { at, life }),
+            false => self
+                .queue
+                .after(RETRY_INTERVAL, Event::Read { at, generation }),
         }
     }
 
     /// The read's linearization point: captures the ring and schedules the response.
-    pub(super) fn serve_read(&mut self, at: usize, life: u64, read_started: Duration) {
+    pub(super) fn serve_read(&mut self, at: usize, generation: u64, read_started: Duration) {
         let (delay, ring) = (self.delay(), self.ring.clone());
         self.counters.add_if("slow ring reads", delay > ms(10));
         self.queue.after(
             delay,
             Event::ReadResponse {
                 at,
-                life,
+                generation,
                 asked: read_started,
                 ring,
             },
@@ -68,13 +70,15 @@ impl World {
     pub(super) fn on_read_response(
         &mut self,
         at: usize,
-        life: u64,
+        generation: u64,
         read_started: Duration,
         ring: Ring,
     ) {
         let clock = self.nodes[at].clock(self.now());
         if !self.has_quorum(at) {
-            return self.queue.after(RETRY_INTERVAL, Event::Read { at, life });
+            return self
+                .queue
+                .after(RETRY_INTERVAL, Event::Read { at, generation });
         }
         self.on_ring(at, &ring, Some(read_started));
         let Some(process) = &mut self.nodes[at].process else {
@@ -111,7 +115,7 @@ impl World {
             let delay = self.rng.u64(..REREAD_DELAY);
             self.queue.after(delay, Event::Change(command));
         }
-        self.queue.after(rest, Event::Read { at, life });
+        self.queue.after(rest, Event::Read { at, generation });
     }
 
     /// Applies a ring that a member read from the group at `read_started`, or received from a peer (`None`).
@@ -132,27 +136,28 @@ impl World {
                 let names: Vec<_> = ring.members.keys().collect();
                 format!("{} sees ring {version}: {names:?}", node.name)
             });
-            let (pause, life) = (self.rng.u64(..ms(4)), node.generation);
-            self.queue.after(pause, Event::HandOver { at, life });
+            let (pause, generation) = (self.rng.u64(..ms(4)), node.generation);
+            self.queue.after(pause, Event::HandOver { at, generation });
         }
         process.has_joined |= process.ownership.is_settled(clock);
     }
 
     pub(super) fn change(&mut self, command: Command) {
-        let (now, words) = (self.now(), format!("{command:?}"));
+        let (now, description) = (self.now(), format!("{command:?}"));
         if self.ring.apply(command) {
             self.counters.add("ring changes");
             self.oracle.losses.changed(&self.ring, now);
-            self.trace
-                .event(now, &[2, self.ring.version], || format!("ring: {words}"));
+            self.trace.event(now, &[2, self.ring.version], || {
+                format!("ring: {description}")
+            });
         }
     }
 
     /// The leader evicts members that have been missing for too long.
     pub(super) fn evict_missing(&mut self) {
-        let (now, places) = (self.now(), 0..self.nodes.len());
+        let (now, indexes) = (self.now(), 0..self.nodes.len());
         let is_there = |at: usize| self.nodes[at].process.is_some() && self.has_quorum(at);
-        let there: Vec<bool> = places.map(is_there).collect();
+        let there: Vec<bool> = indexes.map(is_there).collect();
         // Without a majority there is no leader.
         let has_leader = there.contains(&true);
         for (at, is_there) in there.into_iter().enumerate() {

@@ -25,7 +25,7 @@ const REPLICATION_INTERVAL: Time = ms(1000);
 
 impl World {
     /// Handles a client request at a member.
-    pub(super) fn handle_request(&mut self, at: usize, life: u64, request: Request) {
+    pub(super) fn handle_request(&mut self, at: usize, generation: u64, request: Request) {
         let time = self.nodes[at].time(self.now());
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
@@ -51,7 +51,7 @@ impl World {
         if owner.as_ref() == Some(&process.id().name) {
             return match self.decide_as_owner(at, claims, DecisionMode::Decide, None) {
                 Ok(_) => {}
-                Err(_) => self.retry(at, life, request),
+                Err(_) => self.retry(at, generation, request),
             };
         }
         let Some(owner) = owner else {
@@ -92,20 +92,32 @@ impl World {
     /// Allocates a number for a forwarded request, and schedules its timeout.
     pub(super) fn next_request_number(&mut self, at: usize) -> u64 {
         self.last_request_number += 1;
-        let (life, number) = (self.nodes[at].generation, self.last_request_number);
-        self.queue
-            .after(REQUEST_TIMEOUT, Event::Timeout { at, life, number });
+        let (generation, number) = (self.nodes[at].generation, self.last_request_number);
+        self.queue.after(
+            REQUEST_TIMEOUT,
+            Event::Timeout {
+                at,
+                generation,
+                number,
+            },
+        );
         number
     }
 
-    fn retry(&mut self, at: usize, life: u64, request: Request) {
+    fn retry(&mut self, at: usize, generation: u64, request: Request) {
         if request.begun + REQUEST_TIMEOUT < self.now() {
             self.fall_back(at, &request.claims, DecisionMode::Decide);
             return;
         }
         self.counters.add("retried during a handover");
-        self.queue
-            .after(RETRY_INTERVAL, Event::Request { at, life, request });
+        self.queue.after(
+            RETRY_INTERVAL,
+            Event::Request {
+                at,
+                generation,
+                request,
+            },
+        );
     }
 
     /// A forwarded request timed out.
@@ -126,29 +138,30 @@ impl World {
         at: usize,
         claims: &[Claim],
         mode: DecisionMode,
-        asked_by: Option<u64>,
+        request_version: Option<u64>,
     ) -> Result<Vec<ClaimResult>, Ring> {
         let (now, clock) = (self.now(), self.nodes[at].clock(self.now()));
         let time = self.nodes[at].time(now);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return Err(Ring::default());
         };
-        let (seat, ring) = (&process.ownership, process.ownership.ring().cloned());
+        let (ownership, ring) = (&process.ownership, process.ownership.ring().cloned());
         let ring = ring.unwrap_or_default();
-        let is_same_version = asked_by.is_none_or(|version| seat.is_at_version(version));
+        let is_same_version =
+            request_version.is_none_or(|version| ownership.is_at_version(version));
         if !is_same_version
             || !claims
                 .iter()
-                .all(|claim| seat.may_decide(claim.shard_key, clock))
+                .all(|claim| ownership.may_decide(claim.shard_key, clock))
         {
             self.counters
                 .add_if("requests with another ring version", !is_same_version);
             return Err(Ring::clone(&ring));
         }
         assert!(
-            asked_by.is_none_or(|version| version == ring.version),
-            "epochs: {} is at ring {}, but served a request for ring {asked_by:?}",
-            seat.id().name,
+            request_version.is_none_or(|version| version == ring.version),
+            "epochs: {} is at ring {}, but served a request for ring {request_version:?}",
+            ownership.id().name,
             ring.version
         );
         let (members, counters) = (process.peak_members, &mut process.counters);
@@ -157,9 +170,9 @@ impl World {
         });
         let (id, len) = (process.id().clone(), process.counters.len());
         assert!(len <= self.swarm.max_counters, "memory: {len} counters");
-        let said = (ring.version, mode, claims, &decision);
+        let details = (ring.version, mode, claims, &decision);
         self.oracle
-            .decided((&id, members), said, &mut self.counters, now);
+            .decided((&id, members), details, &mut self.counters, now);
         self.trace
             .event(now, &[3, at as u64, decision.is_allowed.into()], || {
                 format!("{} decides as the owner: {}", id.name, decision.is_allowed)
@@ -169,11 +182,18 @@ impl World {
 
     /// Checks that at most one member may decide on a shard key, whether or not requests arrive.
     pub(super) fn check_single_owner(&self, shard_key: u64) {
-        let decides = |place: &&Node| {
-            let process = place.process.as_ref();
-            process.is_some_and(|it| it.ownership.may_decide(shard_key, place.clock(self.now())))
+        let decides = |candidate: &&Node| {
+            let process = candidate.process.as_ref();
+            process.is_some_and(|it| {
+                it.ownership
+                    .may_decide(shard_key, candidate.clock(self.now()))
+            })
         };
-        let owners = self.nodes.iter().filter(decides).map(|place| &place.name);
+        let owners = self
+            .nodes
+            .iter()
+            .filter(decides)
+            .map(|candidate| &candidate.name);
         let owners: Vec<_> = owners.collect();
         assert!(
             owners.len() < 2,
@@ -188,10 +208,10 @@ impl World {
             return;
         };
         let (claims, members) = (&request.claims, process.peak_members);
-        let (counters, deeds) = (&mut process.counters, &process.losses);
+        let (counters, loss_state) = (&mut process.counters, &process.losses);
         let mode = DecisionMode::Decide;
         let found = process.gossip.decide(claims, mode, members, time, |seen| {
-            deeds.decide(seen, members, clock, |it| counters.decide(it, mode, time))
+            loss_state.decide(seen, members, clock, |it| counters.decide(it, mode, time))
         });
         found
             .iter()
@@ -297,10 +317,10 @@ impl World {
     }
 
     /// Replicates long-window counters to their successors.
-    pub(super) fn replicate(&mut self, at: usize, life: u64) {
+    pub(super) fn replicate(&mut self, at: usize, generation: u64) {
         let time = self.nodes[at].time(self.now());
         self.queue
-            .after(REPLICATION_INTERVAL, Event::Replicate { at, life });
+            .after(REPLICATION_INTERVAL, Event::Replicate { at, generation });
         let is_cut = (0..self.nodes.len()).any(|other| self.reliable.is_cut(at, other));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
@@ -330,19 +350,20 @@ impl World {
     }
 
     /// Periodic work: returns expired leases and gossips.
-    pub(super) fn tick(&mut self, at: usize, life: u64) {
+    pub(super) fn tick(&mut self, at: usize, generation: u64) {
         let time = self.nodes[at].time(self.now());
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
         process.counters.sweep(time);
         let lease_requests = process.leases.expire(time);
-        let news: Vec<(String, GossipMessage)> = process.gossip.next_messages(time);
+        let gossip_messages: Vec<(String, GossipMessage)> = process.gossip.next_messages(time);
         self.send_lease_requests(at, lease_requests);
-        for (name, news) in news {
-            self.send_lossy(at, &name, &Notification::Gossip(news));
+        for (name, gossip_messages) in gossip_messages {
+            self.send_lossy(at, &name, &Notification::Gossip(gossip_messages));
         }
-        self.queue.after(TICK_INTERVAL, Event::Tick { at, life });
+        self.queue
+            .after(TICK_INTERVAL, Event::Tick { at, generation });
     }
 
     /// Handles a frame from another member.
@@ -398,7 +419,7 @@ impl World {
                     return;
                 }
                 let members = process.peak_members;
-                if let Some(lent) = process.counters.grant_lease(number, &wanted, members, time) {
+                if let Some(leased) = process.counters.grant_lease(number, &wanted, members, time) {
                     self.counters.add("leases granted");
                     let key = wanted.key;
                     self.oracle
@@ -409,7 +430,7 @@ impl World {
                         &Notification::LeaseGrant {
                             number,
                             key,
-                            grant: lent,
+                            grant: leased,
                         },
                     );
                 }
@@ -417,12 +438,12 @@ impl World {
             Message::Notification(Notification::LeaseGrant {
                 number,
                 key,
-                grant: lent,
+                grant: leased,
             }) => {
-                process.leases.on_grant(number, key, lent, time);
+                process.leases.on_grant(number, key, leased, time);
             }
-            Message::Notification(Notification::Gossip(news)) => {
-                for amount in process.gossip.receive(news) {
+            Message::Notification(Notification::Gossip(gossip_messages)) => {
+                for amount in process.gossip.receive(gossip_messages) {
                     process.counters.add_usage(&amount, time);
                 }
             }
@@ -457,7 +478,7 @@ impl World {
     }
 
     fn on_response(&mut self, at: usize, from: usize, bytes: &[u8]) {
-        let (time, life) = (self.nodes[at].time(self.now()), self.nodes[at].generation);
+        let (time, generation) = (self.nodes[at].time(self.now()), self.nodes[at].generation);
         let response = DecideResponse::decode(bytes);
         let Ok(response) = response else {
             panic!("codec: {response:?}")
@@ -475,11 +496,11 @@ impl World {
             return;
         };
         if response.results.is_err() {
-            return self.retry(at, life, request);
+            return self.retry(at, generation, request);
         }
-        let lent = request.claims.iter();
-        let lent = lent.filter(|it| it.sharing == Sharing::Lease);
-        let lease_requests: Vec<LeaseRequest> = lent
+        let leased = request.claims.iter();
+        let leased = leased.filter(|it| it.sharing == Sharing::Lease);
+        let lease_requests: Vec<LeaseRequest> = leased
             .flat_map(|claim| process.leases.on_miss(claim, time))
             .collect();
         self.send_lease_requests(at, lease_requests);

@@ -99,8 +99,9 @@ impl Oracle {
         counters: &mut Counters,
         now: Time,
     ) {
-        let mut judged = claims.iter().zip(&decision.results);
-        let is_allowed = judged.all(|(claim, result)| result.is_within_limit || claim.is_shadow);
+        let mut claim_results = claims.iter().zip(&decision.results);
+        let is_allowed =
+            claim_results.all(|(claim, result)| result.is_within_limit || claim.is_shadow);
         assert_eq!(
             decision.is_allowed, is_allowed,
             "shadow: a rule in shadow mode refused a request"
@@ -110,22 +111,22 @@ impl Oracle {
             true => "reserved by an owner",
             false => "refused by the owner",
         });
-        let said = (mode, claims, decision);
-        self.reservations.decided(id.incarnation, said, now);
+        let details = (mode, claims, decision);
+        self.reservations.decided(id.incarnation, details, now);
         for (claim, result) in claims.iter().zip(&decision.results) {
-            let place = (id.incarnation, claim.key);
-            let given = self.handed_over.get(&place).copied();
+            let usage_key = (id.incarnation, claim.key);
+            let given = self.handed_over.get(&usage_key).copied();
             assert!(
                 given.is_none_or(|given| given < version),
                 "hand-over: {} decided on a counter that it handed over at ring {given:?}",
                 id.name
             );
-            let known = self.known.entry(place).or_default();
+            let known = self.known.entry(usage_key).or_default();
             known.shard_key = claim.shard_key;
             let (shortest, longest) = windows(claim);
             let oldest = longest + MAX_HANDOVER_DELAY;
             known.taken.retain(|_, (at, _)| *at + oldest > now);
-            let known = &self.known[&place];
+            let known = &self.known[&usage_key];
             self.losses.check_doubt(result);
             let is_in_doubt = matches!(result.source, Source::InDoubt(_));
             if claim.is_shadow {
@@ -153,7 +154,7 @@ impl Oracle {
                     .taken(claim, Some((count, members)), shortest, now);
                 self.number += 1;
                 let (number, taken) = (self.number, (now, claim.cost));
-                let known = self.known.entry(place).or_default();
+                let known = self.known.entry(usage_key).or_default();
                 known.taken.insert(number, taken);
                 known.is_replicated = false;
             } else if !result.is_within_limit && self.is_exact {
@@ -235,8 +236,8 @@ impl Oracle {
                     is_inherited: true,
                     ..known
                 };
-                let of_heir = carried.entry(recipient.to_owned()).or_default();
-                of_heir.push((*key, known));
+                let recipient_usage = carried.entry(recipient.to_owned()).or_default();
+                recipient_usage.push((*key, known));
                 if !is_gossip_key(*key) {
                     given.push(*key);
                 }
@@ -265,8 +266,8 @@ impl Oracle {
         let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
         let mut carried = BTreeMap::<String, UsageInFlight>::new();
         for ((_, key), known) in self.known.range_mut(own) {
-            let was_told = std::mem::replace(&mut known.is_replicated, true);
-            if !is_replicated_key(*key) || was_told && !is_full_sync {
+            let was_replicated = std::mem::replace(&mut known.is_replicated, true);
+            if !is_replicated_key(*key) || was_replicated && !is_full_sync {
                 continue;
             }
             if let Some(recipient) = ring.successor(&id.name, known.shard_key)
@@ -277,8 +278,8 @@ impl Oracle {
                     is_inherited: true,
                     ..known.clone()
                 };
-                let of_heir = carried.entry(recipient.to_owned()).or_default();
-                of_heir.push((*key, known));
+                let recipient_usage = carried.entry(recipient.to_owned()).or_default();
+                recipient_usage.push((*key, known));
             }
         }
         carried
@@ -289,11 +290,11 @@ impl Oracle {
         let keys = carried.iter().map(|(key, _)| *key).collect();
         self.reservations.moved(id.incarnation, &keys);
         for (key, more) in carried {
-            let place = (id.incarnation, key);
-            let known = self.known.get(&place);
+            let usage_key = (id.incarnation, key);
+            let known = self.known.get(&usage_key);
             let own = known.map_or(0, |known| self.count(known, 0, 1));
             let is_more = self.count(&more, 0, 1) >= own;
-            let known = self.known.entry(place).or_default();
+            let known = self.known.entry(usage_key).or_default();
             if is_replicated_key(key) {
                 let is_joined = more.is_merged || own > 0;
                 if is_more {

@@ -60,8 +60,8 @@ impl ReservationChecker {
                 reservation.counts.extend(claims);
             }
             DecisionMode::Commit(request) => {
-                let judged = claims.iter().zip(&decision.results);
-                for (claim, result) in judged {
+                let claim_results = claims.iter().zip(&decision.results);
+                for (claim, result) in claim_results {
                     self.commit((process, request), claim, result, now);
                 }
                 if decision.is_allowed {
@@ -72,8 +72,8 @@ impl ReservationChecker {
         }
     }
 
-    fn commit(&mut self, place: (u64, u64), claim: &Claim, result: &ClaimResult, now: Time) {
-        let Some(reservation) = self.reservations.get_mut(&place) else {
+    fn commit(&mut self, usage_key: (u64, u64), claim: &Claim, result: &ClaimResult, now: Time) {
+        let Some(reservation) = self.reservations.get_mut(&usage_key) else {
             return;
         };
         let is_late = reservation.since + RESERVATION_TTL * (100 - DRIFT_PERCENT) / 100 <= now;

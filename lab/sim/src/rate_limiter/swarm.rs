@@ -60,11 +60,11 @@ impl Swarm {
         let mut some = || rng.bool();
         let (partitions, one_way, crashes) = (some(), some(), some());
         let (restarts, pauses, false_evictions) = (some(), some(), some());
-        let mut odds = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
+        let mut draw_rate = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
         let network = FaultRates {
-            loss: odds(100),
-            duplicate: odds(60),
-            delay: odds(250),
+            loss: draw_rate(100),
+            duplicate: draw_rate(60),
+            delay: draw_rate(250),
         };
         let sharing = match rng.bool() {
             true => Sharing::Owner,

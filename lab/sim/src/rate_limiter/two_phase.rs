@@ -54,43 +54,47 @@ impl World {
         };
         let ring = ring.unwrap_or_default();
         let mut groups = BTreeMap::<Option<&str>, Vec<usize>>::new();
-        for (place, claim) in two_phase.claims.iter().enumerate() {
-            if two_phase.reservation.is_pending(place) {
+        for (claim_index, claim) in two_phase.claims.iter().enumerate() {
+            if two_phase.reservation.is_pending(claim_index) {
                 groups
                     .entry(ring.owner(claim.shard_key))
                     .or_default()
-                    .push(place);
+                    .push(claim_index);
             }
         }
         two_phase.outstanding = groups.len();
         let (mode, claims) = (two_phase.reservation.mode(), two_phase.claims.clone());
-        for (owner, places) in groups {
-            let asked = places.iter().map(|place| claims[*place].clone());
-            let asked: Vec<_> = asked.collect();
+        for (owner, claim_indexes) in groups {
+            let group_claims = claim_indexes
+                .iter()
+                .map(|claim_index| claims[*claim_index].clone());
+            let group_claims: Vec<_> = group_claims.collect();
             let group = ClaimGroup {
                 request,
-                indexes: places,
+                indexes: claim_indexes,
             };
             match owner {
                 None => self.fall_back_group(at, group),
                 Some(owner) if owner == own => {
-                    let found = self.decide_as_owner(at, &asked, mode, None);
+                    let found = self.decide_as_owner(at, &group_claims, mode, None);
                     self.on_group_result(at, group, found.ok());
                 }
                 Some(owner) => {
-                    let question = DecideRequest {
+                    let decide_request = DecideRequest {
                         number: self.next_request_number(at),
                         version: ring.version,
                         mode,
-                        claims: asked,
+                        claims: group_claims,
                     };
                     if let Some(process) = self.nodes[at].process.as_mut() {
-                        process.forwarded_groups.insert(question.number, group);
+                        process
+                            .forwarded_groups
+                            .insert(decide_request.number, group);
                     }
                     self.send(
                         at,
                         owner,
-                        Frame::Message(question.encode(), UsageInFlight::new()),
+                        Frame::Message(decide_request.encode(), UsageInFlight::new()),
                     );
                 }
             }
@@ -104,7 +108,7 @@ impl World {
         group: ClaimGroup,
         found: Option<Vec<ClaimResult>>,
     ) {
-        let (now, life, request) = (self.now(), self.nodes[at].generation, group.request);
+        let (now, generation, request) = (self.now(), self.nodes[at].generation, group.request);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
@@ -127,7 +131,11 @@ impl World {
         }
         if two_phase.reservation.mode() == mode {
             self.counters.add("retried during a handover");
-            let event = Event::RetryRound { at, life, request };
+            let event = Event::RetryRound {
+                at,
+                generation,
+                request,
+            };
             return self.queue.after(RETRY_INTERVAL, event);
         }
         two_phase.round_started = now;
@@ -144,7 +152,7 @@ impl World {
         let claims = group
             .indexes
             .iter()
-            .map(|place| two_phase.claims[*place].clone());
+            .map(|claim_index| two_phase.claims[*claim_index].clone());
         let (claims, mode) = (claims.collect::<Vec<_>>(), two_phase.reservation.mode());
         let found = self.fall_back(at, &claims, mode);
         self.on_group_result(at, group, Some(found));

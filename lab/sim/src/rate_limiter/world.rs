@@ -44,16 +44,16 @@ pub(super) enum Event {
     /// A member starts a ring read. `ServeRead` and `ReadResponse` follow.
     Read {
         at: usize,
-        life: u64,
+        generation: u64,
     },
     ServeRead {
         at: usize,
-        life: u64,
+        generation: u64,
         asked: Duration,
     },
     ReadResponse {
         at: usize,
-        life: u64,
+        generation: u64,
         asked: Duration,
         ring: Ring,
     },
@@ -64,17 +64,17 @@ pub(super) enum Event {
     /// A member hands over the counters of a ring change.
     HandOver {
         at: usize,
-        life: u64,
+        generation: u64,
     },
     /// A member replicates its long-window counters.
     Replicate {
         at: usize,
-        life: u64,
+        generation: u64,
     },
     /// A member gossips and returns expired leases.
     Tick {
         at: usize,
-        life: u64,
+        generation: u64,
     },
     /// A frame arrives from another member.
     Deliver {
@@ -87,19 +87,19 @@ pub(super) enum Event {
     /// A member handles or retries a request.
     Request {
         at: usize,
-        life: u64,
+        generation: u64,
         request: Request,
     },
     /// A member retries the current round of a two-phase request.
     RetryRound {
         at: usize,
-        life: u64,
+        generation: u64,
         request: u64,
     },
     /// A forwarded request times out.
     Timeout {
         at: usize,
-        life: u64,
+        generation: u64,
         number: u64,
     },
     /// A process starts.
@@ -200,34 +200,42 @@ impl World {
     }
 
     fn dispatch(&mut self, event: Event) {
-        if let Some((at, life)) = self.target(&event) {
+        if let Some((at, generation)) = self.target(&event) {
             let node = &self.nodes[at];
             // A paused process handles its events later, in the same order.
             if node.paused_until > self.now() {
                 let until = node.paused_until;
                 return self.queue.at(until, event);
             }
-            if node.generation != life || node.process.is_none() {
+            if node.generation != generation || node.process.is_none() {
                 return;
             }
         }
         match event {
-            Event::Read { at, life } => self.read(at, life),
-            Event::ServeRead { at, life, asked } => self.serve_read(at, life, asked),
+            Event::Read { at, generation } => self.read(at, generation),
+            Event::ServeRead {
+                at,
+                generation,
+                asked,
+            } => self.serve_read(at, generation, asked),
             Event::ReadResponse {
                 at,
-                life,
+                generation,
                 asked,
                 ring,
-            } => self.on_read_response(at, life, asked, ring),
+            } => self.on_read_response(at, generation, asked, ring),
             Event::Change(command) => self.change(command),
             Event::EvictionCheck => self.evict_missing(),
             Event::HandOver { at, .. } => self.hand_over(at),
-            Event::Replicate { at, life } => self.replicate(at, life),
-            Event::Tick { at, life } => self.tick(at, life),
+            Event::Replicate { at, generation } => self.replicate(at, generation),
+            Event::Tick { at, generation } => self.tick(at, generation),
             Event::Deliver { at, from, frame } => self.on_frame(at, from, frame),
             Event::Client => self.client(),
-            Event::Request { at, life, request } => self.handle_request(at, life, request),
+            Event::Request {
+                at,
+                generation,
+                request,
+            } => self.handle_request(at, generation, request),
             Event::RetryRound { at, request, .. } => self.run_round(at, request),
             Event::Timeout { at, number, .. } => self.on_timeout(at, number),
             Event::Start { at } => self.start(at),
@@ -244,14 +252,14 @@ impl World {
     /// The node and generation that an event is for. `None` for events that belong to no process.
     fn target(&self, event: &Event) -> Option<(usize, u64)> {
         match event {
-            Event::Read { at, life }
-            | Event::ReadResponse { at, life, .. }
-            | Event::HandOver { at, life }
-            | Event::Replicate { at, life }
-            | Event::Tick { at, life }
-            | Event::Request { at, life, .. }
-            | Event::RetryRound { at, life, .. }
-            | Event::Timeout { at, life, .. } => Some((*at, *life)),
+            Event::Read { at, generation }
+            | Event::ReadResponse { at, generation, .. }
+            | Event::HandOver { at, generation }
+            | Event::Replicate { at, generation }
+            | Event::Tick { at, generation }
+            | Event::Request { at, generation, .. }
+            | Event::RetryRound { at, generation, .. }
+            | Event::Timeout { at, generation, .. } => Some((*at, *generation)),
             Event::Deliver { at, .. } => Some((*at, self.nodes[*at].generation)),
             _ => None,
         }
@@ -265,14 +273,14 @@ impl World {
         let drawn = (self.rng.u64(1..), self.rng.u64(..MAX_CLOCK_OFFSET));
         let node = &mut self.nodes[at];
         node.start(now, drawn, self.swarm.max_counters);
-        let life = node.generation;
+        let generation = node.generation;
         self.trace.event(now, &[7, at as u64, drawn.0], || {
             format!("{} starts", self.nodes[at].name)
         });
-        self.queue.at(now, Event::Read { at, life });
+        self.queue.at(now, Event::Read { at, generation });
         let pause = self.rng.u64(..ms(100));
-        self.queue.after(pause, Event::Tick { at, life });
-        self.queue.after(pause, Event::Replicate { at, life });
+        self.queue.after(pause, Event::Tick { at, generation });
+        self.queue.after(pause, Event::Replicate { at, generation });
     }
 
     /// Kills a process and discards its state.
@@ -320,9 +328,16 @@ impl World {
             .for_each(|root| self.check_single_owner(*root));
         let node = &self.nodes[at];
         if node.process.as_ref().is_some_and(|it| it.has_joined) {
-            let (life, begun) = (node.generation, self.now());
+            let (generation, begun) = (node.generation, self.now());
             let request = Request { claims, begun };
-            self.queue.at(begun, Event::Request { at, life, request });
+            self.queue.at(
+                begun,
+                Event::Request {
+                    at,
+                    generation,
+                    request,
+                },
+            );
         }
         let pause = self.rng.u64(..2 * self.swarm.think);
         self.queue.after(pause, Event::Client);
@@ -349,8 +364,8 @@ impl World {
             false => &mut self.lossy,
         };
         let counters = &mut self.counters;
-        let arrivals = network.arrivals(from, at, now, &mut self.rng, |odd| {
-            counters.add(match odd {
+        let arrivals = network.arrivals(from, at, now, &mut self.rng, |message_fault| {
+            counters.add(match message_fault {
                 MessageFault::Lost => "messages lost",
                 MessageFault::Duplicated => "messages delivered twice",
                 MessageFault::Reordered => "messages delivered after newer ones",

@@ -61,7 +61,10 @@ fn read_slots(up: &Up, case: &Case) -> Result<Value> {
 
 /// The simple or bulk string that a member replies to an inline command.
 fn command(url: &str, command: &str) -> Result<String> {
-    let mut stream = TcpStream::connect(url.strip_prefix("redis://").context("the endpoint is not a redis:// URL")?)?;
+    let mut stream = TcpStream::connect(
+        url.strip_prefix("redis://")
+            .context("the endpoint is not a redis:// URL")?,
+    )?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(format!("{command}\r\n").as_bytes())?;
     let (mut reader, mut line) = (BufReader::new(stream), String::new());

@@ -49,7 +49,13 @@ impl Workload for Clients {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()?;
-        let lines = BufReader::new(child.stdout.take().context("the client has no stdout pipe")?).lines();
+        let lines = BufReader::new(
+            child
+                .stdout
+                .take()
+                .context("the client has no stdout pipe")?,
+        )
+        .lines();
         let progress = Progress::begin();
         let reported = Arc::clone(&progress);
         let reader = std::thread::spawn(move || {

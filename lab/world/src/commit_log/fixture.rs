@@ -129,12 +129,17 @@ fn topics(url: &str) -> Result<Value> {
     for name in [EVENTS, TABLE] {
         let topic = get_json(&format!("{url}/topics/{name}"))?;
         topics[name]["settings"] = topic["settings"].clone();
-        let partitions = topic["partitions"].as_array().context("the topic has no partition list")?;
+        let partitions = topic["partitions"]
+            .as_array()
+            .context("the topic has no partition list")?;
         for (index, partition) in partitions.iter().enumerate() {
             // The latest record of each key: compaction may go on after a restart. Keys of `EVENTS` are unique.
             let mut latest = Map::new();
             for record in records(url, name, index)? {
-                let key = record["key"].as_str().context("the record has no key")?.to_owned();
+                let key = record["key"]
+                    .as_str()
+                    .context("the record has no key")?
+                    .to_owned();
                 let (offset, time) = (&record["offset"], &record["timestamp"]);
                 match record["value"].as_str() {
                     Some(value) => latest.insert(key, json!(format!("{offset} {time} {value}"))),
@@ -162,7 +167,9 @@ fn records(url: &str, topic: &str, partition: usize) -> Result<Vec<Value>> {
                 .iter()
                 .cloned(),
         );
-        let next = page["next"].as_u64().context("the page has no next offset")?;
+        let next = page["next"]
+            .as_u64()
+            .context("the page has no next offset")?;
         if page["end"] == next {
             return Ok(records);
         }

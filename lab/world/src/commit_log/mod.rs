@@ -71,7 +71,8 @@ impl Workload for Numbers {
         let writer = Writer::start(&first, pause, nameserver, checker.clone())?;
         let (progress, stop) = (Progress::begin(), Arc::<AtomicBool>::default());
         let addresses = Arc::new(Mutex::new(first));
-        let (told, until, bootstrap) = (progress.clone(), stop.clone(), addresses.clone());
+        let (poller_progress, until, bootstrap) =
+            (progress.clone(), stop.clone(), addresses.clone());
         let follower = checker.clone();
         let poller = std::thread::spawn(move || {
             while !until.load(Ordering::Relaxed) {
@@ -81,7 +82,7 @@ impl Workload for Numbers {
                     .clone();
                 // A failed poll says nothing about progress.
                 if let Ok(end) = high_watermark(&bootstrap, nameserver) {
-                    told.count(end, 0);
+                    poller_progress.count(end, 0);
                     // The final check fails if the consumer never started.
                     let _ = follower.start_consumer(&bootstrap, nameserver);
                 }
@@ -167,6 +168,10 @@ fn high_watermark(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
     ]);
     let stdout = kcat.stderr(Stdio::null()).output()?.stdout;
     let stdout = String::from_utf8(stdout)?;
-    let offset = stdout.trim().rsplit(' ').next().context("kcat printed no offset")?;
+    let offset = stdout
+        .trim()
+        .rsplit(' ')
+        .next()
+        .context("kcat printed no offset")?;
     offset.parse().with_context(|| stdout.clone())
 }

@@ -61,10 +61,13 @@ impl KillPoint {
     pub const ALL: [Self; 3] = [Self::Started, Self::Analysed, Self::Decided];
 
     fn of(progress: &Value) -> Self {
-        let noted = ["counted", "analysisRun", "ails"];
+        let progress_fields = ["counted", "analysisRun", "ails"];
         if progress["phase"] == "RolledBack" || progress["step"] == 1 {
             Self::Decided
-        } else if noted.iter().any(|field| !progress[field].is_null()) {
+        } else if progress_fields
+            .iter()
+            .any(|field| !progress[field].is_null())
+        {
             Self::Analysed
         } else {
             Self::Started
@@ -89,21 +92,24 @@ impl Canary<'_> {
     /// The build stays, reaches a second pod, or is rolled back for another reason.
     pub fn expect_rollback(&mut self, (build, why): (&str, &str)) -> Result<()> {
         let (resource, pods) = self.follow(build, "0.3.0", |resource, pods| {
-            let is_told = condition(resource, "Degraded").is_some_and(|it| it.1 == "RolledBack");
+            let is_reported =
+                condition(resource, "Degraded").is_some_and(|it| it.1 == "RolledBack");
             let stable = &resource["status"]["stable"]["image"];
             let is_whole = resource["spec"]["members"] == pods.len();
-            is_told
+            is_reported
                 && is_whole
                 && pods
                     .iter()
                     .all(|pod| image_of(pod) == stable && is_ready(pod))
         })?;
         ensure!(pods == 1, "{pods} pods had {build}");
-        let told = progress(&resource)["message"].as_str().context("the rollout status has no message")?;
-        println!("{build}: {told}");
+        let message = progress(&resource)["message"]
+            .as_str()
+            .context("the rollout status has no message")?;
+        println!("{build}: {message}");
         ensure!(
-            told.contains(why),
-            "{build} was rolled back for another reason: {told}"
+            message.contains(why),
+            "{build} was rolled back for another reason: {message}"
         );
         Ok(())
     }
@@ -137,18 +143,20 @@ impl Canary<'_> {
             // Loose objectives: members and clients may share very few cores.
             "slo": { "availability": "98%", "latency": "95%" },
         }))?;
-        let asked = Instant::now();
+        let started = Instant::now();
         let (mut had_it, mut begun, mut kills) = (BTreeSet::new(), None, Some(self.kill_at));
         loop {
             std::thread::sleep(POLL_INTERVAL);
             let (pods, resource) = (self.host.pods()?, self.host.resource()?);
             let (pods, progress) = (
-                pods["items"].as_array().context("the pod list has no items")?,
+                pods["items"]
+                    .as_array()
+                    .context("the pod list has no items")?,
                 progress(&resource),
             );
-            let goes_on = asked.elapsed() < DEADLINE && progress["phase"] != "Paused";
+            let is_progressing = started.elapsed() < DEADLINE && progress["phase"] != "Paused";
             ensure!(
-                goes_on,
+                is_progressing,
                 "the rollout of {build} did not finish: {}",
                 resource["status"]
             );
@@ -161,8 +169,10 @@ impl Canary<'_> {
             let stay = pods
                 .iter()
                 .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
-            let away =
-                resource["spec"]["members"].as_u64().context("the spec has no member count")? - stay.count() as u64;
+            let away = resource["spec"]["members"]
+                .as_u64()
+                .context("the spec has no member count")?
+                - stay.count() as u64;
             ensure!(away <= 1, "{build}: {away} members are down at once");
             if kills.take_if(|at| KillPoint::of(progress) >= *at).is_some() {
                 self.host.kill_operator()?;

@@ -29,7 +29,9 @@ fn write(up: &Up, case: &Case) -> Result<()> {
     let lifetime = r#"{"lifetimeMs": 86400000}"#;
     let session = curl(&["--data", lifetime, &format!("{url}/sessions")])?;
     let session: Value = serde_json::from_str(&session)?;
-    let session = session["id"].as_str().context("the response has no session id")?;
+    let session = session["id"]
+        .as_str()
+        .context("the response has no session id")?;
     put("session", session)?;
     write_in_session(&url, session, 2)?;
     for number in 0..150 {
@@ -65,7 +67,10 @@ fn read(up: &Up, case: &Case) -> Result<Value> {
         ensure!(list(other)? == page, "{other} and {url} differ");
     }
     let mut keys = Map::new();
-    for entry in page["entries"].as_array().context("the page has no entry list")? {
+    for entry in page["entries"]
+        .as_array()
+        .context("the page has no entry list")?
+    {
         let fields = ["value", "revision", "createRevision", "version"];
         let fields = fields.map(|field| entry[field].to_string().replace('"', ""));
         let key = entry["key"].as_str().context("the entry has no key")?;

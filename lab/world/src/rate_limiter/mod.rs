@@ -53,9 +53,9 @@ pub fn allowed_by(key: &str, endpoints: &[String], requests: usize) -> Result<Ve
             json!({ "descriptor": { key: user } })
         });
         let checks = json!({ "checks": checks.collect::<Vec<_>>() });
-        let answer = post(endpoint, "check:batch", &checks)?;
-        let results = answer["results"].as_array();
-        let results = results.with_context(|| answer.to_string())?;
+        let response = post(endpoint, "check:batch", &checks)?;
+        let results = response["results"].as_array();
+        let results = results.with_context(|| response.to_string())?;
         for (at, result) in results.iter().enumerate() {
             allowed[at % USERS] += usize::from(result["allowed"] == true);
         }
@@ -68,8 +68,8 @@ fn post(endpoint: &str, path: &str, body: &Value) -> Result<Value> {
         .args(["-sS", "--max-time", "5", "--data", &body.to_string()])
         .arg(format!("{endpoint}/api/v1/{path}"))
         .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{endpoint}: {said}");
+    let detail = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{endpoint}: {detail}");
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
@@ -80,10 +80,13 @@ fn post(endpoint: &str, path: &str, body: &Value) -> Result<Value> {
 pub fn owners(key: &str, endpoint: &str) -> Result<Vec<Owner>> {
     let owner = |user| {
         let check = json!({ "descriptor": { key: format!("user-{user}") } });
-        let said = &post(endpoint, "explain", &check)?["rules"][0];
-        let is_in_doubt = !said["inDoubtMs"].is_null();
-        ensure!(is_in_doubt || said["onPartition"].is_null(), "{said}");
-        let name = said["decidedBy"].as_str().context("the response has no decidedBy")?.to_owned();
+        let detail = &post(endpoint, "explain", &check)?["rules"][0];
+        let is_in_doubt = !detail["inDoubtMs"].is_null();
+        ensure!(is_in_doubt || detail["onPartition"].is_null(), "{detail}");
+        let name = detail["decidedBy"]
+            .as_str()
+            .context("the response has no decidedBy")?
+            .to_owned();
         Ok(Owner { name, is_in_doubt })
     };
     (0..USERS).map(owner).collect()
@@ -129,9 +132,9 @@ impl Workload for RateLimitWorkload {
         let Self { pause, faults } = self;
         let (progress, over) = (Progress::begin(), Arc::<AtomicBool>::default());
         let endpoints = Arc::new(Mutex::new(endpoints));
-        let (told, until, targets) = (progress.clone(), over.clone(), endpoints.clone());
-        let asks = std::thread::spawn(move || {
-            let (mut sum, mut answers) = (vec![0; USERS], 0);
+        let (client_progress, until, targets) = (progress.clone(), over.clone(), endpoints.clone());
+        let client_thread = std::thread::spawn(move || {
+            let (mut sum, mut acknowledged) = (vec![0; USERS], 0);
             for round in 0_usize.. {
                 if until.load(Ordering::Relaxed) {
                     break;
@@ -146,8 +149,8 @@ impl Workload for RateLimitWorkload {
                     && one.is_some()
                 {
                     add(&mut sum, &more);
-                    answers += USERS as u64;
-                    told.count(answers, 0);
+                    acknowledged += USERS as u64;
+                    client_progress.count(acknowledged, 0);
                 }
                 std::thread::sleep(pause);
             }
@@ -158,7 +161,7 @@ impl Workload for RateLimitWorkload {
             progress,
             endpoints,
             stop: over,
-            thread: Some(asks),
+            thread: Some(client_thread),
         }))
     }
 }
@@ -177,8 +180,8 @@ impl RunningWorkload for RunningClient {
 
     /// Every response counts as a write, since it updates a counter.
     fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
-        let answers = self.progress.acknowledged(from, to);
-        (answers, answers)
+        let acknowledged = self.progress.acknowledged(from, to);
+        (acknowledged, acknowledged)
     }
 
     fn longest_without_writes(&self, from: u64, to: u64) -> u64 {
@@ -187,12 +190,12 @@ impl RunningWorkload for RunningClient {
 
     fn check(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
         self.stop.store(true, Ordering::Relaxed);
-        let asks = self
+        let client_thread = self
             .thread
             .take()
             .context("the client was already stopped")?
             .join();
-        let mut sum = asks.map_err(|_| anyhow!("a thread panicked"))?;
+        let mut sum = client_thread.map_err(|_| anyhow!("a thread panicked"))?;
         let first = endpoints.get(..1).context("there are no endpoints")?;
         add(&mut sum, &allowed(first, LIMIT)?);
         let beyond = allowed(endpoints, 1)?;

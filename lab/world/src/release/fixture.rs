@@ -128,7 +128,9 @@ impl Fixture {
 
     fn verify_contents(&self, up: &Up) -> Result<()> {
         let expected = self.expected()?;
-        let resources = expected["resources"].as_object().context("the expected contents list no resources")?;
+        let resources = expected["resources"]
+            .as_object()
+            .context("the expected contents list no resources")?;
         ensure!(!resources.is_empty(), "the fixture has no resources");
         let cases = cases::all();
         for (key, contents) in resources {
@@ -150,7 +152,9 @@ fn objects(up: &Up) -> Result<Value> {
     for plural in ["statefulsets", "persistentvolumeclaims", "services"] {
         let list: Value = serde_json::from_str(&up.run(&["get", plural, "-o", "json"])?)?;
         for object in list["items"].as_array().context("the list has no items")? {
-            let name = object["metadata"]["name"].as_str().context("the object has no name")?;
+            let name = object["metadata"]["name"]
+                .as_str()
+                .context("the object has no name")?;
             objects[plural][name] = json!(identity(object));
         }
     }

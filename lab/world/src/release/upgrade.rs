@@ -46,13 +46,16 @@ impl Upgrade<'_> {
     ///
     /// # Errors
     /// When a step does not end as it should, or a member lost its volume or its identity.
-    pub fn run(&self, window: impl Fn(&str, &dyn Fn() -> Result<()>) -> Result<()>) -> Result<()> {
+    pub fn run(
+        &self,
+        run_under_load: impl Fn(&str, &dyn Fn() -> Result<()>) -> Result<()>,
+    ) -> Result<()> {
         let before = self.volumes()?;
-        window("the new operator manages the old image", &|| {
+        run_under_load("the new operator manages the old image", &|| {
             self.manage_pinned()
         })?;
-        window("a canary is rolled back", &|| self.roll_back_canary())?;
-        window("the upgrade completes", &|| self.complete())?;
+        run_under_load("a canary is rolled back", &|| self.roll_back_canary())?;
+        run_under_load("the upgrade completes", &|| self.complete())?;
         // Replication would hide a member that could not open its data and was replaced.
         let after = self.volumes()?;
         ensure!(
@@ -76,7 +79,10 @@ impl Upgrade<'_> {
             let is_new = |(name, uid)| now.get(name).is_some_and(|now| now != uid);
             Ok(before.iter().all(is_new) && self.is_ready()?)
         })?;
-        let (name, uid) = self.pod_uids()?.pop_first().context("the resource has no pods")?;
+        let (name, uid) = self
+            .pod_uids()?
+            .pop_first()
+            .context("the resource has no pods")?;
         self.host.delete_pod(&name)?;
         self.wait("the deleted pod is back", || {
             let is_new = self.pod_uids()?.get(&name).is_some_and(|now| *now != uid);

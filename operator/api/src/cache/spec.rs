@@ -365,22 +365,22 @@ mod tests {
 
     #[test]
     fn largest_allowed_cluster_equals_max_members() {
-        let most = |(rule, _): Rule| rule.rsplit_once("<= ").unwrap().1.parse::<usize>().unwrap();
-        assert_eq!(most(SHARDS) * (1 + most(REPLICAS)), limits::MAX_MEMBERS);
+        let max_of = |(rule, _): Rule| rule.rsplit_once("<= ").unwrap().1.parse::<usize>().unwrap();
+        assert_eq!(max_of(SHARDS) * (1 + max_of(REPLICAS)), limits::MAX_MEMBERS);
     }
 
     /// A CEL rule is a string constant, so it repeats the number from the limit table.
     #[test]
     fn memory_rules_match_the_limit_table() {
-        let least = format!("'{}Mi'", limits::MEMORY_BYTES.min >> 20);
+        let min = format!("'{}Mi'", limits::MEMORY_BYTES.min >> 20);
         for (rule, _) in [MIN_MEMORY, VALUES_FIT] {
-            assert!(rule.contains(&least), "{rule}");
+            assert!(rule.contains(&min), "{rule}");
         }
         let Margin::Times(times) = limits::VALUES_FIT.margin else {
             panic!("{:?}", limits::VALUES_FIT)
         };
-        let (rule, words) = VALUES_FIT;
+        let (rule, message) = VALUES_FIT;
         assert!(rule.contains(&format!(">= {times}.0 *")), "{rule}");
-        assert!(words.contains(&format!("{times} values")), "{words}");
+        assert!(message.contains(&format!("{times} values")), "{message}");
     }
 }

@@ -33,11 +33,11 @@ pub(super) fn quarantine_path(file: &Path) -> PathBuf {
 }
 
 /// Reads everything below the folder.
-pub(super) fn load(folder: &Path, sorts: &ResourceTypes) -> Result<Loaded, StateDirError> {
+pub(super) fn load(folder: &Path, types: &ResourceTypes) -> Result<Loaded, StateDirError> {
     let mut loaded = Loaded::default();
     for objects in entries(folder)? {
         let plural = name_of(&objects);
-        match sorts.iter().find(|resource| resource.plural == plural) {
+        match types.iter().find(|resource| resource.plural == plural) {
             Some(resource) if objects.is_dir() => {
                 for namespace in entries(&objects)? {
                     if !namespace.is_dir() {
@@ -109,15 +109,21 @@ impl Loaded {
                 fs::remove_file(file).map_err(io_error("cannot remove", file))?;
             }
             Err(error) => {
-                let aside = quarantine_path(file);
-                fs::rename(file, &aside).map_err(io_error("cannot set aside", file))?;
-                self.mark_lost(resource, key, &aside, &error);
+                let quarantined = quarantine_path(file);
+                fs::rename(file, &quarantined).map_err(io_error("cannot set aside", file))?;
+                self.mark_lost(resource, key, &quarantined, &error);
             }
         }
         Ok(())
     }
 
-    fn mark_lost(&mut self, resource: &ResourceType, key: ObjectKey, aside: &Path, error: &str) {
+    fn mark_lost(
+        &mut self,
+        resource: &ResourceType,
+        key: ObjectKey,
+        quarantined: &Path,
+        error: &str,
+    ) {
         let next = if key.plural == CLAIMS {
             "its member waits, and its data is untouched: remove the file to recreate the claim, or restore it from a \
              backup and restart `quorate up`"
@@ -128,7 +134,7 @@ impl Loaded {
         };
         self.warnings.push(format!(
             "{key}: its file is damaged ({error}) and was moved to {}; {next}",
-            aside.display()
+            quarantined.display()
         ));
         self.lost.insert(key);
     }
@@ -228,11 +234,11 @@ mod tests {
                     // The lost object's dependents are not orphans.
                     assert_eq!(store.orphans(), [], "{key} {torn:?}");
                     let transient = is_transient(&key.plural);
-                    let said = store
+                    let warnings = store
                         .load_warnings()
                         .iter()
-                        .any(|words| words.contains(&key.to_string()));
-                    assert!(said || transient, "{key}: {:?}", store.load_warnings());
+                        .any(|warning| warning.contains(&key.to_string()));
+                    assert!(warnings || transient, "{key}: {:?}", store.load_warnings());
                 }
             }
         }
@@ -312,7 +318,7 @@ mod tests {
             store
                 .load_warnings()
                 .iter()
-                .any(|words| words.contains("mangoes"))
+                .any(|warning| warning.contains("mangoes"))
         );
         assert!(
             foreign

@@ -29,7 +29,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
         "has(namespaceObject.metadata.deletionTimestamp) || \
          oldObject.metadata.?annotations[?'{CONFIRMATION}'].orValue('') == oldObject.metadata.name"
     );
-    let way_out = format!(
+    let remedy = format!(
         "'deleting ' + oldObject.metadata.name + ' also deletes its volumes and all their data; to confirm, first run: \
          kubectl annotate --overwrite ' + request.resource.resource + ' ' + oldObject.metadata.name + ' -n ' + request.namespace + \
          ' {CONFIRMATION}=' + oldObject.metadata.name"
@@ -56,7 +56,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
             }]),
             validations: Some(vec![Validation {
                 expression: confirmed,
-                message_expression: Some(way_out),
+                message_expression: Some(remedy),
                 reason: Some("Forbidden".to_owned()),
                 message: None,
             }]),
@@ -95,9 +95,15 @@ mod tests {
     fn a_raft_cluster_holds_data_and_a_cache_does_not() {
         let policy = policy(quorate_plan::kinds()).unwrap();
         let constraints = policy.spec.unwrap().match_constraints.unwrap();
-        let asked = constraints.resource_rules.unwrap().remove(0).resources;
-        let asked = asked.unwrap();
-        assert!(asked.contains(&"raftclusters".to_owned()), "{asked:?}");
-        assert!(!asked.contains(&"caches".to_owned()), "{asked:?}");
+        let matched_resources = constraints.resource_rules.unwrap().remove(0).resources;
+        let matched_resources = matched_resources.unwrap();
+        assert!(
+            matched_resources.contains(&"raftclusters".to_owned()),
+            "{matched_resources:?}"
+        );
+        assert!(
+            !matched_resources.contains(&"caches".to_owned()),
+            "{matched_resources:?}"
+        );
     }
 }

@@ -217,13 +217,13 @@ impl Replay {
         let mut world = World::new(FeatureGates::default(), set);
         // Far past any `minReadySeconds`.
         world.now = 86_400;
-        let mut begun = Self {
+        let mut trace = Self {
             world,
             before: None,
             down: BTreeSet::new(),
         };
-        begun.settle();
-        begun
+        trace.settle();
+        trace
     }
 
     /// What is compared.

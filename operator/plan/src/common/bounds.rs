@@ -63,21 +63,21 @@ fn violation(schema: &Value, value: &Value) -> Option<String> {
         Value::Null | Value::Bool(_) => return None,
     };
     let outside = min.is_some_and(|min| number < min) || max.is_some_and(|max| number > max);
-    let words = match (min, max) {
+    let description = match (min, max) {
         (Some(min), Some(max)) => format!("must be {min} to {max}{unit}"),
         (Some(min), None) => format!("must be at least {min}{unit}"),
         (None, Some(max)) => format!("must be at most {max}{unit}"),
         (None, None) => return None,
     };
-    outside.then_some(words)
+    outside.then_some(description)
 }
 
 /// `A, B or C`.
 fn one_of(known: &[Value]) -> String {
-    let mut words: Vec<_> = known.iter().filter_map(Value::as_str).collect();
-    let last = words.pop().unwrap_or_default();
-    match words.is_empty() {
+    let mut description: Vec<_> = known.iter().filter_map(Value::as_str).collect();
+    let last = description.pop().unwrap_or_default();
+    match description.is_empty() {
         true => last.to_owned(),
-        false => format!("{} or {last}", words.join(", ")),
+        false => format!("{} or {last}", description.join(", ")),
     }
 }

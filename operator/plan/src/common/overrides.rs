@@ -440,15 +440,15 @@ fn matches_pattern(step: &str, name: &str) -> bool {
 
 /// The components of a path, with `.` and `..` resolved.
 fn path_components(path: &str) -> Vec<&str> {
-    let mut places = Vec::new();
-    for place in path.split('/') {
-        match place {
+    let mut segments = Vec::new();
+    for segment in path.split('/') {
+        match segment {
             "" | "." => {}
-            ".." => drop(places.pop()),
-            place => places.push(place),
+            ".." => drop(segments.pop()),
+            segment => segments.push(segment),
         }
     }
-    places
+    segments
 }
 
 /// Rejects invalid and duplicate names.

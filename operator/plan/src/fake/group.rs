@@ -35,21 +35,23 @@ pub struct Configuration {
 impl Configuration {
     /// Whether two majorities must agree.
     pub fn is_joint(&self) -> bool {
-        self.members
-            .iter()
-            .any(|seat| matches!(seat.part, Suffrage::Incoming | Suffrage::Outgoing))
+        self.members.iter().any(|config_member| {
+            matches!(config_member.part, Suffrage::Incoming | Suffrage::Outgoing)
+        })
     }
 
     /// Those that count for the quorum.
     pub fn voters(&self) -> impl Iterator<Item = &ConfigMember> {
         self.members
             .iter()
-            .filter(|seat| seat.part != Suffrage::Learner)
+            .filter(|config_member| config_member.part != Suffrage::Learner)
     }
 
     /// The member with this identity.
     pub fn member(&self, id: Id) -> Option<&ConfigMember> {
-        self.members.iter().find(|seat| seat.id == id)
+        self.members
+            .iter()
+            .find(|config_member| config_member.id == id)
     }
 
     /// Whether these are a quorum, of both halves where there are two.
@@ -60,8 +62,10 @@ impl Configuration {
                 let voters: Vec<Id> = self
                     .members
                     .iter()
-                    .filter(|seat| seat.part == Suffrage::Voter || seat.part == half)
-                    .map(|seat| seat.id)
+                    .filter(|config_member| {
+                        config_member.part == Suffrage::Voter || config_member.part == half
+                    })
+                    .map(|config_member| config_member.id)
                     .collect();
                 voters.iter().filter(|id| counts(**id)).count() * 2 > voters.len()
             })
@@ -145,21 +149,24 @@ impl FakeGroup {
     /// Initializes the group from a real leader's status.
     pub fn restore_from(&mut self, leader: Id, status: &GroupStatus) {
         let members = &status.configuration.members;
-        let seats = members.iter().map(|member| ConfigMember {
+        let config_members = members.iter().map(|member| ConfigMember {
             id: parse_id(&member.id),
             name: member.name.clone(),
             part: member.suffrage,
         });
-        let seats: Vec<_> = seats.collect();
+        let config_members: Vec<_> = config_members.collect();
         let held = members.iter();
         let held = held.filter_map(|member| Some((parse_id(&member.id), member.match_index?)));
         self.held = held.collect();
         self.held.insert(leader, status.last);
-        self.used = seats.iter().map(|seat| seat.id).collect();
+        self.used = config_members
+            .iter()
+            .map(|config_member| config_member.id)
+            .collect();
         let index = status.configuration.index;
         self.configurations = vec![Configuration {
             index,
-            members: seats,
+            members: config_members,
         }];
         (self.term, self.leader) = (status.term, Some(leader));
         (self.last, self.commit) = (status.last, status.commit);
@@ -169,14 +176,14 @@ impl FakeGroup {
     /// Bootstraps a group of one.
     pub fn bootstrap(&mut self, id: Id, name: &str) {
         self.bootstraps += 1;
-        let seats = vec![ConfigMember {
+        let config_members = vec![ConfigMember {
             id,
             name: name.to_owned(),
             part: Suffrage::Voter,
         }];
         self.configurations = vec![Configuration {
             index: 1,
-            members: seats,
+            members: config_members,
         }];
         (self.term, self.leader, self.last, self.commit) = (1, Some(id), 1, 1);
         self.level = 0;
@@ -307,17 +314,17 @@ impl FakeGroup {
         let Some(current) = self.configurations.last() else {
             return;
         };
-        for seat in current
+        for config_member in current
             .members
             .iter()
-            .filter(|seat| alive.contains(&seat.id))
+            .filter(|config_member| alive.contains(&config_member.id))
         {
-            let Some(held) = self.held.get_mut(&seat.id) else {
+            let Some(held) = self.held.get_mut(&config_member.id) else {
                 continue;
             };
             let missing = self.last - *held;
             let takes = match () {
-                () if slow.contains(&seat.id) => rng.u64(0..20),
+                () if slow.contains(&config_member.id) => rng.u64(0..20),
                 // A snapshot takes a while.
                 () if missing > 1000 && rng.u8(..) > 60 => 0,
                 () if rng.u8(..) < 200 => missing,
@@ -342,19 +349,19 @@ impl FakeGroup {
             let left = current
                 .members
                 .iter()
-                .filter(|seat| seat.part != Suffrage::Outgoing)
+                .filter(|config_member| config_member.part != Suffrage::Outgoing)
                 .cloned();
-            let seats = left
-                .map(|seat| ConfigMember {
-                    part: if seat.part == Suffrage::Incoming {
+            let config_members = left
+                .map(|config_member| ConfigMember {
+                    part: if config_member.part == Suffrage::Incoming {
                         Suffrage::Voter
                     } else {
-                        seat.part
+                        config_member.part
                     },
-                    ..seat
+                    ..config_member
                 })
                 .collect();
-            self.change(leader, seats);
+            self.change(leader, config_members);
             return;
         }
         let gone: Vec<Id> = self
@@ -371,11 +378,11 @@ impl FakeGroup {
         }
     }
 
-    fn change(&mut self, leader: Id, seats: Vec<ConfigMember>) {
+    fn change(&mut self, leader: Id, config_members: Vec<ConfigMember>) {
         self.append(leader, 1);
         let configuration = Configuration {
             index: self.last,
-            members: seats,
+            members: config_members,
         };
         self.joint_entered += u32::from(configuration.is_joint());
         self.configurations.push(configuration);
@@ -404,14 +411,14 @@ impl FakeGroup {
         id: Id,
         name: &str,
     ) -> Result<(), RequestError> {
-        let mut seats = self.may_change(receiver, index)?;
-        seats.push(ConfigMember {
+        let mut config_members = self.may_change(receiver, index)?;
+        config_members.push(ConfigMember {
             id,
             name: name.to_owned(),
             part: Suffrage::Learner,
         });
         self.used.insert(id);
-        self.change(receiver, seats);
+        self.change(receiver, config_members);
         Ok(())
     }
 
@@ -420,13 +427,13 @@ impl FakeGroup {
     /// # Errors
     /// If the change is refused.
     pub fn promote(&mut self, receiver: Id, index: u64, id: Id) -> Result<(), RequestError> {
-        let mut seats = self.may_change(receiver, index)?;
-        let seat = seats
+        let mut config_members = self.may_change(receiver, index)?;
+        let config_member = config_members
             .iter_mut()
-            .find(|seat| seat.id == id && seat.part == Suffrage::Learner)
+            .find(|config_member| config_member.id == id && config_member.part == Suffrage::Learner)
             .ok_or(RequestError::NoSuchMember)?;
-        seat.part = Suffrage::Incoming;
-        self.change(receiver, seats);
+        config_member.part = Suffrage::Incoming;
+        self.change(receiver, config_members);
         Ok(())
     }
 
@@ -435,17 +442,17 @@ impl FakeGroup {
     /// # Errors
     /// If the change is refused.
     pub fn remove(&mut self, receiver: Id, index: u64, id: Id) -> Result<(), RequestError> {
-        let mut seats = self.may_change(receiver, index)?;
-        let place = seats
+        let mut config_members = self.may_change(receiver, index)?;
+        let position = config_members
             .iter()
-            .position(|seat| seat.id == id)
+            .position(|config_member| config_member.id == id)
             .ok_or(RequestError::NoSuchMember)?;
-        if seats[place].part == Suffrage::Learner {
-            seats.remove(place);
+        if config_members[position].part == Suffrage::Learner {
+            config_members.remove(position);
         } else {
-            seats[place].part = Suffrage::Outgoing;
+            config_members[position].part = Suffrage::Outgoing;
         }
-        self.change(receiver, seats);
+        self.change(receiver, config_members);
         Ok(())
     }
 
@@ -478,7 +485,7 @@ impl FakeGroup {
         }
         let votes = current
             .member(to)
-            .is_some_and(|seat| seat.part != Suffrage::Learner);
+            .is_some_and(|config_member| config_member.part != Suffrage::Learner);
         if !votes || !alive.contains(&to) || !self.is_caught_up(to) {
             return Err(RequestError::NoSuchMember);
         }
@@ -498,20 +505,22 @@ impl FakeGroup {
             members: Vec::new(),
         };
         let known = self.configuration_at(held).unwrap_or(&empty);
-        let part = known.member(id).map(|seat| seat.part);
+        let part = known.member(id).map(|config_member| config_member.part);
         let role = match part {
             _ if leads => Role::Leader,
             Some(Suffrage::Learner) | None => Role::Learner,
             _ if self.leader.is_none() => Role::Candidate,
             _ => Role::Follower,
         };
-        let members = known.members.iter().map(|seat| ConfiguredMember {
-            id: format_id(seat.id),
-            name: seat.name.clone(),
-            address: self.address(&seat.name),
-            suffrage: seat.part,
-            match_index: self.held.get(&seat.id).copied().filter(|_| leads),
-            caught_up: leads.then(|| reachable.contains(&seat.id) && self.is_caught_up(seat.id)),
+        let members = known.members.iter().map(|config_member| ConfiguredMember {
+            id: format_id(config_member.id),
+            name: config_member.name.clone(),
+            address: self.address(&config_member.name),
+            suffrage: config_member.part,
+            match_index: self.held.get(&config_member.id).copied().filter(|_| leads),
+            caught_up: leads.then(|| {
+                reachable.contains(&config_member.id) && self.is_caught_up(config_member.id)
+            }),
         });
         Some(GroupStatus {
             group: 1,
@@ -563,15 +572,15 @@ pub fn parse_id(text: &str) -> Id {
 mod tests {
     use super::*;
 
-    fn configuration(index: u64, seats: &[(Id, Suffrage)]) -> Configuration {
-        let seats = seats.iter().map(|&(id, part)| ConfigMember {
+    fn configuration(index: u64, config_members: &[(Id, Suffrage)]) -> Configuration {
+        let config_members = config_members.iter().map(|&(id, part)| ConfigMember {
             id,
             name: format!("member-{id}"),
             part,
         });
         Configuration {
             index,
-            members: seats.collect(),
+            members: config_members.collect(),
         }
     }
 

@@ -248,7 +248,9 @@ impl FakeMembers {
         let is_spare = matches!(voters, Voters::First(voters) if ordinal >= voters);
         let configuration = self.group.configuration();
         let in_place = match configuration.and_then(|current| current.member(disk.id)) {
-            Some(seat) => seat.part != Suffrage::Learner && self.group.is_caught_up(disk.id),
+            Some(config_member) => {
+                config_member.part != Suffrage::Learner && self.group.is_caught_up(disk.id)
+            }
             None => is_spare && disk.state == MemberState::Empty,
         };
         self.group.leader.is_some() && in_place

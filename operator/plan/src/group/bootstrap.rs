@@ -92,8 +92,8 @@ impl<'a> Group<'a> {
     }
 
     fn replace_one(&self, predicate: impl Fn(&Member<'a>) -> bool, message: &str) -> Step {
-        let meant = self.view.members.values().find(|member| predicate(member));
-        match meant.and_then(restart) {
+        let candidate = self.view.members.values().find(|member| predicate(member));
+        match candidate.and_then(restart) {
             None => Step::default(),
             Some(restart) => {
                 Step::with_actions([restart]).and(Step::waits(Reason::FORMING, message))
@@ -131,7 +131,7 @@ impl<'a> Group<'a> {
             id: id.to_owned(),
             bootstrap_requested: false,
         };
-        let asks = self
+        let actions = self
             .bootstrap(member, id)
             .filter(|_| planted!(BootstrapWithoutIntent));
         let message = format!(
@@ -140,7 +140,7 @@ impl<'a> Group<'a> {
         );
         founder
             .to_step(self, false)
-            .and(Step::with_actions(asks))
+            .and(Step::with_actions(actions))
             .and(Step::waits(Reason::FORMING, message))
     }
 
@@ -191,8 +191,8 @@ impl<'a> Group<'a> {
         }
         let message = format!("{pod} bootstraps the group");
         if founder.bootstrap_requested || planted!(BootstrapsBeforeStatusWrite) {
-            let ask = self.bootstrap(member, &founder.id);
-            return Step::attempt(Reason::FORMING, allowed, message, ask);
+            let action = self.bootstrap(member, &founder.id);
+            return Step::attempt(Reason::FORMING, allowed, message, action);
         }
         founder.bootstrap_requested = allowed.is_ok();
         founder

@@ -31,8 +31,8 @@ impl Group<'_> {
             let allowed = may_promote(self, &view.member(ordinal), &learner.id);
             let pod = view.pod_name(ordinal);
             let message = format!("promoting {pod} to voter, because it has caught up");
-            let ask = self.leader_request(lead, request);
-            let step = Step::attempt(Reason::JOINING, allowed, message, ask);
+            let action = self.leader_request(lead, request);
+            let step = Step::attempt(Reason::JOINING, allowed, message, action);
             // An unreachable learner may need the upgrade that would otherwise wait for it.
             return match view.member(ordinal).status {
                 Some(_) => step,

@@ -8,16 +8,16 @@ use crate::pool::{
 
 /// Bootstrap once, then repair, join, upgrade and scale. Volume expansion runs alongside all phases after the bootstrap.
 pub(crate) fn phases(group: &Group<'_>) -> Step {
-    let crews: &[&dyn MemberSet<'_>] = &[group];
+    let member_sets: &[&dyn MemberSet<'_>] = &[group];
     group.form().and_unless_busy(|| {
         let progress = Step::first_busy(&[
             &|_| group.mark(),
-            &|_| before_all(crews, group.repair()),
-            &|_| before_upgrades(crews, group.join()),
-            &|_| before_upgrades(crews, group.scale_before_upgrading()),
+            &|_| before_all(member_sets, group.repair()),
+            &|_| before_upgrades(member_sets, group.join()),
+            &|_| before_upgrades(member_sets, group.scale_before_upgrading()),
             &|_| group.raise_feature_level(),
-            &|_| before_scaling(crews, advance_canary(crews)),
-            &|_| before_scaling(crews, rollout::roll(group)),
+            &|_| before_scaling(member_sets, advance_canary(member_sets)),
+            &|_| before_scaling(member_sets, rollout::roll(group)),
             &|_| group.scale(),
             &|_| claims::release(group),
             &|before| volumes::recreate_set(group, before),

@@ -154,8 +154,8 @@ impl<'a> Group<'a> {
         });
         // Only a claim can record the quarantine.
         member.claim?;
-        let ask = self.member_request(member, request)?;
+        let action = self.member_request(member, request)?;
         let mark = annotate(&self.view, member, marks::QUARANTINED, id);
-        Some(mark.into_iter().chain([ask]).collect())
+        Some(mark.into_iter().chain([action]).collect())
     }
 }

@@ -177,8 +177,8 @@ impl<'a> Group<'a> {
             "transferring leadership away from {}",
             self.view.pod_name(ordinal)
         );
-        let ask = self.leader_request(lead, request);
-        Some(Step::refused(refused.clone()).and(Step::attempt(reason, Ok(()), message, ask)))
+        let action = self.leader_request(lead, request);
+        Some(Step::refused(refused.clone()).and(Step::attempt(reason, Ok(()), message, action)))
     }
 
     pub(super) fn is_healthy_voter(&self, id: &str) -> bool {

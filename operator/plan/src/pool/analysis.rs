@@ -80,8 +80,8 @@ impl CounterAnalysis<'_, '_> {
     fn member_counts(&self) -> Vec<(String, bool, Vec<Count>)> {
         let members = self.member_sets.iter().flat_map(|member_set| {
             let view = member_set.view();
-            let there = view.members.values().filter(|member| member.pod.is_some());
-            there.filter_map(move |member| {
+            let existing = view.members.values().filter(|member| member.pod.is_some());
+            existing.filter_map(move |member| {
                 let pod = view.pod_name(member.ordinal);
                 let shown = view.metrics.get(&pod)?;
                 let objectives = self.plan.objectives.iter();
@@ -118,14 +118,14 @@ impl CounterAnalysis<'_, '_> {
 
     /// Describes the first canary that uses too much memory, and whether a stable member does too.
     pub fn memory_pressure(&self) -> Option<(String, bool)> {
-        let hungry = self.member_sets.iter().flat_map(|member_set| {
+        let over_limit = self.member_sets.iter().flat_map(|member_set| {
             let view = member_set.view();
             let members = view.members.values();
             members.filter_map(move |member| {
                 Some((view.is_updated(member), excessive_memory(view, member)?))
             })
         });
-        let (new, others): (Vec<_>, Vec<_>) = hungry.partition(|(is_new, _)| *is_new);
+        let (new, others): (Vec<_>, Vec<_>) = over_limit.partition(|(is_new, _)| *is_new);
         let (_, message) = new.into_iter().next()?;
         Some((message, !others.is_empty()))
     }
@@ -150,14 +150,14 @@ impl CounterAnalysis<'_, '_> {
         }
         let as_bad =
             others.requests > 0 && 2 * share(others, new.requests) >= share(new, others.requests);
-        let whose = if self.is_led_by_canary {
+        let subject = if self.is_led_by_canary {
             "while a member with the new revision leads".to_owned()
         } else {
             let Count { requests, missed } = others;
             format!("on the new revision, and {missed} of {requests} on the stable one")
         };
         let message = format!(
-            "{}: {} of {} {whose}",
+            "{}: {} of {} {subject}",
             objective.fault, new.missed, new.requests
         );
         Some((message, as_bad))
@@ -205,8 +205,8 @@ impl Analysis for CounterAnalysis<'_, '_> {
     }
 
     fn verdict(&self, recorded: &Progress, window: AnalysisWindow) -> Option<Verdict> {
-        let hunger = self.memory_pressure();
-        if let Some((message, false)) = hunger {
+        let memory_pressure = self.memory_pressure();
+        if let Some((message, false)) = memory_pressure {
             // This fails the canary even without traffic.
             return Some(Verdict::Failed(message));
         }
@@ -214,16 +214,16 @@ impl Analysis for CounterAnalysis<'_, '_> {
         let objectives = || self.plan.objectives.iter().zip(&sides);
         // Each class has two objectives. Only one of them covers all its requests.
         let all = objectives().filter(|(objective, _)| objective.covers_all_requests());
-        let answered: u64 = all.map(|(_, sides)| sides.canary.requests).sum();
-        if answered < MIN_REQUESTS {
+        let canary_requests: u64 = all.map(|(_, sides)| sides.canary.requests).sum();
+        if canary_requests < MIN_REQUESTS {
             let message = format!(
-                "the new revision served only {answered} requests, and fewer than {MIN_REQUESTS} are inconclusive"
+                "the new revision served only {canary_requests} requests, and fewer than {MIN_REQUESTS} are inconclusive"
             );
             return window.is_over.then_some(Verdict::Inconclusive(message));
         }
         let faults =
             objectives().filter_map(|(objective, sides)| self.violation(objective, *sides));
-        let faults = faults.chain(hunger);
+        let faults = faults.chain(memory_pressure);
         let (as_bad, own): (Vec<_>, Vec<_>) = faults.partition(|(_, as_bad)| *as_bad);
         if let Some((message, _)) = own.into_iter().next() {
             return Some(Verdict::Failed(message));
@@ -241,8 +241,8 @@ impl Analysis for CounterAnalysis<'_, '_> {
 fn excessive_memory(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let (limit, pod) = (member.memory_limit()?, view.pod_name(member.ordinal));
     let taken = Series::of("process_resident_memory_bytes").sum(view.metrics.get(&pod)?);
-    let is_too_much = u128::from(taken) * 100 > limit * MAX_MEMORY_PERCENT;
-    is_too_much.then(|| {
+    let is_over_limit = u128::from(taken) * 100 > limit * MAX_MEMORY_PERCENT;
+    is_over_limit.then(|| {
         let (taken, limit) = (taken >> 20, limit >> 20);
         format!("{pod} uses {taken} MiB of memory, and would be OOM-killed at {limit} MiB")
     })

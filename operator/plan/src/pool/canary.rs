@@ -98,7 +98,7 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
     }
 
     fn begin(&self) -> Step {
-        let begun = Progress {
+        let initial = Progress {
             phase: RolloutPhase::Updating,
             begun: Time(self.view.now),
             since: Time(self.view.now),
@@ -114,7 +114,7 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
             unhealthy_since: None,
             baseline: Vec::new(),
         };
-        Step::with_progress(begun).and(Step::waits(
+        Step::with_progress(initial).and(Step::waits(
             Reason::UPGRADING,
             "starting the rollout of the new revision",
         ))
@@ -174,11 +174,11 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
     fn update(&self, old: &Progress, step: &RolloutStep) -> Step {
         let has_reached = self.has_reached(step);
         // The canary itself may be burning the budget. That blocks further updates, so analyse it without finishing the step.
-        let burns = matches!(
+        let is_burning = matches!(
             error_budget_allows(self.view),
             Err((Refusal::BudgetBurns, _))
         );
-        let may_burn = burns && self.has_begun();
+        let may_burn = is_burning && self.has_begun();
         match step.analyse_seconds {
             Some(_) if has_reached || may_burn => self.enter_analysis(old, self.is_led_by_canary()),
             None if has_reached => self.finish_step(old, step),
@@ -200,11 +200,11 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
 
     /// Whether the error budget is burning and the spec reverts to the revision before the stable one.
     fn is_emergency_revert(&self) -> bool {
-        let burns = self
+        let is_burning = self
             .view
             .budget
             .is_some_and(|budget| budget.is_burning == Some(true));
-        burns
+        is_burning
             && self
                 .member_sets
                 .iter()
@@ -247,12 +247,12 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
                 let text = "no member with the new revision became leader".to_owned();
                 return self.await_approval(old, text);
             }
-            let asked = self
+            let request_step = self
                 .member_sets
                 .iter()
                 .map(|member_set| canary_traffic::transfer_leadership(*member_set));
-            let asked = asked.fold(Step::default(), Step::and);
-            return asked.and(Step::waits(Reason::ANALYSING, text));
+            let request_step = request_step.fold(Step::default(), Step::and);
+            return request_step.and(Step::waits(Reason::ANALYSING, text));
         }
         let counters = CounterAnalysis {
             member_sets: self.member_sets,
@@ -296,7 +296,7 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
 
     /// Starts the analysis once the canaries have their share of the load and the baseline counts are known.
     fn begin_analysis(&self, old: &Progress, analysis: &dyn Analysis, is_late: bool) -> Step {
-        if let Some((lacks, asked)) = self
+        if let Some((lacks, request_step)) = self
             .member_sets
             .iter()
             .find_map(|member_set| canary_traffic::missing_share(*member_set))
@@ -304,20 +304,20 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
             let text = format!("the new revision does not have its share of the load ({lacks})");
             return match is_late {
                 true => self.await_approval(old, text),
-                false => asked.and(Step::waits(Reason::ANALYSING, text)),
+                false => request_step.and(Step::waits(Reason::ANALYSING, text)),
             };
         }
         let transition = self.transition(old, RolloutPhase::Analysing, String::new());
         match analysis.begin(transition) {
-            Some(begun) => {
-                let provider = analysis.provider_name(&begun);
-                let told = provider.map(|provider| {
+            Some(initial) => {
+                let provider = analysis.provider_name(&initial);
+                let event_step = provider.map(|provider| {
                     let text = format!("the new revision is analysed by {provider}");
                     Step::event(Reason::ANALYSING, text)
                 });
                 let text = "the analysis has started";
-                Step::with_progress(begun)
-                    .and(told.unwrap_or_default())
+                Step::with_progress(initial)
+                    .and(event_step.unwrap_or_default())
                     .and(Step::waits(Reason::ANALYSING, text))
             }
             None if is_late => {

@@ -33,7 +33,7 @@ pub(super) fn missing_share(member_set: &dyn MemberSet<'_>) -> Option<(String, S
         if holder.is_some_and(|holder| view.is_updated(&holder)) {
             return None;
         }
-        let asked = holder
+        let transfer = holder
             .filter(|_| member_set.is_healthy(member))
             .and_then(|holder| {
                 Action::admin_request(
@@ -43,7 +43,7 @@ pub(super) fn missing_share(member_set: &dyn MemberSet<'_>) -> Option<(String, S
                 )
             });
         let message = format!("{}: {}", view.pod_name(member.ordinal), lacking.message);
-        Some((message, Step::with_actions(asked)))
+        Some((message, Step::with_actions(transfer)))
     })
 }
 

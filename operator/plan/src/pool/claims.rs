@@ -30,8 +30,7 @@ pub fn mark(
     }
     let owned = storage.retention.when_deleted == RetentionPolicy::Delete;
     let old = claim.metadata.annotations.as_ref();
-    let is_there =
-        |(key, value): (&String, &String)| old.and_then(|old| old.get(key)) == Some(value);
+    let exists = |(key, value): (&String, &String)| old.and_then(|old| old.get(key)) == Some(value);
     let uid = view.pool.owner.uid();
     let was_owned = claim
         .metadata
@@ -39,7 +38,7 @@ pub fn mark(
         .iter()
         .flatten()
         .any(|owner| owner.uid == uid);
-    if annotations.iter().all(is_there) && owned == was_owned
+    if annotations.iter().all(exists) && owned == was_owned
         || claim.metadata.deletion_timestamp.is_some()
     {
         return None;

@@ -26,7 +26,7 @@ pub fn update_status(
     generation: Option<i64>,
     status: &mut Status,
 ) -> Option<Event> {
-    let trouble = member_sets
+    let problem = member_sets
         .iter()
         .find_map(|member_set| degradation(*member_set, step));
     status.observed_generation = generation;
@@ -45,7 +45,7 @@ pub fn update_status(
         .first()
         .and_then(|member_set| error_budget_allows(member_set.view()).err());
     status.chaos_refused_by = refused.map(|(refusal, _)| refusal.name().to_owned());
-    set_conditions(member_sets, step, trouble.as_ref(), generation, status);
+    set_conditions(member_sets, step, problem.as_ref(), generation, status);
     let ready = condition(&status.conditions, ConditionType::Ready);
     if let Some(first) = member_sets.first()
         && ready.is_some_and(|ready| ready.status == "True")
@@ -53,7 +53,7 @@ pub fn update_status(
         status.stable = Some(first.view().pool.release.clone());
         record_stable_templates(member_sets, status);
     }
-    degraded_event(member_sets, trouble?)
+    degraded_event(member_sets, problem?)
 }
 
 /// A revision can be `Ready` on every member and still fail its clients, so the one before it is remembered too.
@@ -67,8 +67,8 @@ fn record_stable_templates(member_sets: &[&dyn MemberSet<'_>], status: &mut Stat
     }
     let left = std::mem::replace(&mut status.stable_templates, running);
     // A revision that the user reverted is not a rollback target.
-    let went_back = status.earlier_templates == status.stable_templates;
-    status.earlier_templates = if went_back { Vec::new() } else { left };
+    let rolled_back = status.earlier_templates == status.stable_templates;
+    status.earlier_templates = if rolled_back { Vec::new() } else { left };
 }
 
 /// Adds the fields that depend on applied objects. `Ready` is false until the StatefulSet controller has observed the latest
@@ -128,7 +128,7 @@ pub fn set_invalid_conditions(
 fn set_conditions(
     member_sets: &[&dyn MemberSet<'_>],
     step: &Step,
-    trouble: Option<&ReasonMessage>,
+    problem: Option<&ReasonMessage>,
     generation: Option<i64>,
     status: &mut Status,
 ) {
@@ -154,8 +154,8 @@ fn set_conditions(
             (Reason::AS_SPECIFIED, "no change is in progress".to_owned()),
         ),
     }
-    match trouble.cloned() {
-        Some(trouble) => set(ConditionType::Degraded, true, trouble),
+    match problem.cloned() {
+        Some(problem) => set(ConditionType::Degraded, true, problem),
         None => set(
             ConditionType::Degraded,
             false,
@@ -164,7 +164,7 @@ fn set_conditions(
     }
     match member_sets
         .iter()
-        .find_map(|member_set| not_ready_reason(*member_set, step, trouble))
+        .find_map(|member_set| not_ready_reason(*member_set, step, problem))
     {
         None => {
             let reason = if is_paused {
@@ -274,9 +274,9 @@ fn degraded_event(
         Reason::FOREIGN_CLAIM,
     ]
     .contains(&reason);
-    let is_news =
+    let is_new =
         !is_routine && !view.was_degraded_by(&[reason]) && view.unobserved_writes.is_empty();
-    is_news.then_some(Event {
+    is_new.then_some(Event {
         warning: true,
         reason: reason.0,
         message,
@@ -347,13 +347,13 @@ fn problem(view: &View<'_>, code: &str, reason: Reason) -> Option<ReasonMessage>
 fn not_ready_reason(
     member_set: &dyn MemberSet<'_>,
     step: &Step,
-    trouble: Option<&ReasonMessage>,
+    problem: Option<&ReasonMessage>,
 ) -> Option<ReasonMessage> {
     let view = member_set.view();
     if let Some(outage) = member_set.outage() {
         let busy = || step.busy.as_ref().map(|(_, text)| text.clone());
         let why = || (outage.reason, busy().unwrap_or(outage.summary));
-        return Some(trouble.cloned().unwrap_or_else(why));
+        return Some(problem.cloned().unwrap_or_else(why));
     }
     if view.lacks_set() && view.pool.paused {
         let text = "its StatefulSet is gone: neither it nor deleted pods are recreated until spec.paused is false";
@@ -368,7 +368,7 @@ fn not_ready_reason(
             [Reason::MEMBER_UNAVAILABLE, Reason::SPREAD_VIOLATED].contains(reason)
                 || own.any(|own| own.code == reason.0)
         };
-        let cause = trouble.filter(|(reason, _)| !is_beside(reason));
+        let cause = problem.filter(|(reason, _)| !is_beside(reason));
         return Some(cause.unwrap_or(busy).clone());
     }
     let lacking = member_set

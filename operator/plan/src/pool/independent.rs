@@ -171,16 +171,16 @@ impl<'a> Independent<'a> {
 
     /// Whether the member reports ready. Falls back to pod readiness if the operator cannot reach it.
     fn is_up(&self, member: &Member<'_>) -> bool {
-        let said = member.status.map(|status| status.ready);
-        said.unwrap_or(member.is_ready())
+        let reported_ready = member.status.map(|status| status.ready);
+        reported_ready.unwrap_or(member.is_ready())
     }
 
     /// Whether the member has no work that its removal would interrupt. With a drain, an unreachable member counts as busy,
     /// unless its process cannot run.
     fn is_drained(&self, member: &Member<'a>) -> Result<(), RefusalMessage> {
         let view = &self.view;
-        let needs_no_answer = self.drain.is_none() || view.pool.ignores_blockers;
-        if needs_no_answer || member.status.is_some() || member.cannot_run() {
+        let needs_no_status = self.drain.is_none() || view.pool.ignores_blockers;
+        if needs_no_status || member.status.is_some() || member.cannot_run() {
             return is_idle(self, member);
         }
         let pod = view.pod_name(member.ordinal);
@@ -262,9 +262,9 @@ impl<'a> MemberSet<'a> for Independent<'a> {
             return None;
         }
         let pod = self.view.pod_name(member.ordinal);
-        let ask = Action::admin_request(&pod, member, request)?;
+        let action = Action::admin_request(&pod, member, request)?;
         let message = format!("draining {pod} before its removal");
-        let step = Step::attempt(Reason::SCALING, Ok(()), message, [ask]);
+        let step = Step::attempt(Reason::SCALING, Ok(()), message, [action]);
         Some(Step::refused(refused.clone()).and(step))
     }
 

@@ -197,8 +197,8 @@ impl<'a> Member<'a> {
             let ready = conditions.find(|condition| condition.type_ == "Ready")?;
             let began = status.start_time.as_ref();
             let began = began.or(pod.metadata.creation_timestamp.as_ref())?;
-            let turned = ready.last_transition_time.as_ref()?;
-            Some(turned.0.duration_since(began.0))
+            let transition_time = ready.last_transition_time.as_ref()?;
+            Some(transition_time.0.duration_since(began.0))
         };
         // Both are written in whole seconds.
         self.is_ready() || since().is_some_and(|since| since.as_secs() > 1)
@@ -252,18 +252,18 @@ fn fresh_status<'a>(
     pod: &Pod,
     now: Timestamp,
 ) -> Result<&'a MemberStatus, &'a str> {
-    let answer = observed
+    let response = observed
         .members
         .get(name)
         .ok_or("its status was not queried")?;
-    let status = answer.status.as_ref().map_err(String::as_str)?;
-    if pod.metadata.uid.as_ref() != Some(&answer.pod_uid) && !planted!(TrustsPreviousPodStatus) {
+    let status = response.status.as_ref().map_err(String::as_str)?;
+    if pod.metadata.uid.as_ref() != Some(&response.pod_uid) && !planted!(TrustsPreviousPodStatus) {
         return Err("its last status is from a previous pod");
     }
     if pod.metadata.deletion_timestamp.is_some() {
         return Err("it is terminating");
     }
-    if now.duration_since(answer.at).unsigned_abs() > MAX_STATUS_AGE {
+    if now.duration_since(response.at).unsigned_abs() > MAX_STATUS_AGE {
         return Err("its last status is stale");
     }
     if status.cluster != cluster_id {

@@ -173,11 +173,11 @@ fn is_unblocked<'a>(
 /// Refuses user-requested disruptions and scheduled chaos experiments while the error budget burns or is unknown.
 /// Repairs and rollbacks skip this check, because they may be the fix.
 pub fn error_budget_allows(view: &View<'_>) -> Result<(), RefusalMessage> {
-    let burns = view.budget.map_or(Some(false), |budget| budget.is_burning);
-    if view.pool.ignores_blockers || burns == Some(false) {
+    let is_burning = view.budget.map_or(Some(false), |budget| budget.is_burning);
+    if view.pool.ignores_blockers || is_burning == Some(false) {
         return Ok(());
     }
-    if burns.is_none() {
+    if is_burning.is_none() {
         let message = format!(
             "the error budget is unknown, because Prometheus gave no complete answer; the operator's log has the cause. \
              Restore Prometheus, or continue without it by setting the annotation {IGNORE_BLOCKERS}: \"true\""

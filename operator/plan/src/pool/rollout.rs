@@ -141,18 +141,20 @@ fn upgrade(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
     match allowed {
         Ok(()) => {
             let pod = view.pod_name(ordinal);
-            let price = member_set.restart_impact(&member);
+            let restart_impact = member_set.restart_impact(&member);
             // The progress message is what `quorate plan` prints.
-            let impact = price.as_ref().map(|price| format!("; {price}"));
+            let impact = restart_impact
+                .as_ref()
+                .map(|restart_impact| format!("; {restart_impact}"));
             let impact = impact.unwrap_or_default();
-            let price = price.map(|price| {
-                let message = format!("{pod} restarts: {price}");
+            let restart_impact = restart_impact.map(|restart_impact| {
+                let message = format!("{pod} restarts: {restart_impact}");
                 Step::event(Reason::UPGRADING, message)
             });
             // The controller does this too, but not while some other pod is not ready.
             let deletion = restart(&member).filter(|_| granted);
             Step::with_actions(deletion)
-                .and(price.unwrap_or_default())
+                .and(restart_impact.unwrap_or_default())
                 .and(Step::waits(
                     Reason::UPGRADING,
                     match view.is_rolled_back() {

@@ -67,7 +67,7 @@ impl RolloutPlan {
     pub fn of(
         spec: Option<&RolloutSpec>,
         release: &Release,
-        asked: impl FnOnce() -> (String, Vec<Objective>),
+        requested: impl FnOnce() -> (String, Vec<Objective>),
         meta: &ObjectMeta,
         status: Option<&Status>,
     ) -> Option<Self> {
@@ -76,7 +76,7 @@ impl RolloutPlan {
         if spec.is_none() && progress.is_none() {
             return None;
         }
-        let (template, objectives) = asked();
+        let (template, objectives) = requested();
         let annotations = meta.annotations.as_ref();
         let command = annotations.and_then(|annotations| annotations.get(ROLLOUT));
         let mut plan = RolloutPlan {
@@ -109,12 +109,12 @@ impl RolloutPlan {
 
     /// Whether the user gave this command for the current phase. An abort is valid for the whole rollout.
     pub fn was_requested(&self, verb: RolloutVerb, progress: &Progress) -> bool {
-        let asked = match verb {
+        let requested = match verb {
             RolloutVerb::Abort => &progress.begun,
             RolloutVerb::Promote | RolloutVerb::Retry => &progress.since,
         };
         self.command
-            .is_some_and(|(command, at)| command == verb && at >= asked.0)
+            .is_some_and(|(command, at)| command == verb && at >= requested.0)
     }
 
     /// The current step. `None` after the last one.

@@ -156,12 +156,12 @@ impl Step {
         reason: Reason,
         allowed: Result<(), RefusalMessage>,
         text: impl Into<String>,
-        acts: impl IntoIterator<Item = Action>,
+        actions: impl IntoIterator<Item = Action>,
     ) -> Self {
         match allowed {
             Ok(()) => {
                 let text = text.into();
-                Step::with_actions(acts)
+                Step::with_actions(actions)
                     .and(Step::event(reason, text.clone()))
                     .and(Step::waits(reason, text))
             }

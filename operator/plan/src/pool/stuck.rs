@@ -172,7 +172,7 @@ fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<ReasonMessage> {
 /// Whether `timeout` has passed since a time. An unknown time counts as long ago.
 pub(super) fn has_elapsed(view: &View<'_>, since: Option<&Time>, timeout: Duration) -> bool {
     since.is_none_or(|since| {
-        let lasted = view.now.duration_since(since.0);
-        !lasted.is_negative() && lasted.unsigned_abs() >= timeout
+        let elapsed = view.now.duration_since(since.0);
+        !elapsed.is_negative() && elapsed.unsigned_abs() >= timeout
     })
 }

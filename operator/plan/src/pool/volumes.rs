@@ -44,7 +44,7 @@ pub fn grow(view: &View<'_>) -> Step {
             .name
             .clone()
             .zip(claim.metadata.uid.clone())?;
-        let act = Action::GrowClaim {
+        let action = Action::GrowClaim {
             name,
             uid,
             size: wanted.0.clone(),
@@ -55,7 +55,7 @@ pub fn grow(view: &View<'_>) -> Step {
                 Reason::GROWING,
                 Ok(()),
                 expansion_message(&pod, wanted),
-                [act],
+                [action],
             )
         })
     });
@@ -90,8 +90,8 @@ pub fn recreate_set(member_set: &dyn MemberSet<'_>, before: &Step) -> Step {
     let mut text =
         "adding an owner reference to the pods before recreating their StatefulSet".to_owned();
     if actions.is_empty() {
-        let act = set.metadata.name.clone().zip(set.metadata.uid.clone());
-        actions.extend(act.map(|(name, uid)| Action::OrphanSet { name, uid }));
+        let action = set.metadata.name.clone().zip(set.metadata.uid.clone());
+        actions.extend(action.map(|(name, uid)| Action::OrphanSet { name, uid }));
         text = format!(
             "recreating the StatefulSet, so that new members get volumes of {}",
             wanted.0
@@ -202,8 +202,8 @@ fn is_owned_by(member: &Member<'_>, uid: &str) -> bool {
 
 /// The claims of members that have a pod, each with the pod's name.
 fn claims<'v>(view: &'v View<'_>) -> impl Iterator<Item = (String, &'v PersistentVolumeClaim)> {
-    let there = view.members.values().filter(|member| member.pod.is_some());
-    there.filter_map(|member| Some((view.pod_name(member.ordinal), member.claim?)))
+    let existing = view.members.values().filter(|member| member.pod.is_some());
+    existing.filter_map(|member| Some((view.pod_name(member.ordinal), member.claim?)))
 }
 
 /// The claim's actual size, if the host reports it.

@@ -52,12 +52,12 @@ pub enum When {
 impl AlertSpec {
     /// The alerts common to all kinds. `members` is the total over all pools.
     pub(super) fn common(members: i32, has_certificates: bool) -> Vec<Self> {
-        let there = || Series::of("quorate_build_info");
+        let build_info = || Series::of("quorate_build_info");
         let mut alerts = vec![
             Self {
                 name: "QuorateUnseen",
                 severity: Severity::Page,
-                series: there(),
+                series: build_info(),
                 by: &[],
                 when: When::Absent,
                 minutes: 5,
@@ -67,7 +67,7 @@ impl AlertSpec {
             Self {
                 name: "QuorateMembersMissing",
                 severity: Severity::Ticket,
-                series: there(),
+                series: build_info(),
                 by: &[],
                 when: When::Below(members.into()),
                 minutes: 15,
@@ -76,7 +76,7 @@ impl AlertSpec {
             Self {
                 name: "QuorateUpgradeWaits",
                 severity: Severity::Ticket,
-                series: there(),
+                series: build_info(),
                 by: &[],
                 when: When::MultipleValues("version"),
                 minutes: 6 * 60,

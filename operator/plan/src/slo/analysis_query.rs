@@ -65,9 +65,9 @@ impl AnalysisQuery {
 
     /// The metrics of an AnalysisRun: one for each objective, and one for the number of requests.
     pub fn metrics(&self, objectives: &[Objective], prometheus: &str) -> Vec<Value> {
-        let answered = self.answered(objectives);
+        let request_count = self.answered(objectives);
         let interval = (self.bounds.seconds / MEASUREMENTS).clamp(5, 60);
-        let of_objectives = objectives.iter().map(|objective| {
+        let per_objective = objectives.iter().map(|objective| {
             json!({
                 "name": objective.name(),
                 "initialDelay": format!("{}s", interval + DELAY_SECONDS),
@@ -76,27 +76,27 @@ impl AnalysisQuery {
                 // Only clear failures are reported early. A canary no worse than the stable members is inconclusive.
                 "successCondition": "len(result) == 0",
                 "failureCondition": "len(result) > 0 && result[0] > 1",
-                "provider": { "prometheus": { "address": prometheus, "query": self.excess(objective, &answered) } },
+                "provider": { "prometheus": { "address": prometheus, "query": self.excess(objective, &request_count) } },
             })
         });
-        let least = self.bounds.min_requests;
+        let min_requests = self.bounds.min_requests;
         let enough = json!({
             "name": ANSWERED,
             "initialDelay": format!("{}s", self.bounds.seconds + DELAY_SECONDS),
-            "successCondition": format!("result[0] >= {least}"),
+            "successCondition": format!("result[0] >= {min_requests}"),
             "failureCondition": "false",
-            "provider": { "prometheus": { "address": prometheus, "query": answered } },
+            "provider": { "prometheus": { "address": prometheus, "query": request_count } },
         });
-        of_objectives.chain([enough]).collect()
+        per_objective.chain([enough]).collect()
     }
 
     /// The miss ratio divided by the tolerated one: the objective's, or twice that of the stable members. Empty if it passes.
-    fn excess(&self, objective: &Objective, answered: &str) -> String {
+    fn excess(&self, objective: &Objective, request_count: &str) -> String {
         let may_fail = decimal(objective.allowed_failures.into(), 5);
-        let of = |whose: &MetricTarget| {
+        let of = |target: &MetricTarget| {
             let range = self.range();
-            let requests = objective.requests.selector(whose);
-            let missed = objective.failed("increase", &range, whose);
+            let requests = objective.requests.selector(target);
+            let missed = objective.failed("increase", &range, target);
             (
                 format!("({missed})"),
                 format!("sum(increase({requests}{range}))"),
@@ -112,11 +112,11 @@ impl AnalysisQuery {
         let Bounds {
             until,
             min_failures,
-            min_requests: least_answered,
+            min_requests,
             ..
         } = self.bounds;
         format!(
-            "({missed} / {all} > {may_fail})\n/ {tolerable}\n> (time() < bool {until})\nand {missed} >= {min_failures}\nand {answered} >= {least_answered}"
+            "({missed} / {all} > {may_fail})\n/ {tolerable}\n> (time() < bool {until})\nand {missed} >= {min_failures}\nand {request_count} >= {min_requests}"
         )
     }
 
@@ -164,12 +164,12 @@ mod tests {
         min_requests: 200,
     };
 
-    fn whose() -> MetricTarget {
+    fn metric_target() -> MetricTarget {
         MetricTarget::of_deployment("Cache", "default", "demo")
     }
 
     /// A member's series with `all` requests per five seconds, of which `failed` fail.
-    fn answers(pod: &str, revision: &str, all: u32, failed: u32) -> [Value; 2] {
+    fn request_series(pod: &str, revision: &str, all: u32, failed: u32) -> [Value; 2] {
         [("2xx", all - failed), ("5xx", failed)].map(|(status, each)| {
             let labels = [
                 ("namespace", "default"),
@@ -187,8 +187,8 @@ mod tests {
 
     #[test]
     fn the_query_fires_above_both_the_objective_and_the_stable_members() {
-        let all = whose();
-        let look = AnalysisQuery {
+        let all = metric_target();
+        let analysis = AnalysisQuery {
             all: all.clone(),
             canary: all.with_revisions("=~", &["b"]),
             stable: Some(all.with_revisions("!~", &["b"])),
@@ -196,7 +196,7 @@ mod tests {
         };
         let objectives =
             Objective::of(&RequestClass::http("read", &["GET"]), &Slo::default(), &all);
-        let metrics = look.metrics(&objectives, "http://prometheus:9090/");
+        let metrics = analysis.metrics(&objectives, "http://prometheus:9090/");
         let query = |at: usize| {
             let query = &metrics[at]["provider"]["prometheus"]["query"];
             query.as_str().unwrap().to_owned()
@@ -230,26 +230,26 @@ mod tests {
         ];
         let tests = cases.map(|(name, new, others, early, late)| {
             let series = [
-                answers("demo-1", "b", new.0, new.1),
-                answers("demo-0", "a", others.0, others.1),
+                request_series("demo-1", "b", new.0, new.1),
+                request_series("demo-0", "a", others.0, others.1),
             ];
-            let asked = [("30s", early), ("60s", late)].map(|(at, expected)| {
+            let checks = [("30s", early), ("60s", late)].map(|(at, expected)| {
                 let expr = format!("round(10 * ({}))", query(0));
                 json!({ "expr": expr, "eval_time": at, "exp_samples": expected })
             });
             // There are no latency series.
             let slow = json!({ "expr": query(1), "eval_time": "60s", "exp_samples": [] });
-            let answered = format!("round({}, 10)", query(2));
-            let answered =
-                json!({ "expr": answered, "eval_time": "60s", "exp_samples": sample(new.0 * 12) });
+            let request_count = format!("round({}, 10)", query(2));
+            let request_count =
+                json!({ "expr": request_count, "eval_time": "60s", "exp_samples": sample(new.0 * 12) });
             json!({
                 "name": name, "interval": "5s", "input_series": series.concat(),
-                "promql_expr_test": asked.into_iter().chain([slow, answered]).collect::<Vec<_>>(),
+                "promql_expr_test": checks.into_iter().chain([slow, request_count]).collect::<Vec<_>>(),
             })
         });
         let file = std::env::temp_dir().join(format!("quorate-look-{}.json", std::process::id()));
-        let trials = json!({ "evaluation_interval": "5s", "tests": tests });
-        std::fs::write(&file, trials.to_string()).unwrap();
+        let rule_tests = json!({ "evaluation_interval": "5s", "tests": tests });
+        std::fs::write(&file, rule_tests.to_string()).unwrap();
         let promtool = Command::new("promtool")
             .args(["test", "rules"])
             .arg(&file)

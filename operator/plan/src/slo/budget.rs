@@ -26,10 +26,10 @@ pub fn budget(
         found.map(|(_, value)| *value)
     };
     let (left, is_firing) = (value(0), value(1).is_some());
-    let burns = (is_firing || is_complete).then_some(is_firing);
-    (left.is_some() || burns != Some(false)).then_some(ErrorBudget {
+    let is_burning = (is_firing || is_complete).then_some(is_firing);
+    (left.is_some() || is_burning != Some(false)).then_some(ErrorBudget {
         remaining: left,
-        is_burning: burns,
+        is_burning,
     })
 }
 

@@ -93,7 +93,10 @@ mod tests {
             spans,
             expected.map(|(long, short)| (long.to_owned(), short.to_owned()))
         );
-        let lasting = BURN_RATES.map(|burn| burn.time_to_exhaustion(30));
-        assert_eq!(lasting, ["50 hours", "5 days", "10 days", "30 days"]);
+        let times_to_exhaustion = BURN_RATES.map(|burn| burn.time_to_exhaustion(30));
+        assert_eq!(
+            times_to_exhaustion,
+            ["50 hours", "5 days", "10 days", "30 days"]
+        );
     }
 }

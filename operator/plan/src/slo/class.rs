@@ -27,16 +27,16 @@ pub struct Histogram {
 impl RequestClass {
     /// Requests to the clients' HTTP listener.
     pub fn http(name: &'static str, methods: &[&str]) -> Self {
-        let of_clients = |metric| {
+        let client_series = |metric| {
             let series = Series::of(metric).with("listener", &["client"]);
             series.with("method", methods)
         };
         Self {
             name,
-            all: of_clients("quorate_http_requests_total"),
-            failed: of_clients("quorate_http_requests_total").with("status", &["5xx"]),
+            all: client_series("quorate_http_requests_total"),
+            failed: client_series("quorate_http_requests_total").with("status", &["5xx"]),
             seconds: Histogram {
-                series: of_clients("quorate_http_request_seconds"),
+                series: client_series("quorate_http_request_seconds"),
                 first_bucket: 250_000,
             },
         }

@@ -66,7 +66,7 @@ impl super::Slo {
 impl Series {
     /// The sum of these series in a text of Prometheus' format.
     pub(crate) fn sum(&self, metrics: &str) -> u64 {
-        let mine = metrics.lines().filter_map(|line| {
+        let samples = metrics.lines().filter_map(|line| {
             let rest = line.strip_prefix(self.metric())?;
             let (labels, value) = match rest.strip_prefix('{') {
                 Some(rest) => rest.rsplit_once('}')?,
@@ -76,7 +76,7 @@ impl Series {
             self.has(labels).then_some(value)
         });
         // Counters are whole numbers, which a float holds up to 2^53.
-        mine.sum::<f64>().max(0.0) as u64
+        samples.sum::<f64>().max(0.0) as u64
     }
 
     /// Whether a label string matches this selector. No wanted value needs escaping, so none can match inside another value.

@@ -26,21 +26,21 @@ pub struct KindPanels {
 /// The dashboard for all resources of a kind. The reader picks one with the variables `namespace` and `name`.
 pub(super) fn dashboard(
     description: &str,
-    whose: &MetricTarget,
+    target: &MetricTarget,
     classes: &[RequestClass],
     own: KindPanels,
 ) -> Dashboard {
-    let kind = whose.kind();
-    let chosen = whose.with_dashboard_variables();
+    let kind = target.kind();
+    let chosen = target.with_dashboard_variables();
     let sections = [slo(&chosen), requests(&chosen, classes, &own)]
         .into_iter()
         .chain(own.health)
         .chain([members()])
         .map(|section| section.substitute("$pods", &chosen.matchers()));
-    let of_kind = format_series(REQUESTS, &[("kind".to_owned(), kind.to_owned())].into());
+    let kind_series = format_series(REQUESTS, &[("kind".to_owned(), kind.to_owned())].into());
     let in_namespace = format!("{REQUESTS}{{kind=\"{kind}\",namespace=\"$namespace\"}}");
     Dashboard::new(&kind.to_lowercase(), kind, description, sections.collect())
-        .with_variable("namespace", &of_kind)
+        .with_variable("namespace", &kind_series)
         .with_variable("name", &in_namespace)
 }
 
@@ -83,15 +83,15 @@ fn slo(whose: &MetricTarget) -> Section {
     Section::new("SLO and error budget", panels)
 }
 
-fn requests(whose: &MetricTarget, classes: &[RequestClass], own: &KindPanels) -> Section {
+fn requests(target: &MetricTarget, classes: &[RequestClass], own: &KindPanels) -> Section {
     let mut rate = Panel::chart("Request rate", "reqps", own.requests);
     let mut errors = Panel::chart("Error ratio", "percentunit", own.errors);
     let mut latency = Panel::chart("Latency", "s", own.latency);
     for class in classes {
         let per_second = |selector: String| format!("rate({selector}[$__rate_interval])");
-        let all = format!("sum({})", per_second(class.all.selector(whose)));
-        let failed = format!("sum({})", per_second(class.failed.selector(whose)));
-        let buckets = per_second(class.seconds.series.part("bucket").selector(whose));
+        let all = format!("sum({})", per_second(class.all.selector(target)));
+        let failed = format!("sum({})", per_second(class.failed.selector(target)));
+        let buckets = per_second(class.seconds.series.part("bucket").selector(target));
         // An error counter has no series before its first error.
         errors = errors.query(format!("({failed} or vector(0)) / ({all} > 0)"), class.name);
         rate = rate.query(all, class.name);

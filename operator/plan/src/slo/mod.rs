@@ -117,7 +117,7 @@ impl Slo {
         let budgets = self.objectives.iter();
         let budgets = budgets.map(|objective| objective.budget(self.spec.window_days));
         let alert_specs = self.alert_specs.iter();
-        let alert_specs = alert_specs.map(|alarm| Rule::Alert(alarm.alert(&self.target)));
+        let alert_specs = alert_specs.map(|alert_spec| Rule::Alert(alert_spec.alert(&self.target)));
         let hours = [
             rates.map(Rule::Record).collect(),
             targets.map(Rule::Record).collect(),
@@ -211,6 +211,8 @@ pub(crate) fn objectives(pools: &[Pool], classes: &[RequestClass]) -> Vec<Object
 
 /// The windows, in seconds, of the alerts with this severity.
 fn windows(severity: Severity) -> BTreeSet<u32> {
-    let burns = BURN_RATES.iter().filter(|burn| burn.severity == severity);
-    burns.flat_map(|burn| [burn.short, burn.long]).collect()
+    let burn_rates = BURN_RATES.iter().filter(|burn| burn.severity == severity);
+    burn_rates
+        .flat_map(|burn| [burn.short, burn.long])
+        .collect()
 }

@@ -44,14 +44,14 @@ pub(super) enum Failures {
 
 impl Objective {
     /// Both objectives of a class.
-    pub(super) fn of(class: &RequestClass, slo: &api::Slo, whose: &MetricTarget) -> [Self; 2] {
+    pub(super) fn of(class: &RequestClass, slo: &api::Slo, target: &MetricTarget) -> [Self; 2] {
         let own = slo.classes.get(class.name);
         let availability = own.and_then(|own| own.availability.as_ref());
         let latency = own.and_then(|own| own.latency.as_ref());
         let within = own.and_then(|own| own.within_ms).unwrap_or(slo.within_ms);
         let step = decimal(class.seconds.bucket_for(within), 9);
         let labels = |objective: &str| {
-            let mut labels = whose.labels();
+            let mut labels = target.labels();
             labels.insert("class".into(), class.name.into());
             labels.insert("objective".into(), objective.into());
             labels
@@ -83,9 +83,9 @@ impl Objective {
     }
 
     /// The request and failure rates, summed over members. All other rules build on these.
-    pub(super) fn rates(&self, whose: &MetricTarget) -> [Record; 2] {
+    pub(super) fn rates(&self, target: &MetricTarget) -> [Record; 2] {
         let rate = format!("[{}]", prom_duration(SHORTEST_WINDOW));
-        let all = self.requests.selector(whose);
+        let all = self.requests.selector(target);
         let record = |record: &str, expr| Record {
             record: record.into(),
             expr,
@@ -96,7 +96,7 @@ impl Objective {
             // A counter has no series before its first increment.
             record(
                 FAILURES,
-                format!("{} or vector(0)", self.failed("rate", &rate, whose)),
+                format!("{} or vector(0)", self.failed("rate", &rate, target)),
             ),
         ]
     }
@@ -139,18 +139,18 @@ impl Objective {
     }
 
     /// The alert for one burn rate.
-    pub(super) fn alert(&self, burn: BurnRate, slo: &api::Slo, whose: &MetricTarget) -> Alert {
+    pub(super) fn alert(&self, burn: BurnRate, slo: &api::Slo, target: &MetricTarget) -> Alert {
         let share = burn.error_ratio(self.allowed_failures);
         let above = |seconds| format!("{} > {share}", self.recorded(&ratio(seconds)));
         let failed = self.failed(
             "increase",
             &format!("[{}]", prom_duration(burn.long)),
-            whose,
+            target,
         );
-        let (days, least) = (slo.window_days, slo.min_failures);
+        let (days, min_failures) = (slo.window_days, slo.min_failures);
         let summary = format!(
             "{}: {}. At this rate, the {days}-day error budget lasts at most {}",
-            whose.display_name(),
+            target.display_name(),
             self.fault,
             burn.time_to_exhaustion(days)
         );
@@ -162,7 +162,7 @@ impl Objective {
         Alert {
             alert: self.alert,
             expr: format!(
-                "{}\nand {}\nand on() {failed} >= {least}",
+                "{}\nand {}\nand on() {failed} >= {min_failures}",
                 above(burn.long),
                 above(burn.short)
             ),
@@ -173,8 +173,8 @@ impl Objective {
     }
 
     /// Its alerts, fastest burn rate first.
-    pub(super) fn alerts(&self, slo: &api::Slo, whose: &MetricTarget) -> [(BurnRate, Alert); 4] {
-        BURN_RATES.map(|burn| (burn, self.alert(burn, slo, whose)))
+    pub(super) fn alerts(&self, slo: &api::Slo, target: &MetricTarget) -> [(BurnRate, Alert); 4] {
+        BURN_RATES.map(|burn| (burn, self.alert(burn, slo, target)))
     }
 
     /// The selector of one of its recorded series.
@@ -183,8 +183,8 @@ impl Objective {
     }
 
     /// A query that applies `function` to the failures. `range` is the suffix of the selector, such as `[5m]`.
-    pub(super) fn failed(&self, function: &str, range: &str, whose: &MetricTarget) -> String {
-        let sum = |series: &Series| format!("sum({function}({}{range}))", series.selector(whose));
+    pub(super) fn failed(&self, function: &str, range: &str, target: &MetricTarget) -> String {
+        let sum = |series: &Series| format!("sum({function}({}{range}))", series.selector(target));
         match &self.failures {
             Failures::Counted(failed) => sum(failed),
             Failures::AllBut(others) => format!("{} - {}", sum(&self.requests), sum(others)),

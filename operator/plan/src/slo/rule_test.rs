@@ -88,29 +88,32 @@ pub(super) fn rule_tests(
     specs: &[AlertSpec],
 ) -> RuleTestFile {
     // A target without clients has no objectives.
-    let (of_objectives, speeds) = match objectives {
+    let (objective_tests, speeds) = match objectives {
         [] => (Vec::new(), Vec::new()),
         _ => (phases(slo.min_failures), vec![0, 250]),
     };
-    let of_objectives = of_objectives.into_iter().map(|(name, phases)| RuleTest {
+    let objective_tests = objective_tests.into_iter().map(|(name, phases)| RuleTest {
         name,
         interval: prom_duration(60),
         input_series: inputs(&phases, objectives, target),
         alert_rule_test: checks(&phases, objectives, slo, target),
         promql_expr_test: Vec::new(),
     });
-    let of_budgets = speeds.into_iter();
-    let of_budgets = of_budgets.map(|speed| of_budget(speed, objectives, target));
-    let of_alarms = specs.iter().map(|spec| of_alert(spec, target));
+    let budget_tests = speeds.into_iter();
+    let budget_tests = budget_tests.map(|speed| of_budget(speed, objectives, target));
+    let alert_tests = specs.iter().map(|spec| of_alert(spec, target));
     RuleTestFile {
         rule_files: vec![rules.to_owned()],
         evaluation_interval: prom_duration(STEP * 60),
-        tests: of_objectives.chain(of_budgets).chain(of_alarms).collect(),
+        tests: objective_tests
+            .chain(budget_tests)
+            .chain(alert_tests)
+            .collect(),
     }
 }
 
 /// The scenarios: each burn rate just missed, exceeded and recovered; two outages; low traffic.
-fn phases(least: i64) -> Vec<(String, Vec<(u32, Traffic)>)> {
+fn phases(min_failures: i64) -> Vec<(String, Vec<(u32, Traffic)>)> {
     let healthy = Traffic::Burning(0);
     let speeds = BURN_RATES.map(|burn| {
         let (below, above) = (burn.tenths * 99, burn.tenths * 105);
@@ -135,10 +138,10 @@ fn phases(least: i64) -> Vec<(String, Vec<(u32, Traffic)>)> {
         (5, healthy),
         (30, healthy),
     ];
-    let least = u32::try_from(least).unwrap_or(u32::MAX);
+    let min_failures = u32::try_from(min_failures).unwrap_or(u32::MAX);
     let few = vec![
-        ((STEP - least % STEP) % STEP, Traffic::None),
-        (least.saturating_sub(1), Traffic::Failing),
+        ((STEP - min_failures % STEP) % STEP, Traffic::None),
+        (min_failures.saturating_sub(1), Traffic::Failing),
         (1, Traffic::None),
         (1, Traffic::Failing),
         (STEP - 1, Traffic::None),
@@ -187,8 +190,8 @@ fn inputs(
                     .iter()
                     .map(|(_, traffic)| traffic.minute(objective.allowed_failures));
                 // A counter has no series before its first increment.
-                let is_there = minutes.any(|(_, failed)| failed > 0);
-                let failed = is_there.then(|| counted(failed, &|(_, failed)| failed));
+                let has_failures = minutes.any(|(_, failed)| failed > 0);
+                let failed = has_failures.then(|| counted(failed, &|(_, failed)| failed));
                 [Some(counted(requests, &others)), failed]
             }
             Failures::AllBut(others) => [
@@ -205,7 +208,7 @@ fn inputs(
 fn of_budget(speed: u32, objectives: &[Objective], target: &MetricTarget) -> RuleTest {
     let phases = [(4 * STEP, Traffic::Burning(speed))];
     // Rounded to integers, because promtool compares floats exactly.
-    let asked = objectives.iter().flat_map(|objective| {
+    let checks = objectives.iter().flat_map(|objective| {
         let failing = i64::from(objective.allowed_failures) * i64::from(speed);
         [
             (objective.recorded(BUDGET), 1000, 1000 - i64::from(speed)),
@@ -232,7 +235,7 @@ fn of_budget(speed: u32, objectives: &[Objective], target: &MetricTarget) -> Rul
         interval: prom_duration(60),
         alert_rule_test: Vec::new(),
         input_series: inputs(&phases, objectives, target),
-        promql_expr_test: asked.collect(),
+        promql_expr_test: checks.collect(),
     }
 }
 
@@ -307,13 +310,17 @@ fn of_alert(spec: &AlertSpec, target: &MetricTarget) -> RuleTest {
             .stays(1, times[0])
             .absent(times[1])
             .stays(1, times[2]),
-        When::NoneAbove(most) => Track::from(most + 1)
-            .stays(most + 1, times[0])
-            .stays(most, STEP)
+        When::NoneAbove(threshold) => Track::from(threshold + 1)
+            .stays(threshold + 1, times[0])
+            .stays(threshold, STEP)
             .absent(times[1] - STEP)
-            .stays(most + 1, times[2]),
-        When::Below(least) => Track::from(least).through([least, least - 1, least], times),
-        When::Above(most) => Track::from(most).through([most, most + 1, most], times),
+            .stays(threshold + 1, times[2]),
+        When::Below(min_failures) => {
+            Track::from(min_failures).through([min_failures, min_failures - 1, min_failures], times)
+        }
+        When::Above(threshold) => {
+            Track::from(threshold).through([threshold, threshold + 1, threshold], times)
+        }
         When::MultipleValues(_) => Track::never()
             .absent(times[0])
             .stays(1, times[1])
@@ -323,8 +330,8 @@ fn of_alert(spec: &AlertSpec, target: &MetricTarget) -> RuleTest {
             .changes(0, times[0])
             .changes(1, times[1])
             .changes(0, times[2]),
-        When::WillBeBelow(least) => {
-            let enough = least + i64::from(PREDICTION_SECONDS / 60 + 2 * times[0]);
+        When::WillBeBelow(min_failures) => {
+            let enough = min_failures + i64::from(PREDICTION_SECONDS / 60 + 2 * times[0]);
             Track::from(enough)
                 .changes(-1, times[0])
                 .changes(-1000, times[1])
@@ -356,9 +363,9 @@ fn of_alert(spec: &AlertSpec, target: &MetricTarget) -> RuleTest {
         .collect();
     let mut at = 0;
     let checks = times.into_iter().zip([false, true, false]);
-    let checks = checks.map(|(minutes, is_told)| {
+    let checks = checks.map(|(minutes, should_fire)| {
         at += minutes;
-        let firing = is_told.then(|| Expected::of(alert.clone(), &own));
+        let firing = should_fire.then(|| Expected::of(alert.clone(), &own));
         AlertTest {
             eval_time: prom_duration(at * 60),
             alertname: spec.name,

@@ -216,8 +216,8 @@ pub fn validate_rules(rules: &[Rule]) -> Vec<RuleError> {
                 add(&format!("when[{number}]"), message);
             }
         }
-        let is_another = |name: &String| *name != rule.name && all.contains(name.as_str());
-        if !rule.replaces.iter().all(is_another) {
+        let is_other_rule = |name: &String| *name != rule.name && all.contains(name.as_str());
+        if !rule.replaces.iter().all(is_other_rule) {
             add("replaces", "must be names of other rules");
         }
     }
@@ -321,7 +321,7 @@ fn is_network(text: &str) -> bool {
     let Some((address, length)) = text.split_once('/') else {
         return false;
     };
-    let most = match address.parse() {
+    let max_prefix = match address.parse() {
         Ok(IpAddr::V4(_)) => 32,
         Ok(IpAddr::V6(_)) => 128,
         Err(_) => return false,
@@ -329,7 +329,7 @@ fn is_network(text: &str) -> bool {
     // Only the canonical form is accepted, so that all parsers agree.
     length
         .parse::<u8>()
-        .is_ok_and(|number| number <= most && number.to_string() == length)
+        .is_ok_and(|number| number <= max_prefix && number.to_string() == length)
 }
 
 #[cfg(test)]
@@ -422,12 +422,12 @@ mod tests {
                 &["replaces"],
             ),
         ];
-        for (rule, places) in table {
-            let places: Vec<_> = places
+        for (rule, fields) in table {
+            let fields: Vec<_> = fields
                 .iter()
-                .map(|place| format!("rules[0].{place}"))
+                .map(|field| format!("rules[0].{field}"))
                 .collect();
-            assert_eq!(invalid_fields(json!([rule])), places, "{rule}");
+            assert_eq!(invalid_fields(json!([rule])), fields, "{rule}");
         }
         let (one, other) = (
             json!({ "name": "a", "limit": 1 }),

@@ -124,8 +124,9 @@ impl Session {
     /// The heap memory in use.
     pub fn size(&self) -> usize {
         let queued = self.transaction.as_ref().map_or(0, |it| it.requests.bytes);
-        let words = self.name.capacity() + self.library.iter().map(Vec::capacity).sum::<usize>();
-        words + queued + self.watched.bytes
+        let string_bytes =
+            self.name.capacity() + self.library.iter().map(Vec::capacity).sum::<usize>();
+        string_bytes + queued + self.watched.bytes
     }
 
     /// RESET: restores the initial state, except for the id and library.

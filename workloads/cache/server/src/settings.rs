@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_invalid_setting() {
-        for (more, words) in [
+        for (more, expected_error) in [
             ("--health-port=6379", "--health-port"),
             ("--memory-bytes=1", "32 MiB"),
             ("--max-value-bytes=99999999", "4 times maxValueBytes"),
@@ -274,7 +274,7 @@ mod tests {
             ("--eviction=Random", "--eviction"),
         ] {
             let error = load(&[more]).unwrap_err();
-            assert!(error.contains(words), "{more}: {error}");
+            assert!(error.contains(expected_error), "{more}: {error}");
         }
     }
 }

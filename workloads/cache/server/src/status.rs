@@ -1,7 +1,7 @@
 //! The member's `/status` and `/readyz` responses.
 
 use quorate_cache_core::cluster::Role;
-use quorate_group::GroupVitals;
+use quorate_group::GroupStatusSource;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::cache::CacheMemberStatus;
@@ -24,7 +24,7 @@ pub struct CacheStatusSource {
 
 /// The status sources of a cluster member.
 struct ClusterStatus {
-    group: GroupVitals,
+    group: GroupStatusSource,
     node_status: watch::Receiver<NodeStatus>,
     /// Whether it is a Raft voter.
     is_voter: bool,
@@ -39,8 +39,8 @@ impl CacheStatusSource {
         stop: CancellationToken,
     ) -> Self {
         let cluster = metadata.map(|metadata| ClusterStatus {
-            group: GroupVitals {
-                about: about.clone(),
+            group: GroupStatusSource {
+                info: about.clone(),
                 group: GROUP,
                 groups: metadata.handle.status(),
                 stop: stop.clone(),

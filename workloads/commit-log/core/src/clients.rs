@@ -12,13 +12,13 @@ pub type Frame = Vec<Bytes>;
 
 /// Identifies an in-flight request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ticket {
+pub struct RequestId {
     client: ClientId,
     /// The request's sequence number on its connection.
     number: u64,
 }
 
-impl Ticket {
+impl RequestId {
     /// The connection that sent the request.
     pub fn client(self) -> ClientId {
         self.client
@@ -29,7 +29,7 @@ impl Ticket {
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// The request's slot in the response order.
-    pub ticket: Ticket,
+    pub request_id: RequestId,
     /// The API version.
     pub version: i16,
     /// The correlation id.
@@ -70,8 +70,8 @@ impl Clients {
     }
 
     /// The host that sent a request; empty if the connection is closed.
-    pub fn host(&self, ticket: Ticket) -> String {
-        let known = self.by_id.get(&ticket.client);
+    pub fn host(&self, request_id: RequestId) -> String {
+        let known = self.by_id.get(&request_id.client);
         known.map_or_else(String::new, |known| known.host.clone())
     }
 
@@ -88,27 +88,27 @@ impl Clients {
     }
 
     /// Reserves the response slot for a new request.
-    pub fn begin_request(&mut self, client: ClientId) -> Ticket {
+    pub fn begin_request(&mut self, client: ClientId) -> RequestId {
         let queue = self.by_id.entry(client).or_default();
         queue.responses.push_back(None);
         let number = queue.first + queue.responses.len() as u64 - 1;
-        Ticket { client, number }
+        RequestId { client, number }
     }
 
     /// Completes a request. The response is held until all earlier ones are complete. An empty frame is not sent.
-    pub fn respond(&mut self, ticket: Ticket, frame: Frame) {
-        let Some(queue) = self.by_id.get_mut(&ticket.client) else {
+    pub fn respond(&mut self, request_id: RequestId, frame: Frame) {
+        let Some(queue) = self.by_id.get_mut(&request_id.client) else {
             return;
         };
-        let place = ticket.number.checked_sub(queue.first);
-        if let Some(response) = place.and_then(|place| queue.responses.get_mut(place as usize)) {
+        let index = request_id.number.checked_sub(queue.first);
+        if let Some(response) = index.and_then(|index| queue.responses.get_mut(index as usize)) {
             *response = Some(frame);
         }
         while let Some(response) = queue.responses.front_mut().and_then(Option::take) {
             queue.responses.pop_front();
             queue.first += 1;
             if !response.is_empty() {
-                self.ready.push((ticket.client, response));
+                self.ready.push((request_id.client, response));
             }
         }
     }

@@ -26,18 +26,20 @@ pub fn read<T: Value>(disk: &dyn FileSystem, path: &Path) -> Result<Option<T>, L
     let Some((format, content)) = atomic_file::read(disk, path)? else {
         return Ok(None);
     };
-    let corrupt = |why: String| LogError::Corrupt {
+    let corrupt = |reason: String| LogError::Corrupt {
         file: path.display().to_string(),
         offset: 0,
-        why,
+        why: reason,
     };
     if format > FORMAT {
-        let why = format!("format {format} is unknown here; a newer build wrote it");
-        return Err(corrupt(why));
+        let reason = format!("format {format} is unknown here; a newer build wrote it");
+        return Err(corrupt(reason));
     }
     // The checksum is verified, so the lengths can be trusted.
     let mut reader = Reader::new(Bytes::from(content), usize::MAX);
     let document = T::read(&mut reader, version(format));
     let document = document.and_then(|document| reader.end().map(|()| document));
-    document.map(Some).map_err(|why| corrupt(why.to_string()))
+    document
+        .map(Some)
+        .map_err(|reason| corrupt(reason.to_string()))
 }

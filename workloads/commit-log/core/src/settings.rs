@@ -35,8 +35,8 @@ pub const APPEND_TIME: Switch = Switch {
 impl Switch {
     /// Whether the last value for this config is the alternative one.
     pub fn is_on(&self, settings: &[ConfigEntry]) -> bool {
-        let said = settings.iter().filter(|one| one.name == self.name);
-        said.filter_map(|one| one.value.as_deref()).next_back() == Some(self.alternative)
+        let matching = settings.iter().filter(|one| one.name == self.name);
+        matching.filter_map(|one| one.value.as_deref()).next_back() == Some(self.alternative)
     }
 
     fn read(&self, value: &str) -> Result<bool, String> {
@@ -192,7 +192,7 @@ impl TopicSettings {
     pub fn entries(&self) -> Vec<(&'static str, String)> {
         let or_all = |number: Option<i64>| number.unwrap_or(-1).to_string();
         let policies = [("compact", self.compacts), ("delete", self.deletes)];
-        let policies = policies.into_iter().filter(|(_, has_it)| *has_it);
+        let policies = policies.into_iter().filter(|(_, is_enabled)| *is_enabled);
         let policies: Vec<_> = policies.map(|(name, _)| name).collect();
         let bytes = self.retention.bytes.map(|bytes| bytes as i64);
         let own = [
@@ -221,10 +221,9 @@ impl TopicSettings {
             let Some(value) = value else {
                 continue;
             };
-            let number = |least: i64| {
-                let number = value.parse().ok().filter(|number| *number >= least);
-                number
-                    .ok_or_else(|| format!("{name}={value}: must be a number of at least {least}"))
+            let number = |min: i64| {
+                let number = value.parse().ok().filter(|number| *number >= min);
+                number.ok_or_else(|| format!("{name}={value}: must be a number of at least {min}"))
             };
             let or_all = |number: i64| (number >= 0).then_some(number);
             match name.as_str() {
@@ -318,8 +317,8 @@ mod tests {
             assert!(with(name, value).unwrap_err().contains(name));
         }
         for (name, value) in compacted.entries() {
-            let told = with(name, &value).unwrap().entries();
-            assert!(told.contains(&(name, value)), "{name}");
+            let config_entries = with(name, &value).unwrap().entries();
+            assert!(config_entries.contains(&(name, value)), "{name}");
         }
     }
 }

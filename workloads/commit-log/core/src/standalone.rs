@@ -69,11 +69,19 @@ impl StandaloneController {
             match effect {
                 Effect::Send { to, message } => broker.send_message(to, message),
                 Effect::Propose {
-                    ticket, commands, ..
+                    proposal_id: ticket,
+                    commands,
+                    ..
                 } => {
                     let response = self.apply(commands);
                     self.step(Input::State(Arc::clone(&self.state)), broker);
-                    self.step(Input::Proposed { ticket, response }, broker);
+                    self.step(
+                        Input::Proposed {
+                            proposal_id: ticket,
+                            response,
+                        },
+                        broker,
+                    );
                 }
             }
         }

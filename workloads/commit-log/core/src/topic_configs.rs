@@ -133,17 +133,17 @@ pub fn validate(name: &str, value: &str) -> Result<&'static Config, String> {
                 .is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio)),
             "must be a number from 0 to 1".into(),
         ),
-        Valid::OneOf(words) => (
-            words.iter().any(|word| word.eq_ignore_ascii_case(value)),
-            format!("must be one of {}", words.join(", ")),
+        Valid::OneOf(allowed) => (
+            allowed.iter().any(|word| word.eq_ignore_ascii_case(value)),
+            format!("must be one of {}", allowed.join(", ")),
         ),
         Valid::Replicas => (
             ["", "*"].contains(&value) || value.split(',').all(is_replica),
             "must be * or a list of partition:broker".into(),
         ),
-        Valid::OnlyFalse(why) => (
+        Valid::OnlyFalse(reason) => (
             value.eq_ignore_ascii_case("false"),
-            format!("must be false: {why}"),
+            format!("must be false: {reason}"),
         ),
     };
     is_valid

@@ -7,7 +7,7 @@ use anyhow::Context;
 use prometheus::Registry;
 use quorate_commit_log_core::cluster::FEATURE_LEVEL;
 use quorate_commit_log_core::{Broker, StandaloneController};
-use quorate_group::GroupVitals;
+use quorate_group::GroupStatusSource;
 use quorate_group::admin::Admin;
 use quorate_node::address::own_names;
 use quorate_node::conn::ClientAuth;
@@ -29,7 +29,7 @@ use crate::cluster::{self, ClusterLinks, MetadataGroup, ResizeApi};
 use crate::data::{self, Metrics, Mode, Options};
 use crate::http::Api;
 use crate::settings::MemberSettings;
-use crate::status::MemberVitals;
+use crate::status::StatusReporter;
 use crate::{KIND, VERSION, disk_space};
 
 /// The data thread ticks several times a second. After this long without a tick, liveness fails.
@@ -120,14 +120,16 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         name: settings.name.clone(),
         tls,
     };
-    let group = metadata_group.as_ref().map(|metadata_group| GroupVitals {
-        about: about.clone(),
-        group: cluster::GROUP,
-        groups: metadata_group.handle.status(),
-        stop: stop.clone(),
-    });
+    let group = metadata_group
+        .as_ref()
+        .map(|metadata_group| GroupStatusSource {
+            info: about.clone(),
+            group: cluster::GROUP,
+            groups: metadata_group.handle.status(),
+            stop: stop.clone(),
+        });
     let health_of_member = Health {
-        member: MemberVitals {
+        member: StatusReporter {
             about,
             group,
             incarnation,

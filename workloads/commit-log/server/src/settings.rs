@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn an_invalid_flag_is_named_in_the_error() {
-        for (more, words) in [
+        for (more, expected_error) in [
             ("--health-port=9092", "--health-port"),
             ("--max-clients=0", "must be 1 to 1048576"),
             ("--retention-ms=1", "--retention-ms"),
@@ -296,7 +296,7 @@ mod tests {
             ("--brokers=3", "--peer-address"),
         ] {
             let error = load(&[more]).unwrap_err();
-            assert!(error.contains(words), "{more}: {error}");
+            assert!(error.contains(expected_error), "{more}: {error}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The broker's `/status` and `/readyz` responses.
 
-use quorate_group::GroupVitals;
+use quorate_group::GroupStatusSource;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::commit_log::{CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD};
@@ -13,20 +13,20 @@ use tokio_util::sync::CancellationToken;
 use crate::data::Report;
 
 /// The sources of the broker's status.
-pub struct MemberVitals {
+pub struct StatusReporter {
     /// The broker's identity and version.
     pub about: MemberInfo,
     /// The id of its disk.
     pub incarnation: String,
     /// The metadata group, in a cluster.
-    pub group: Option<GroupVitals>,
+    pub group: Option<GroupStatusSource>,
     /// The data thread's latest report.
     pub reports: watch::Receiver<Report>,
     /// Cancelled when the member is to stop.
     pub stop: CancellationToken,
 }
 
-impl StatusSource for MemberVitals {
+impl StatusSource for StatusReporter {
     fn status(&self) -> MemberStatus {
         let report = self.reports.borrow().clone();
         let own = CommitLogMemberStatus {
@@ -63,10 +63,9 @@ impl StatusSource for MemberVitals {
         if let Some(group) = &self.group {
             let groups = group.groups.borrow();
             if matches!(groups.state, MemberState::Damaged | MemberState::Removed) {
-                let why = groups.reason.clone();
-                return Err(
-                    why.unwrap_or_else(|| "the member was removed from the metadata group".into())
-                );
+                let reason = groups.reason.clone();
+                return Err(reason
+                    .unwrap_or_else(|| "the member was removed from the metadata group".into()));
             }
         }
         let report = self.reports.borrow();

@@ -104,7 +104,7 @@ impl Compaction {
 
 #[cfg(test)]
 mod tests {
-    use quorate_raft::Contact;
+    use quorate_raft::MemberAddress;
 
     use super::*;
 
@@ -113,7 +113,7 @@ mod tests {
             compact_after_entries: 10,
             compact_after_bytes: 10_000,
             keep_entries: 4,
-            ..Config::new(Contact::default(), 1)
+            ..Config::new(MemberAddress::default(), 1)
         }
     }
 

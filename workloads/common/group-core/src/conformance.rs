@@ -40,7 +40,9 @@ pub fn assert_stops_at_state(machine: &dyn StateMachine, known: &Bytes, key: &[u
         keys::key(GROUP, Space::Machine, key),
         value,
     )];
-    store.write(Batch { writes }).expect("a write to the in-memory store failed");
+    store
+        .write(Batch { writes })
+        .expect("a write to the in-memory store failed");
     assert_stops(machine, &store, vec![write(known, 0)], "log index 1 ");
 }
 

@@ -230,7 +230,8 @@ impl HealthMonitor {
 
     fn expire_peers(&mut self, config: &Config) {
         let (time, ttl) = (self.time, config.election_timeout * 2);
-        self.peers.retain(|_, (heard, _)| time < *heard + ttl);
+        self.peers
+            .retain(|_, (received_at, _)| time < *received_at + ttl);
         self.last_reported
             .retain(|_, reported| time < *reported + ttl);
     }
@@ -291,7 +292,7 @@ impl HealthMonitor {
 
 #[cfg(test)]
 mod tests {
-    use quorate_raft::Contact;
+    use quorate_raft::MemberAddress;
 
     use super::*;
 
@@ -299,7 +300,7 @@ mod tests {
     const PEERS: [MemberId; 2] = [MemberId(2), MemberId(3)];
 
     fn config() -> Config {
-        Config::new(Contact::default(), 1)
+        Config::new(MemberAddress::default(), 1)
     }
 
     /// Simulates one write with the given latency every 100 ms, while the peers report `peers`.

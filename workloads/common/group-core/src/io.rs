@@ -1,6 +1,6 @@
 //! Inputs and effects of the multi-Raft core, [`crate::Groups`].
 
-use quorate_raft::{Contact, MemberId, Ticket, WriteId};
+use quorate_raft::{CorrelationId, MemberAddress, MemberId, WriteId};
 
 use crate::health::Degradation;
 use crate::message::PeerMessage;
@@ -19,7 +19,7 @@ pub enum Input {
         /// The sender.
         from: MemberId,
         /// The sender's own contact, so that a member without a configuration can reply.
-        contact: Contact,
+        contact: MemberAddress,
         /// The message.
         message: PeerMessage,
     },
@@ -37,7 +37,7 @@ pub enum Input {
     /// A client or admin request.
     Request {
         /// The caller's request id, unique in the process and returned with the reply.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The group.
         group: GroupId,
         /// The request.
@@ -72,7 +72,7 @@ pub enum Effect {
         /// The receiver.
         to: MemberId,
         /// The receiver's contact.
-        contact: Contact,
+        contact: MemberAddress,
         /// The message.
         message: PeerMessage,
         /// The write that must be durable first.
@@ -88,7 +88,7 @@ pub enum Effect {
     /// Reply to a request.
     Reply {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The reply.
         reply: Reply,
     },

@@ -68,5 +68,5 @@ pub enum PeerBody {
         crc: u32,
     },
     /// The receiver was removed from the group and must stop taking part.
-    YouWereRemoved,
+    RemovalNotice,
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use quorate_raft::{Entry, Index, MemberId, Now, Refusal, Term, Ticket, TransferOutcome};
+use quorate_raft::{CorrelationId, Entry, Index, MemberId, Now, Refusal, Term, TransferOutcome};
 
 use crate::planted::planted;
 use crate::request::{Refused, Reply};
@@ -17,7 +17,7 @@ use crate::round::Shared;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// A client or administrator of this member.
-    Client(Ticket),
+    Client(CorrelationId),
     /// A member that forwarded a command.
     Member { from: MemberId, id: u64 },
 }
@@ -99,10 +99,13 @@ impl PendingRequests {
     }
 
     /// The target and id of the latest request, if it belongs to `correlation_id` and was forwarded.
-    pub(crate) fn latest_forwarded(&self, ticket: Ticket) -> Option<(MemberId, u64)> {
+    pub(crate) fn latest_forwarded(
+        &self,
+        correlation_id: CorrelationId,
+    ) -> Option<(MemberId, u64)> {
         let (request_id, pending) = self.pending.last_key_value()?;
         match pending.stage {
-            Stage::Forwarded { to } if pending.origin == Origin::Client(ticket) => {
+            Stage::Forwarded { to } if pending.origin == Origin::Client(correlation_id) => {
                 Some((to, *request_id))
             }
             _ => None,
@@ -155,11 +158,11 @@ impl PendingRequests {
         request_id: u64,
         reply: Reply,
     ) -> Option<AddressedReply> {
-        let asked = self
+        let was_forwarded = self
             .pending
             .get(&request_id)
             .is_some_and(|pending| pending.stage == Stage::Forwarded { to: from });
-        if !asked {
+        if !was_forwarded {
             return None;
         }
         Some((self.remove(shared, request_id)?.origin, reply))
@@ -398,7 +401,7 @@ impl ForwardDedup {
 mod tests {
     use std::time::Duration;
 
-    use quorate_raft::{Contact, Payload};
+    use quorate_raft::{MemberAddress, Payload};
 
     use super::*;
     use crate::config::Config;
@@ -407,17 +410,21 @@ mod tests {
         let config = Config {
             max_pending_requests: 3,
             max_pending_bytes: 100,
-            ..Config::new(Contact::default(), 1)
+            ..Config::new(MemberAddress::default(), 1)
         };
         Shared::new(config, MemberId(1))
     }
 
-    fn admit(requests: &mut PendingRequests, shared: &mut Shared, ticket: Ticket) -> u64 {
+    fn admit(
+        requests: &mut PendingRequests,
+        shared: &mut Shared,
+        correlation_id: CorrelationId,
+    ) -> u64 {
         requests
             .admit(
                 shared,
                 Duration::ZERO,
-                Origin::Client(ticket),
+                Origin::Client(correlation_id),
                 Kind::Command,
                 10,
             )

@@ -96,11 +96,11 @@ pub(crate) struct Configuration {
     #[prost(fixed64, repeated, tag = "3")]
     pub learners: Vec<u64>,
     #[prost(message, repeated, tag = "4")]
-    pub contacts: Vec<Contact>,
+    pub contacts: Vec<MemberAddress>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Contact {
+pub(crate) struct MemberAddress {
     #[prost(fixed64, tag = "1")]
     pub id: u64,
     #[prost(string, tag = "2")]
@@ -119,7 +119,7 @@ impl From<&raft::Configuration> for Configuration {
             contacts: configuration
                 .contacts
                 .iter()
-                .map(|(id, contact)| Contact {
+                .map(|(id, contact)| MemberAddress {
                     id: id.0,
                     name: contact.name.clone(),
                     address: contact.address.clone(),
@@ -142,7 +142,7 @@ impl From<Configuration> for raft::Configuration {
                 .map(|contact| {
                     (
                         MemberId(contact.id),
-                        raft::Contact {
+                        raft::MemberAddress {
                             name: contact.name,
                             address: contact.address,
                         },
@@ -262,7 +262,7 @@ pub(crate) struct Opened {
 impl From<&types::Outcome> for Outcome {
     fn from(outcome: &types::Outcome) -> Self {
         let kind = match outcome {
-            types::Outcome::Response(answer) => OutcomeKind::Answer(answer.clone()),
+            types::Outcome::Response(response) => OutcomeKind::Answer(response.clone()),
             types::Outcome::Opened {
                 session,
                 lifetime_ms,
@@ -286,7 +286,7 @@ impl TryFrom<Outcome> for types::Outcome {
     fn try_from(outcome: Outcome) -> Result<Self, CodecError> {
         Ok(
             match outcome.kind.ok_or(CodecError::Missing("an outcome"))? {
-                OutcomeKind::Answer(answer) => Self::Response(answer),
+                OutcomeKind::Answer(response) => Self::Response(response),
                 OutcomeKind::Opened(opened) => Self::Opened {
                     session: opened.session,
                     lifetime_ms: opened.lifetime_ms,

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use quorate_raft::{Index, Now, Ticket};
+use quorate_raft::{CorrelationId, Index, Now};
 
 use crate::planted::planted;
 use crate::round::Shared;
@@ -15,7 +15,7 @@ const MAX_CONFIRMED: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
 struct Reader {
-    ticket: Ticket,
+    correlation_id: CorrelationId,
     deadline: Now,
 }
 
@@ -48,9 +48,9 @@ pub(crate) struct Reads {
 
 impl Reads {
     /// Queues a linearizable read.
-    pub(crate) fn enqueue(&mut self, shared: &Shared, now: Now, ticket: Ticket) {
+    pub(crate) fn enqueue(&mut self, shared: &Shared, now: Now, correlation_id: CorrelationId) {
         self.arrived.push(Reader {
-            ticket,
+            correlation_id,
             deadline: now + shared.config.request_timeout,
         });
     }
@@ -103,7 +103,7 @@ impl Reads {
     }
 
     /// Handles a refused round and returns its readers; `None` if the id is not that of the round in flight.
-    pub(crate) fn refuse(&mut self, request_id: u64) -> Option<Vec<Ticket>> {
+    pub(crate) fn refuse(&mut self, request_id: u64) -> Option<Vec<CorrelationId>> {
         let batch = self
             .in_flight
             .take_if(|batch| batch.request_id == request_id)?;
@@ -111,13 +111,13 @@ impl Reads {
             batch
                 .readers
                 .into_iter()
-                .map(|reader| reader.ticket)
+                .map(|reader| reader.correlation_id)
                 .collect(),
         )
     }
 
     /// Returns the reads that may be served now that the state is applied up to `applied`.
-    pub(crate) fn release(&mut self, applied: Index) -> Vec<Ticket> {
+    pub(crate) fn release(&mut self, applied: Index) -> Vec<CorrelationId> {
         let mut ready = Vec::new();
         let fresh = &mut self.fresh;
         self.confirmed.retain(|confirmed| {
@@ -125,14 +125,14 @@ impl Reads {
                 return true;
             }
             *fresh = (*fresh).max(Some(confirmed.sent));
-            ready.extend(confirmed.readers.iter().map(|reader| reader.ticket));
+            ready.extend(confirmed.readers.iter().map(|reader| reader.correlation_id));
             false
         });
         ready
     }
 
     /// Removes and returns the reads that timed out.
-    pub(crate) fn expire(&mut self, now: Now) -> Vec<Ticket> {
+    pub(crate) fn expire(&mut self, now: Now) -> Vec<CorrelationId> {
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return Vec::new();
         }
@@ -141,7 +141,7 @@ impl Reads {
             readers.retain(|reader| {
                 let waits = reader.deadline > now;
                 if !waits {
-                    late.push(reader.ticket);
+                    late.push(reader.correlation_id);
                 }
                 waits
             });
@@ -150,10 +150,10 @@ impl Reads {
     }
 
     /// Removes and returns all reads.
-    pub(crate) fn abandon(&mut self) -> Vec<Ticket> {
+    pub(crate) fn abandon(&mut self) -> Vec<CorrelationId> {
         self.lists()
             .flat_map(std::mem::take)
-            .map(|reader| reader.ticket)
+            .map(|reader| reader.correlation_id)
             .collect()
     }
 
@@ -183,7 +183,7 @@ impl Reads {
 mod tests {
     use std::time::Duration;
 
-    use quorate_raft::{Contact, MemberId};
+    use quorate_raft::{MemberAddress, MemberId};
 
     use super::*;
     use crate::config::Config;
@@ -193,7 +193,7 @@ mod tests {
     }
 
     fn shared() -> Shared {
-        Shared::new(Config::new(Contact::default(), 1), MemberId(1))
+        Shared::new(Config::new(MemberAddress::default(), 1), MemberId(1))
     }
 
     #[test]

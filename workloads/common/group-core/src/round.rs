@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_raft::{Contact, Index, LogStart, MemberId, Now, Ticket, WriteId};
+use quorate_raft::{CorrelationId, Index, LogStart, MemberAddress, MemberId, Now, WriteId};
 
 use crate::config::Config;
 use crate::health::HealthMonitor;
@@ -31,7 +31,7 @@ pub(crate) struct Shared {
     /// before a restart matches nothing.
     last_request_id: u64,
     /// Contacts that senders report, for replying to members that are not in any local configuration yet.
-    sender_contacts: BTreeMap<MemberId, Contact>,
+    sender_contacts: BTreeMap<MemberId, MemberAddress>,
     /// The id of this round's [`Effect::Log`], if the round writes anything.
     pub write: WriteId,
     pub records: Vec<Record>,
@@ -108,7 +108,7 @@ impl Shared {
         self.load.bytes = self.load.bytes.saturating_sub(bytes);
     }
 
-    pub(crate) fn record_contact(&mut self, from: MemberId, contact: Contact) {
+    pub(crate) fn record_contact(&mut self, from: MemberId, contact: MemberAddress) {
         if self.sender_contacts.get(&from) == Some(&contact) {
             return;
         }
@@ -120,7 +120,7 @@ impl Shared {
         self.sender_contacts.insert(from, contact);
     }
 
-    pub(crate) fn sender_contact(&self, id: MemberId) -> Option<&Contact> {
+    pub(crate) fn sender_contact(&self, id: MemberId) -> Option<&MemberAddress> {
         self.sender_contacts.get(&id)
     }
 }
@@ -134,8 +134,11 @@ pub(crate) struct Round<'a> {
 }
 
 impl Round<'_> {
-    pub(crate) fn reply(&mut self, ticket: Ticket, reply: Reply) {
-        self.out.push(Effect::Reply { ticket, reply });
+    pub(crate) fn reply(&mut self, correlation_id: CorrelationId, reply: Reply) {
+        self.out.push(Effect::Reply {
+            correlation_id,
+            reply,
+        });
     }
 
     pub(crate) fn task(&mut self, task: Task) {
@@ -149,19 +152,15 @@ impl Round<'_> {
     pub(crate) fn send(
         &mut self,
         to: MemberId,
-        contact: Contact,
+        contact: MemberAddress,
         body: PeerBody,
         after: Option<WriteId>,
     ) {
-        let Shared {
-            health: fitness,
-            config,
-            ..
-        } = &mut *self.shared;
+        let Shared { health, config, .. } = &mut *self.shared;
         let message = PeerMessage {
             group: self.group,
             body,
-            health: fitness.report_if_due(to, after.is_some(), config),
+            health: health.report_if_due(to, after.is_some(), config),
         };
         self.shared.sends.push(Effect::Send {
             to,
@@ -191,9 +190,9 @@ mod tests {
 
     #[test]
     fn sender_contacts_are_bounded() {
-        let mut shared = Shared::new(Config::new(Contact::default(), 1), MemberId(0));
+        let mut shared = Shared::new(Config::new(MemberAddress::default(), 1), MemberId(0));
         for id in 1..=MAX_SENDER_CONTACTS as u64 + 1 {
-            shared.record_contact(MemberId(id), Contact::default());
+            shared.record_contact(MemberId(id), MemberAddress::default());
         }
         assert_eq!(shared.sender_contacts.len(), MAX_SENDER_CONTACTS);
         assert!(

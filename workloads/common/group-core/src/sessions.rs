@@ -253,7 +253,7 @@ mod tests {
         }
     }
 
-    fn answer(text: &'static str) -> Outcome {
+    fn response(text: &'static str) -> Outcome {
         Outcome::Response(Bytes::from_static(text.as_bytes()))
     }
 
@@ -267,14 +267,14 @@ mod tests {
                 lifetime_ms: 100
             }
         );
-        assert_eq!(table.write(20, 7, 4, "a"), answer("4a@20"));
-        assert_eq!(table.write(30, 7, 4, "a"), answer("4a@20"));
+        assert_eq!(table.write(20, 7, 4, "a"), response("4a@20"));
+        assert_eq!(table.write(30, 7, 4, "a"), response("4a@20"));
         assert_eq!(table.write(30, 7, 4, "b"), Outcome::SequenceReused);
         assert_eq!(
             table.write(30, 7, 3, "a"),
             Outcome::SequenceTooLow { last: 4 }
         );
-        assert_eq!(table.write(40, 7, 9, "a"), answer("9a@40"));
+        assert_eq!(table.write(40, 7, 9, "a"), response("9a@40"));
         assert_eq!(table.write(40, 8, 1, "a"), Outcome::SessionGone);
         assert_eq!(
             table.with(40, |sessions| sessions.close(7)).unwrap(),
@@ -291,18 +291,18 @@ mod tests {
     fn sequence_zero_is_valid() {
         let mut table = Table::default();
         table.open(10, 7, 100);
-        assert_eq!(table.write(20, 7, 0, "a"), answer("0a@20"));
-        assert_eq!(table.write(21, 7, 0, "a"), answer("0a@20"));
+        assert_eq!(table.write(20, 7, 0, "a"), response("0a@20"));
+        assert_eq!(table.write(21, 7, 0, "a"), response("0a@20"));
     }
 
     #[test]
     fn session_expires_by_the_log_clock_after_its_last_write() {
         let mut table = Table::default();
         table.open(1000, 7, 100);
-        assert_eq!(table.write(1100, 7, 1, "a"), answer("1a@1100"));
+        assert_eq!(table.write(1100, 7, 1, "a"), response("1a@1100"));
         // A clock that goes back ages nothing and renews nothing.
-        assert_eq!(table.write(5, 7, 2, "a"), answer("2a@5"));
-        assert_eq!(table.write(1200, 7, 2, "a"), answer("2a@5"));
+        assert_eq!(table.write(5, 7, 2, "a"), response("2a@5"));
+        assert_eq!(table.write(1200, 7, 2, "a"), response("2a@5"));
         assert_eq!(table.write(1301, 7, 2, "a"), Outcome::SessionGone);
         assert_eq!((table.keys(), table.meta.sessions), (0, 0));
     }
@@ -312,7 +312,7 @@ mod tests {
         let mut table = Table::default();
         table.open(5000, 7, 100);
         table.meta.term_began_ms = table.meta.clock_ms;
-        assert_eq!(table.write(100, 7, 1, "a"), answer("1a@100"));
+        assert_eq!(table.write(100, 7, 1, "a"), response("1a@100"));
         assert_eq!(table.meta.clock_ms, 5100);
         table.meta.term_began_ms = table.meta.clock_ms;
         assert_eq!(table.write(101, 7, 2, "a"), Outcome::SessionGone);

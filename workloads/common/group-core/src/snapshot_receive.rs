@@ -114,11 +114,11 @@ impl Receiver {
             .filter(|current| current.snapshot == *snapshot)?;
         let next = current.have + current.queued;
         let fits = offset == next && data.len() as u64 <= snapshot.size - next;
-        let sound = !data.is_empty()
+        let is_valid = !data.is_empty()
             && data.len() <= crate::config::MAX_CHUNK_BYTES
             && crc32fast::hash(&data) == crc;
         let room = current.phase == Phase::Receiving && current.queue.len() < MAX_QUEUED;
-        if current.from != from || !fits || !room || !sound {
+        if current.from != from || !fits || !room || !is_valid {
             return None;
         }
         current.queued += data.len() as u64;

@@ -216,8 +216,8 @@ fn install_result(context: &Context<'_>, snapshot: SnapshotFile) -> TaskResult {
             }
             Ok(Some(_)) => TaskResult::Fatal(error.to_string()),
             Ok(None) => {
-                let thrown_away = disk.remove(&paths::part(context.group, &snapshot));
-                let also = thrown_away
+                let removed = disk.remove(&paths::part(context.group, &snapshot));
+                let also = removed
                     .err()
                     .map_or(String::new(), |error| format!("; {error}"));
                 TaskResult::BadSnapshot {

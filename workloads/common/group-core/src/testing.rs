@@ -1,13 +1,13 @@
 //! Helpers shared by unit tests.
 
-use quorate_raft::{Configuration, Contact, MemberId};
+use quorate_raft::{Configuration, MemberAddress, MemberId};
 
 /// A configuration of voters.
 pub(crate) fn configuration(voters: &[u64]) -> Configuration {
     let contact = |id: &u64| {
         (
             MemberId(*id),
-            Contact {
+            MemberAddress {
                 name: format!("m-{id}"),
                 address: format!("m-{id}:7071"),
             },

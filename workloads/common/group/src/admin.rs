@@ -14,7 +14,7 @@ use quorate_group_core::{Reply, Request};
 use quorate_node::address::{name_error, peer_address_error};
 use quorate_node::http::body;
 use quorate_node::http::problem::{ApiError, bad_request, internal, no_such_method, no_such_path};
-use quorate_raft::{Change, Contact, MemberId};
+use quorate_raft::{Change, MemberAddress, MemberId};
 use quorate_wire::{
     AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, Quarantine, RaiseLevel,
     TransferLeader,
@@ -169,7 +169,7 @@ async fn add<G: GroupAccess>(
     if let Some(fault) = peer_address_error(&address) {
         return Err(bad_request("address", format!("It {fault}.")));
     }
-    let change = Change::AddLearner(learner, Contact { name, address });
+    let change = Change::AddLearner(learner, MemberAddress { name, address });
     admin
         .change(Request::Change {
             expected: configuration_index,

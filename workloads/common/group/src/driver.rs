@@ -10,7 +10,7 @@ use quorate_group_core::{
     Degradation, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Refused, Reply, Request,
     Task, TaskResult,
 };
-use quorate_raft::{Contact, MemberId, Now, Ticket, WriteId};
+use quorate_raft::{CorrelationId, MemberAddress, MemberId, Now, WriteId};
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
@@ -68,10 +68,10 @@ pub(crate) struct Driver {
 /// The driver's bookkeeping.
 #[derive(Default)]
 pub(crate) struct DriverState {
-    pending: HashMap<Ticket, Pending>,
-    next_ticket: Ticket,
+    pending: HashMap<CorrelationId, Pending>,
+    next_correlation_id: CorrelationId,
     /// Messages held until a WAL write is durable, by write id.
-    held: BTreeMap<WriteId, Vec<(MemberId, Contact, PeerMessage)>>,
+    held: BTreeMap<WriteId, Vec<(MemberId, MemberAddress, PeerMessage)>>,
     durable: WriteId,
     logged: WriteId,
     tasks: usize,
@@ -83,7 +83,7 @@ pub(crate) struct DriverState {
 /// A graceful shutdown in progress.
 struct Shutdown {
     until: Now,
-    transfers: BTreeSet<Ticket>,
+    transfers: BTreeSet<CorrelationId>,
 }
 
 impl Driver {
@@ -180,11 +180,11 @@ impl Driver {
             Event::Hello {
                 from,
                 name,
-                response: answer,
+                response: response_sender,
             } => {
                 self.peers.reconnect_now(from);
                 let known = self.groups.contact(from).map(|contact| &contact.name);
-                let _ = answer.send(if self.groups.is_removed(from) {
+                let _ = response_sender.send(if self.groups.is_removed(from) {
                     Admission::Removed(self.groups.ids().collect())
                 } else if let Some(known) = known.filter(|known| **known != name) {
                     Admission::NameMismatch(known.clone())
@@ -257,16 +257,16 @@ impl Driver {
         if self.state.shutdown.is_some() {
             return refuse(call);
         }
-        let ticket = self.state.ticket();
-        self.state.pending.insert(ticket, call.pending);
+        let correlation_id = self.state.new_correlation_id();
+        self.state.pending.insert(correlation_id, call.pending);
         let input = Input::Request {
-            ticket,
+            correlation_id,
             group: call.group,
             request: call.request,
         };
         self.groups.step(input, now, effects);
         if let Some(trace) = call.trace
-            && let Some((to, id)) = self.groups.forwarded(call.group, ticket)
+            && let Some((to, id)) = self.groups.forwarded(call.group, correlation_id)
         {
             self.state.spans.forwarded(to, id, trace);
         }
@@ -293,12 +293,12 @@ impl Driver {
             transfers: BTreeSet::new(),
         };
         for group in led {
-            let ticket = self.state.ticket();
-            shutdown.transfers.insert(ticket);
+            let correlation_id = self.state.new_correlation_id();
+            shutdown.transfers.insert(correlation_id);
             let request = Request::Transfer { to: None };
             self.groups.step(
                 Input::Request {
-                    ticket,
+                    correlation_id,
                     group,
                     request,
                 },
@@ -337,7 +337,10 @@ impl Driver {
                     None => self.send(to, contact, message),
                 },
                 Effect::Task { group, task } => self.start(group, task)?,
-                Effect::Reply { ticket, reply } => self.reply(ticket, reply),
+                Effect::Reply {
+                    correlation_id,
+                    reply,
+                } => self.reply(correlation_id, reply),
                 Effect::DropSegments { below } => self.write(Job::DropBelow(below))?,
                 Effect::TransferStarted {
                     group,
@@ -366,7 +369,7 @@ impl Driver {
             .map_err(|_| Fatal::Ended("the log writer"))
     }
 
-    fn send(&mut self, to: MemberId, contact: Contact, message: PeerMessage) {
+    fn send(&mut self, to: MemberId, contact: MemberAddress, message: PeerMessage) {
         if let PeerBody::SnapshotChunk {
             snapshot,
             offset,
@@ -404,10 +407,10 @@ impl Driver {
             .inc();
     }
 
-    fn reply(&mut self, ticket: Ticket, reply: Reply) {
-        let Some(pending) = self.state.pending.remove(&ticket) else {
+    fn reply(&mut self, correlation_id: CorrelationId, reply: Reply) {
+        let Some(pending) = self.state.pending.remove(&correlation_id) else {
             if let Some(shutdown) = &mut self.state.shutdown {
-                shutdown.transfers.remove(&ticket);
+                shutdown.transfers.remove(&correlation_id);
             }
             return;
         };
@@ -446,9 +449,9 @@ impl Driver {
 }
 
 impl DriverState {
-    fn ticket(&mut self) -> Ticket {
-        self.next_ticket += 1;
-        self.next_ticket
+    fn new_correlation_id(&mut self) -> CorrelationId {
+        self.next_correlation_id += 1;
+        self.next_correlation_id
     }
 }
 

@@ -68,9 +68,9 @@ impl Handle {
         };
         let span = tracing::debug_span!("request", group, trace = tracing::field::Empty);
         let trace = join_trace(&span);
-        let (answer, answered) = oneshot::channel();
+        let (reply_sender, reply_receiver) = oneshot::channel();
         let pending = Pending {
-            reply: answer,
+            reply: reply_sender,
             started: Instant::now(),
             kind: kind(&request),
             _permit: permit,
@@ -87,7 +87,7 @@ impl Handle {
         {
             return Reply::Refused(Refused::OutOfService("this member is stopping".into()));
         }
-        let reply = answered
+        let reply = reply_receiver
             .instrument(span.clone())
             .await
             .unwrap_or(Reply::Unknown);

@@ -30,8 +30,8 @@ mod space;
 mod spans;
 mod start;
 mod status;
+mod status_source;
 mod transport;
-mod vitals;
 mod writer;
 
 pub use access::{GroupAccess, GroupHandle};
@@ -40,4 +40,4 @@ pub use handle::Handle;
 pub use options::{Options, TransportLimits};
 pub use start::{Disks, Running, StartError, start};
 pub use status::GroupsStatus;
-pub use vitals::GroupVitals;
+pub use status_source::GroupStatusSource;

@@ -17,8 +17,8 @@ pub(crate) async fn watch(disk: Disk, reserve: u64, events: Events, metrics: Arc
     let mut below = false;
     let mut failed = false;
     loop {
-        let asked = Arc::clone(&disk);
-        match tokio::task::spawn_blocking(move || asked.available()).await {
+        let polled_disk = Arc::clone(&disk);
+        match tokio::task::spawn_blocking(move || polled_disk.available()).await {
             Ok(Ok(free)) => {
                 failed = false;
                 metrics

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_group_core::{Degradation, GroupId, Groups};
-use quorate_raft::{Contact, MemberId, Now};
+use quorate_raft::{MemberAddress, MemberId, Now};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
 use tokio::sync::watch;
 
@@ -40,7 +40,7 @@ pub struct GroupsStatus {
     /// The groups, ordered by id.
     pub groups: Vec<GroupStatus>,
     /// The contacts of all group members.
-    pub contacts: BTreeMap<MemberId, Contact>,
+    pub contacts: BTreeMap<MemberId, MemberAddress>,
 }
 
 impl GroupsStatus {

@@ -38,13 +38,14 @@ crate::message! {
 /// The topics of an encoded subscription; empty if it is malformed.
 #[must_use]
 pub fn subscribed_topics(metadata: &Bytes) -> Vec<String> {
-    read::<Subscription>(metadata).map_or_else(|_| Vec::new(), |told| told.topics)
+    read::<Subscription>(metadata).map_or_else(|_| Vec::new(), |decoded| decoded.topics)
 }
 
 /// The partitions of an encoded assignment; empty if it is malformed.
 #[must_use]
 pub fn assigned_partitions(part: &Bytes) -> BTreeSet<(String, i32)> {
-    let topics = read::<ConsumerAssignment>(part).map_or_else(|_| Vec::new(), |told| told.topics);
+    let topics =
+        read::<ConsumerAssignment>(part).map_or_else(|_| Vec::new(), |decoded| decoded.topics);
     let partitions = topics.into_iter().flat_map(|topic| {
         let partitions = topic.partitions.into_iter();
         partitions.map(move |index| (topic.name.clone(), index))

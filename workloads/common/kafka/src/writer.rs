@@ -48,10 +48,10 @@ impl Writer {
     fn into_chunks(self) -> Vec<Bytes> {
         let (mut rest, mut at) = (self.bytes.freeze(), 0);
         let mut pieces = Vec::with_capacity(1 + 2 * self.large_chunks.len());
-        for (place, large) in self.large_chunks {
-            pieces.push(rest.split_to(place - at));
+        for (position, large) in self.large_chunks {
+            pieces.push(rest.split_to(position - at));
             pieces.push(large);
-            at = place;
+            at = position;
         }
         pieces.push(rest);
         pieces.retain(|piece| !piece.is_empty());

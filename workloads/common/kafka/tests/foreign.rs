@@ -11,9 +11,9 @@ const FIXTURES: &str = include_str!("foreign.txt");
 /// API, whether it is a request, version, bytes.
 fn fixtures() -> impl Iterator<Item = (&'static str, bool, i16, Vec<u8>)> {
     FIXTURES.lines().map(|line| {
-        let mut words = line.split(' ');
-        let (name, version) = (words.next().unwrap(), words.next().unwrap());
-        let hex = words.next().unwrap();
+        let mut fields = line.split(' ');
+        let (name, version) = (fields.next().unwrap(), fields.next().unwrap());
+        let hex = fields.next().unwrap();
         let bytes = (0..hex.len()).step_by(2);
         let bytes = bytes.map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
         let api = name

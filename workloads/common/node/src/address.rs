@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_peer_address_is_a_name_and_a_port() {
-        for (address, words) in [
+        for (address, expected) in [
             ("a", "a DNS name and port"),
             (":7071", "a DNS name"),
             ("a-0.a:0", "a DNS name"),
@@ -77,19 +77,19 @@ mod tests {
             ("127.1.0.1:7071", "an IP address"),
             ("[::1]:7071", "an IP address"),
         ] {
-            let told = peer_address_error(address).unwrap();
-            assert!(told.contains(words), "{address}: {told}");
+            let error = peer_address_error(address).unwrap();
+            assert!(error.contains(expected), "{address}: {error}");
         }
         assert_eq!(peer_address_error("a-0.a-peers.default.svc:7071"), None);
     }
 
     #[test]
     fn link_local_bind_address_is_rejected() {
-        let told = |address: &str| bind_address_error(address.parse().unwrap());
-        let words = told("fe80::1").unwrap();
-        assert!(words.contains("without its zone"), "{words}");
+        let error = |address: &str| bind_address_error(address.parse().unwrap());
+        let expected = error("fe80::1").unwrap();
+        assert!(expected.contains("without its zone"), "{expected}");
         for address in ["fd00::1", "::1", "169.254.1.1", "127.0.0.1"] {
-            assert_eq!(told(address), None, "{address}");
+            assert_eq!(error(address), None, "{address}");
         }
     }
 

@@ -96,10 +96,10 @@ mod tests {
             1024 - reserved - MAX_OVERFLOW_CONNECTIONS - RUNTIME_RESERVE
         );
         assert_eq!(few.max_clients(reserved, 10).unwrap(), 10);
-        let told = few.max_clients(1024, 1).unwrap_err().to_string();
+        let message = few.max_clients(1024, 1).unwrap_err().to_string();
         assert!(
-            told.contains("1024") && told.contains("ulimit -n"),
-            "{told}"
+            message.contains("1024") && message.contains("ulimit -n"),
+            "{message}"
         );
         let any = FdLimit { limit: usize::MAX };
         assert_eq!(any.max_clients(reserved, 4096).unwrap(), 4096);
@@ -107,10 +107,10 @@ mod tests {
 
     #[test]
     fn the_soft_limit_is_raised_to_the_hard_one() {
-        let claimed = FdLimit::raise();
+        let fd_limit = FdLimit::raise();
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         assert_eq!(current, maximum);
         let limit = maximum.and_then(|limit| usize::try_from(limit).ok());
-        assert_eq!(claimed.limit, limit.unwrap_or(usize::MAX));
+        assert_eq!(fd_limit.limit, limit.unwrap_or(usize::MAX));
     }
 }

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn readiness_says_why_not() {
+    async fn readiness_reports_the_reason() {
         assert_eq!(
             get(Duration::ZERO, "/readyz").await,
             (

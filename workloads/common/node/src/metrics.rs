@@ -25,8 +25,8 @@ struct ResidentMemory(IntGauge);
 
 impl ResidentMemory {
     fn new() -> Result<Self, prometheus::Error> {
-        let words = "Resident memory of the process, in bytes.";
-        IntGauge::new("process_resident_memory_bytes", words).map(Self)
+        let help = "Resident memory of the process, in bytes.";
+        IntGauge::new("process_resident_memory_bytes", help).map(Self)
     }
 }
 

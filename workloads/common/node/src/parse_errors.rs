@@ -191,16 +191,16 @@ fn add_problem_body(bytes: &[u8]) -> Option<Vec<u8>> {
         .position(|window| window == EMPTY)?;
     let status = StatusCode::from_bytes(status).ok()?;
     let body = serde_json::to_vec(&ApiError::new(status, kind, title, detail).problem).ok()?;
-    let mut answer = bytes[..at].to_vec();
+    let mut response = bytes[..at].to_vec();
     write!(
-        answer,
+        response,
         "content-type: application/problem+json\r\ncontent-length: {}\r\n",
         body.len()
     )
     .ok()?;
-    answer.extend_from_slice(&bytes[at + EMPTY.len()..]);
-    answer.extend_from_slice(&body);
-    Some(answer)
+    response.extend_from_slice(&bytes[at + EMPTY.len()..]);
+    response.extend_from_slice(&body);
+    Some(response)
 }
 
 impl<C: AsyncRead + Unpin> AsyncRead for ParseErrorRewriter<C> {

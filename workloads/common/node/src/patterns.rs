@@ -17,9 +17,9 @@ impl FromStr for Patterns {
     type Err = std::convert::Infallible;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let words = text.split(',').map(str::trim);
-        let words = words.filter(|word| !word.is_empty());
-        Ok(Self(words.map(str::to_ascii_lowercase).collect()))
+        let patterns = text.split(',').map(str::trim);
+        let patterns = patterns.filter(|pattern| !pattern.is_empty());
+        Ok(Self(patterns.map(str::to_ascii_lowercase).collect()))
     }
 }
 
@@ -69,8 +69,8 @@ fn pattern_matches(pattern: &str, text: &str) -> bool {
 
 fn is_host(pattern: &str) -> bool {
     let name = pattern.strip_prefix(WILDCARD).unwrap_or(pattern);
-    let sound = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    !name.is_empty() && name.bytes().all(sound)
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    !name.is_empty() && name.bytes().all(is_allowed)
 }
 
 fn is_origin(pattern: &str) -> bool {
@@ -111,8 +111,8 @@ mod tests {
     fn invalid_patterns_are_reported() {
         let fault = |text: &str, of: fn(&Patterns) -> Option<String>| of(&text.parse().unwrap());
         for wrong in ["http://a", "a:7070", "a/b", "a.*.b", "*"] {
-            let told = fault(wrong, Patterns::host_error).unwrap();
-            assert!(told.starts_with(wrong), "{told}");
+            let message = fault(wrong, Patterns::host_error).unwrap();
+            assert!(message.starts_with(wrong), "{message}");
         }
         for wrong in [
             "a",
@@ -122,8 +122,8 @@ mod tests {
             "https://",
             "null",
         ] {
-            let told = fault(wrong, Patterns::origin_error).unwrap();
-            assert!(told.starts_with(wrong), "{told}");
+            let message = fault(wrong, Patterns::origin_error).unwrap();
+            assert!(message.starts_with(wrong), "{message}");
         }
         assert_eq!(fault("a.b,*.c", Patterns::host_error), None);
         assert_eq!(

@@ -152,11 +152,11 @@ impl Hosts {
                 }
             }
             Err(error) => {
-                let complaint = error.to_string();
-                if self.last_error.as_ref() != Some(&complaint) {
+                let message = error.to_string();
+                if self.last_error.as_ref() != Some(&message) {
                     tracing::warn!(file = %path.display(), %error, "hosts-file cannot be read: keeping its previous entries");
                 }
-                self.last_error = Some(complaint);
+                self.last_error = Some(message);
             }
         }
     }
@@ -167,11 +167,11 @@ fn parse(text: &str) -> BTreeMap<String, Vec<IpAddr>> {
     let mut names: BTreeMap<String, Vec<IpAddr>> = BTreeMap::new();
     for line in text.lines() {
         let line = line.split_once('#').map_or(line, |(before, _)| before);
-        let mut words = line.split_whitespace();
-        let Some(ip) = words.next().and_then(|word| word.parse().ok()) else {
+        let mut fields = line.split_whitespace();
+        let Some(ip) = fields.next().and_then(|word| word.parse().ok()) else {
             continue;
         };
-        for name in words {
+        for name in fields {
             names.entry(canonical(name)).or_default().push(ip);
         }
     }

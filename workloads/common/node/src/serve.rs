@@ -234,18 +234,18 @@ impl Server {
                 request.extensions_mut().insert(held.clone());
                 let flow = (request.version() == Version::HTTP_2).then(|| flow.clone());
                 has_streams.store(flow.is_some(), Ordering::Relaxed);
-                let (answering, answer) = (turn.begin(), routes.call(request));
+                let (activity_guard, response) = (turn.begin(), routes.call(request));
                 async move {
-                    let mut answer = answer.await?;
+                    let mut response = response.await?;
                     let sending = flow.map(|flow| flow.begin());
                     // axum sets Content-Length from the body. On a 304 it would have to be the length of the unsent
                     // representation, and a 204 must have none (RFC 9110, section 8.6).
                     let has_no_length = [StatusCode::NOT_MODIFIED, StatusCode::NO_CONTENT];
-                    if has_no_length.contains(&answer.status()) {
-                        answer.headers_mut().remove(header::CONTENT_LENGTH);
+                    if has_no_length.contains(&response.status()) {
+                        response.headers_mut().remove(header::CONTENT_LENGTH);
                     }
                     Ok::<_, Infallible>(
-                        answer.map(|body| TrackedBody::new(body, answering, sending)),
+                        response.map(|body| TrackedBody::new(body, activity_guard, sending)),
                     )
                 }
             });
@@ -302,7 +302,7 @@ async fn guard_request(State(guard): State<Arc<Guard>>, request: Request, next: 
         origin_policy: callers,
         observer: observed,
     } = &*guard;
-    let answer = |request: Request| async move {
+    let response = |request: Request| async move {
         let refusal = callers.rejection(&request);
         match refusal {
             None => linger(request, next).await,
@@ -312,7 +312,7 @@ async fn guard_request(State(guard): State<Arc<Guard>>, request: Request, next: 
             }
         }
     };
-    observed.observe(request, answer).await
+    observed.observe(request, response).await
 }
 
 /// The likely cause of a failed handshake.

@@ -117,7 +117,7 @@ impl Tls {
 
     /// The most severe current problem with the certificates: expiry, a failed reload, or imminent expiry.
     pub fn problem(&self) -> Option<MemberProblem> {
-        let told = |code: &str, message| MemberProblem {
+        let reported = |code: &str, message| MemberProblem {
             code: code.into(),
             message,
         };
@@ -127,16 +127,16 @@ impl Tls {
         if let Some(how) = credentials.validity_error(now) {
             let next =
                 reload_error.unwrap_or_else(|| "put a renewed one into the Secret".to_owned());
-            let words = format!(
+            let detail = format!(
                 "the certificate in use {how}, so peers and clients reject this member: {next}"
             );
-            return Some(told(EXPIRED_CERTIFICATES, words));
+            return Some(reported(EXPIRED_CERTIFICATES, detail));
         }
         let refused = reload_error.map(|why| {
             format!("{why}; the certificates before these stay in use, but a restart would fail")
         });
         let message = refused.or_else(|| credentials.expiry_warning(now))?;
-        Some(told(BAD_CERTIFICATES, message))
+        Some(reported(BAD_CERTIFICATES, message))
     }
 
     /// Seconds until the certificates in use expire. Negative after expiry.
@@ -188,15 +188,15 @@ impl Tls {
                 tracing::info!(dir = %self.dir.display(), "certificates changed: new handshakes use them");
             }
             let reload_error = result.err().map(|error| error.to_string());
-            let mut told = self
+            let mut reported = self
                 .reload_error
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            if let Some(error) = reload_error.as_ref().filter(|_| *told != reload_error) {
+            if let Some(error) = reload_error.as_ref().filter(|_| *reported != reload_error) {
                 // A half-written set is normal during rotation: log once, and retry at every poll.
                 tracing::warn!(%error, "changed certificates cannot be used; the old ones stay in use");
             }
-            *told = reload_error;
+            *reported = reload_error;
         }
     }
 

@@ -19,7 +19,7 @@ pub enum Input {
     /// Proposes a command. Answered by [`Effect::Proposed`] or [`Effect::Refused`].
     Propose {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The command.
         command: bytes::Bytes,
     },
@@ -27,12 +27,12 @@ pub enum Input {
     /// Answered by [`Effect::Read`] or [`Effect::Refused`].
     Read {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
     },
     /// Proposes a membership change. Answered by [`Effect::Proposed`] or [`Effect::Refused`].
     Change {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The configuration index that the change is based on.
         expected: Index,
         /// The change.
@@ -42,7 +42,7 @@ pub enum Input {
     /// Answered by [`Effect::Transferred`] or [`Effect::Refused`].
     Transfer {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The transferee; `None` picks the most caught-up voter.
         to: Option<MemberId>,
     },
@@ -71,7 +71,7 @@ pub enum Input {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Adds a learner. Needs only one entry, because the voters do not change.
-    AddLearner(MemberId, Contact),
+    AddLearner(MemberId, MemberAddress),
     /// Changes the voters through joint consensus. The leader leaves the joint configuration automatically once it is
     /// committed.
     Reconfigure {
@@ -102,7 +102,7 @@ pub enum Effect {
     /// The proposal was appended to the local log. It takes effect if the entry committed at `index` has `term`.
     Proposed {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The entry's index.
         index: Index,
         /// The entry's term.
@@ -111,21 +111,21 @@ pub enum Effect {
     /// The read with this correlation id is linearizable once `index` is applied.
     Read {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// Serve once this is applied.
         index: Index,
     },
     /// The request was refused. It had no effect and will have none.
     Refused {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The reason.
         reason: Refusal,
     },
     /// A leadership transfer ended, because a leader was elected or it timed out.
     Transferred {
         /// The caller's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// The result.
         outcome: TransferOutcome,
     },

@@ -52,22 +52,30 @@ fn leave_joint(joint: &Configuration) -> Configuration {
 
 fn prune_contacts(configuration: &mut Configuration) {
     let members: BTreeSet<MemberId> = configuration.members();
-    let contacts: &mut BTreeMap<MemberId, Contact> = &mut configuration.contacts;
+    let contacts: &mut BTreeMap<MemberId, MemberAddress> = &mut configuration.contacts;
     contacts.retain(|id, _| members.contains(id));
 }
 
 impl Raft {
-    pub(crate) fn change(&mut self, ticket: Ticket, expected: Index, change: &Change) {
+    pub(crate) fn change(
+        &mut self,
+        correlation_id: CorrelationId,
+        expected: Index,
+        change: &Change,
+    ) {
         match self.validate_change(expected, change) {
             Ok(next) => {
                 let index = self.append(Payload::Configuration(next));
                 self.out.push(Effect::Proposed {
-                    ticket,
+                    correlation_id,
                     index,
                     term: self.vote.term,
                 });
             }
-            Err(reason) => self.out.push(Effect::Refused { ticket, reason }),
+            Err(reason) => self.out.push(Effect::Refused {
+                correlation_id,
+                reason,
+            }),
         }
     }
 
@@ -193,7 +201,7 @@ mod tests {
             ..Configuration::default()
         };
         for id in configuration.members() {
-            configuration.contacts.insert(id, Contact::default());
+            configuration.contacts.insert(id, MemberAddress::default());
         }
         configuration
     }
@@ -240,7 +248,7 @@ mod tests {
             Refusal::NoSuchMember(MemberId(4)),
             "promoted and removed at once"
         );
-        let again = Change::AddLearner(MemberId(1), Contact::default());
+        let again = Change::AddLearner(MemberId(1), MemberAddress::default());
         assert_eq!(
             apply_change(&current, &again).unwrap_err(),
             Refusal::AlreadyMember(MemberId(1))

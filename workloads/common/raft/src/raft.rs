@@ -66,14 +66,17 @@ impl Raft {
                 self.disk.written(id);
                 self.count_votes();
             }
-            Input::Propose { ticket, command } => self.propose(ticket, command),
-            Input::Read { ticket } => self.read(ticket),
+            Input::Propose {
+                correlation_id,
+                command,
+            } => self.propose(correlation_id, command),
+            Input::Read { correlation_id } => self.read(correlation_id),
             Input::Change {
-                ticket,
+                correlation_id,
                 expected,
                 change,
-            } => self.change(ticket, expected, &change),
-            Input::Transfer { ticket, to } => self.transfer(ticket, to),
+            } => self.change(correlation_id, expected, &change),
+            Input::Transfer { correlation_id, to } => self.transfer(correlation_id, to),
             Input::Applied(index) => {
                 assert!(index <= self.applying, "{index} was never handed out");
                 self.applied = self.applied.max(index);
@@ -142,7 +145,7 @@ impl Raft {
         }
     }
 
-    fn propose(&mut self, ticket: Ticket, command: bytes::Bytes) {
+    fn propose(&mut self, correlation_id: CorrelationId, command: bytes::Bytes) {
         let payload = Payload::Command(command);
         let reason = match self.role {
             RoleState::Leader(_) if self.transfer.is_some() || !self.is_voter() => {
@@ -154,7 +157,7 @@ impl Raft {
                 if waiting == 0 || waiting.saturating_add(entry_size(&payload) as usize) <= limit {
                     let index = self.append(payload);
                     return self.out.push(Effect::Proposed {
-                        ticket,
+                        correlation_id,
                         index,
                         term: self.vote.term,
                     });
@@ -163,7 +166,10 @@ impl Raft {
             }
             _ => Refusal::NotLeader(self.leader),
         };
-        self.out.push(Effect::Refused { ticket, reason });
+        self.out.push(Effect::Refused {
+            correlation_id,
+            reason,
+        });
     }
 
     fn receive(&mut self, from: MemberId, message: Message) {
@@ -216,8 +222,11 @@ impl Raft {
             }
             Body::AppendReply { result, round } => self.on_append_reply(from, result, round),
             Body::TimeoutNow => self.on_timeout_now(from),
-            Body::ReadIndex { ticket } => self.on_read_index(from, ticket),
-            Body::ReadIndexReply { ticket, index } => self.on_read_index_reply(ticket, index),
+            Body::ReadIndex { correlation_id } => self.on_read_index(from, correlation_id),
+            Body::ReadIndexReply {
+                correlation_id,
+                index,
+            } => self.on_read_index_reply(correlation_id, index),
         }
     }
 

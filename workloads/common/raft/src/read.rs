@@ -13,12 +13,14 @@ use crate::types::*;
 const MAX_PENDING_READS: usize = 100_000;
 
 impl Raft {
-    pub(crate) fn read(&mut self, ticket: Ticket) {
+    pub(crate) fn read(&mut self, correlation_id: CorrelationId) {
         match &mut self.role {
-            RoleState::Leader(_) => self.read_as_leader(Reader::Local(ticket)),
-            _ if self.leader.is_none() => self.refuse_read(ticket),
-            _ if self.forwarded.arrived.len() >= MAX_PENDING_READS => self.refuse_busy(ticket),
-            _ => self.forwarded.arrived.push(ticket),
+            RoleState::Leader(_) => self.read_as_leader(Reader::Local(correlation_id)),
+            _ if self.leader.is_none() => self.refuse_read(correlation_id),
+            _ if self.forwarded.arrived.len() >= MAX_PENDING_READS => {
+                self.refuse_busy(correlation_id)
+            }
+            _ => self.forwarded.arrived.push(correlation_id),
         }
     }
 
@@ -33,12 +35,12 @@ impl Raft {
             return leader.reads.add(reader);
         }
         match reader {
-            Reader::Local(ticket) => self.refuse_busy(ticket),
+            Reader::Local(correlation_id) => self.refuse_busy(correlation_id),
             Reader::Remote(..) => self.answer_read(reader, None),
         }
     }
 
-    pub(crate) fn on_read_index(&mut self, from: MemberId, request_id: Ticket) {
+    pub(crate) fn on_read_index(&mut self, from: MemberId, request_id: CorrelationId) {
         let reader = Reader::Remote(from, request_id);
         match self.role {
             RoleState::Leader(_) if self.configuration().contains(from) => {
@@ -49,14 +51,17 @@ impl Raft {
         }
     }
 
-    pub(crate) fn on_read_index_reply(&mut self, request_id: Ticket, index: Option<Index>) {
-        let Some(asked) = self.forwarded.in_flight.remove(&request_id) else {
+    pub(crate) fn on_read_index_reply(&mut self, request_id: CorrelationId, index: Option<Index>) {
+        let Some(batch) = self.forwarded.in_flight.remove(&request_id) else {
             return self.ignore(Ignored::Stale);
         };
-        for ticket in asked.tickets {
+        for correlation_id in batch.correlation_ids {
             match index {
-                Some(index) => self.out.push(Effect::Read { ticket, index }),
-                None => self.refuse_read(ticket),
+                Some(index) => self.out.push(Effect::Read {
+                    correlation_id,
+                    index,
+                }),
+                None => self.refuse_read(correlation_id),
             }
         }
     }
@@ -98,8 +103,8 @@ impl Raft {
             .current()
             .quorum_value(echoed)
             .unwrap_or(0);
-        let answers: Vec<(Reader, Index)> = leader.reads.confirm(confirmed).collect();
-        for (reader, index) in answers {
+        let confirmed_reads: Vec<(Reader, Index)> = leader.reads.confirm(confirmed).collect();
+        for (reader, index) in confirmed_reads {
             self.answer_read(reader, Some(index));
         }
     }
@@ -108,43 +113,64 @@ impl Raft {
         if self.forwarded.arrived.is_empty() {
             return;
         }
-        let tickets = std::mem::take(&mut self.forwarded.arrived);
+        let correlation_ids = std::mem::take(&mut self.forwarded.arrived);
         let Some(leader) = self.leader.filter(|leader| *leader != self.config.id) else {
-            return tickets
+            return correlation_ids
                 .into_iter()
-                .for_each(|ticket| self.refuse_read(ticket));
+                .for_each(|correlation_id| self.refuse_read(correlation_id));
         };
         let request_id = self.forwarded.next_request_id;
         self.forwarded.next_request_id += 1;
         let deadline = self.now + self.config.election_timeout;
-        self.forwarded
-            .in_flight
-            .insert(request_id, ForwardedBatch { tickets, deadline });
-        self.send(leader, Body::ReadIndex { ticket: request_id });
+        self.forwarded.in_flight.insert(
+            request_id,
+            ForwardedBatch {
+                correlation_ids,
+                deadline,
+            },
+        );
+        self.send(
+            leader,
+            Body::ReadIndex {
+                correlation_id: request_id,
+            },
+        );
     }
 
     fn answer_read(&mut self, reader: Reader, index: Option<Index>) {
         match (reader, index) {
-            (Reader::Local(ticket), Some(index)) => self.out.push(Effect::Read { ticket, index }),
-            (Reader::Local(ticket), None) => self.refuse_read(ticket),
-            (Reader::Remote(from, ticket), index) => {
+            (Reader::Local(correlation_id), Some(index)) => self.out.push(Effect::Read {
+                correlation_id,
+                index,
+            }),
+            (Reader::Local(correlation_id), None) => self.refuse_read(correlation_id),
+            (Reader::Remote(from, correlation_id), index) => {
                 let message = Message {
                     term: self.vote.term,
-                    body: Body::ReadIndexReply { ticket, index },
+                    body: Body::ReadIndexReply {
+                        correlation_id,
+                        index,
+                    },
                 };
                 self.send_message(from, message, Gate::None);
             }
         }
     }
 
-    fn refuse_read(&mut self, ticket: Ticket) {
+    fn refuse_read(&mut self, correlation_id: CorrelationId) {
         let reason = Refusal::NotLeader(self.leader);
-        self.out.push(Effect::Refused { ticket, reason });
+        self.out.push(Effect::Refused {
+            correlation_id,
+            reason,
+        });
     }
 
-    fn refuse_busy(&mut self, ticket: Ticket) {
+    fn refuse_busy(&mut self, correlation_id: CorrelationId) {
         let reason = Refusal::Busy(MAX_PENDING_READS * size_of::<Reader>());
-        self.out.push(Effect::Refused { ticket, reason });
+        self.out.push(Effect::Refused {
+            correlation_id,
+            reason,
+        });
     }
 
     /// Fails the pending reads of a leader that steps down.
@@ -165,15 +191,15 @@ impl Raft {
 
     /// Fails the forwarded reads after a leader change.
     pub(crate) fn refuse_forwarded_reads(&mut self) {
-        for ticket in self.forwarded.take_all() {
-            self.refuse_read(ticket);
+        for correlation_id in self.forwarded.take_all() {
+            self.refuse_read(correlation_id);
         }
     }
 
     /// Fails the forwarded reads that timed out, because the request or response may be lost.
     pub(crate) fn refuse_late_reads(&mut self) {
-        for ticket in self.forwarded.take_late(self.now) {
-            self.refuse_read(ticket);
+        for correlation_id in self.forwarded.take_late(self.now) {
+            self.refuse_read(correlation_id);
         }
     }
 }

@@ -8,9 +8,9 @@ use crate::types::*;
 /// The origin of a ReadIndex request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reader {
-    Local(Ticket),
+    Local(CorrelationId),
     /// A follower and its request id.
-    Remote(MemberId, Ticket),
+    Remote(MemberId, CorrelationId),
 }
 
 /// Reads that share one confirmation.
@@ -84,20 +84,20 @@ impl LeaderReads {
 
 /// A batch of reads that a follower forwarded to the leader.
 pub(crate) struct ForwardedBatch {
-    pub(crate) tickets: Vec<Ticket>,
+    pub(crate) correlation_ids: Vec<CorrelationId>,
     pub(crate) deadline: Now,
 }
 
 /// A follower's pending reads. All reads of one round share one ReadIndex request.
 pub(crate) struct ForwardedReads {
-    pub(crate) arrived: Vec<Ticket>,
-    pub(crate) in_flight: BTreeMap<Ticket, ForwardedBatch>,
+    pub(crate) arrived: Vec<CorrelationId>,
+    pub(crate) in_flight: BTreeMap<CorrelationId, ForwardedBatch>,
     /// The id of the next request. It never repeats an id from before a restart.
-    pub(crate) next_request_id: Ticket,
+    pub(crate) next_request_id: CorrelationId,
 }
 
 impl ForwardedReads {
-    pub(crate) fn new(first_request_id: Ticket) -> Self {
+    pub(crate) fn new(first_request_id: CorrelationId) -> Self {
         Self {
             arrived: Vec::new(),
             in_flight: BTreeMap::new(),
@@ -107,27 +107,27 @@ impl ForwardedReads {
 
     /// When the oldest request times out.
     pub(crate) fn deadline(&self) -> Option<Now> {
-        self.in_flight.values().next().map(|asked| asked.deadline)
+        self.in_flight.values().next().map(|batch| batch.deadline)
     }
 
-    pub(crate) fn take_all(&mut self) -> Vec<Ticket> {
-        let mut tickets = std::mem::take(&mut self.arrived);
-        tickets.extend(
+    pub(crate) fn take_all(&mut self) -> Vec<CorrelationId> {
+        let mut correlation_ids = std::mem::take(&mut self.arrived);
+        correlation_ids.extend(
             std::mem::take(&mut self.in_flight)
                 .into_values()
-                .flat_map(|asked| asked.tickets),
+                .flat_map(|batch| batch.correlation_ids),
         );
-        tickets
+        correlation_ids
     }
 
-    pub(crate) fn take_late(&mut self, now: Now) -> Vec<Ticket> {
+    pub(crate) fn take_late(&mut self, now: Now) -> Vec<CorrelationId> {
         let mut late = Vec::new();
         while let Some(first) = self
             .in_flight
             .first_entry()
             .filter(|first| first.get().deadline <= now)
         {
-            late.extend(first.remove().tickets);
+            late.extend(first.remove().correlation_ids);
         }
         late
     }

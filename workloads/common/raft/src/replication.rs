@@ -124,7 +124,7 @@ impl Raft {
 
     pub(crate) fn is_active(&self, id: MemberId) -> bool {
         self.last_heard(id)
-            .is_some_and(|heard| self.now < heard + self.config.election_timeout)
+            .is_some_and(|last_heard| self.now < last_heard + self.config.election_timeout)
     }
 
     /// The other active voter with the highest match index.
@@ -156,7 +156,7 @@ impl Raft {
         for (to, progress) in &mut leader.progress {
             let active = progress
                 .last_heard
-                .is_some_and(|heard| self.now < heard + self.config.election_timeout);
+                .is_some_and(|last_heard| self.now < last_heard + self.config.election_timeout);
             let at_least = context.log.start().index;
             let lacks = progress.next <= at_least;
             let waits = matches!(progress.state, State::Snapshot { .. });
@@ -166,7 +166,8 @@ impl Raft {
                     self.out.push(Effect::NeedSnapshot { to: *to, at_least });
                 }
             }
-            let asked = configuration.is_voter(*to) && progress.sent_round < context.round;
+            let needs_read_round =
+                configuration.is_voter(*to) && progress.sent_round < context.round;
             let mut send = |body| {
                 let message = Message { term, body };
                 self.out.push(Effect::Send {
@@ -175,7 +176,7 @@ impl Raft {
                     after: None,
                 });
             };
-            context.send_appends(progress, heartbeat || asked, &mut send);
+            context.send_appends(progress, heartbeat || needs_read_round, &mut send);
         }
     }
 
@@ -252,9 +253,9 @@ impl Context<'_> {
             State::Probe { .. } | State::Snapshot { .. } => {}
         }
         let commit_known = self.commit.min(progress.next - 1);
-        let commit_is_news =
+        let commit_advanced =
             progress.state == State::Replicate && progress.sent_commit < commit_known;
-        if silent && (force_heartbeat || commit_is_news) {
+        if silent && (force_heartbeat || commit_advanced) {
             self.send_from(progress, 0, send);
         }
     }

@@ -134,7 +134,7 @@ pub(crate) struct Ack {
 
 /// A leadership transfer in progress.
 pub(crate) struct Transfer {
-    pub(crate) ticket: Ticket,
+    pub(crate) correlation_id: CorrelationId,
     pub(crate) to: MemberId,
     pub(crate) deadline: Now,
     pub(crate) timeout_now_sent: bool,

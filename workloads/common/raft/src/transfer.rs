@@ -6,18 +6,21 @@ use crate::state::{Raft, Transfer};
 use crate::types::*;
 
 impl Raft {
-    pub(crate) fn transfer(&mut self, ticket: Ticket, to: Option<MemberId>) {
+    pub(crate) fn transfer(&mut self, correlation_id: CorrelationId, to: Option<MemberId>) {
         match self.pick_transferee(to) {
             Ok(to) => {
                 let deadline = self.now + self.config.election_timeout;
                 self.transfer = Some(Transfer {
-                    ticket,
+                    correlation_id,
                     to,
                     deadline,
                     timeout_now_sent: false,
                 });
             }
-            Err(reason) => self.out.push(Effect::Refused { ticket, reason }),
+            Err(reason) => self.out.push(Effect::Refused {
+                correlation_id,
+                reason,
+            }),
         }
     }
 
@@ -95,18 +98,21 @@ impl Raft {
 
     fn end_transfer(&mut self) {
         if let Some(Transfer {
-            ticket,
-            timeout_now_sent: told,
+            correlation_id,
+            timeout_now_sent,
             ..
         }) = self.transfer.take()
         {
             let another = self.leader.is_some_and(|leader| leader != self.config.id);
-            let outcome = match (another, told) {
+            let outcome = match (another, timeout_now_sent) {
                 (true, _) => TransferOutcome::Done,
                 (false, false) => TransferOutcome::Failed,
                 (false, true) => TransferOutcome::Unknown,
             };
-            self.out.push(Effect::Transferred { ticket, outcome });
+            self.out.push(Effect::Transferred {
+                correlation_id,
+                outcome,
+            });
         }
     }
 }

@@ -62,12 +62,12 @@ pub struct Configuration {
     /// Members that replicate the log but do not vote.
     pub learners: BTreeSet<MemberId>,
     /// Name and address of everyone above.
-    pub contacts: BTreeMap<MemberId, Contact>,
+    pub contacts: BTreeMap<MemberId, MemberAddress>,
 }
 
 /// A member's name and address. Raft replicates it but does not interpret it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Contact {
+pub struct MemberAddress {
     /// The member's name (its pod's).
     pub name: String,
     /// A DNS name and a port; never an IP address.
@@ -108,7 +108,7 @@ pub struct SnapshotMeta {
 /// The sequence number of a write, starting at 1.
 pub type WriteId = u64;
 /// The caller's id for a request, returned with the reply.
-pub type Ticket = u64;
+pub type CorrelationId = u64;
 
 /// A protocol message. Every message carries the sender's term (in [`Message::term`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,12 +168,12 @@ pub enum Body {
     /// A follower asks for an index at which its reads are linearizable.
     ReadIndex {
         /// The follower's request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
     },
     /// The response to `ReadIndex`.
     ReadIndexReply {
         /// The request id.
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         /// Serve once this index is applied; `None` if the request was refused.
         index: Option<Index>,
     },

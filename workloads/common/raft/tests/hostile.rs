@@ -64,10 +64,10 @@ fn message(rng: &mut fastrand::Rng, raft: &Raft) -> Message {
         }
         7 => Body::TimeoutNow,
         _ if rng.bool() => Body::ReadIndex {
-            ticket: number(rng),
+            correlation_id: number(rng),
         },
         _ => Body::ReadIndexReply {
-            ticket: number(rng),
+            correlation_id: number(rng),
             index: Some(number(rng)),
         },
     };
@@ -118,7 +118,7 @@ fn no_message_stops_a_member() {
                     member.step(Input::Tick);
                 }
                 1 => drop(member.step(Input::Propose {
-                    ticket: 1,
+                    correlation_id: 1,
                     command: Bytes::from_static(b"y"),
                 })),
                 2 => drop(member.step(Input::Applied(member.raft.applying()))),

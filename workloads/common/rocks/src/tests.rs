@@ -194,11 +194,11 @@ fn a_killed_process_leaves_a_prefix_with_all_that_was_flushed() {
         let output = BufReader::new(child.stdout.take().unwrap())
             .lines()
             .map(Result::unwrap);
-        let said = output.filter_map(|line| {
+        let reported = output.filter_map(|line| {
             line.split_once("flushed ")
                 .map(|(_, number)| number.to_owned())
         });
-        let flushed: u64 = said.take(lines).last().unwrap().parse().unwrap();
+        let flushed: u64 = reported.take(lines).last().unwrap().parse().unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
 

@@ -86,8 +86,8 @@ fn value(store: &(impl Read + ?Sized), key: &str) -> Option<String> {
     }
 }
 
-fn reads_and_writes<R: Fixture>(rig: &mut R) {
-    let store = rig.open();
+fn reads_and_writes<R: Fixture>(fixture: &mut R) {
+    let store = fixture.open();
     assert_eq!(value(&store, "a"), None);
     write(&store, [put("a", "1"), put("", "empty key"), put("b", "")]);
     assert_eq!(value(&store, "a").as_deref(), Some("1"));
@@ -103,8 +103,8 @@ fn reads_and_writes<R: Fixture>(rig: &mut R) {
     write(&store, []);
 }
 
-fn ranges<R: Fixture>(rig: &mut R) {
-    let store = rig.open();
+fn ranges<R: Fixture>(fixture: &mut R) {
+    let store = fixture.open();
     write(&store, ["a", "b", "ba", "c", "d"].map(|key| put(key, key)));
     assert_eq!(
         keys(&store, "b", "d", 9),
@@ -142,8 +142,8 @@ fn ranges<R: Fixture>(rig: &mut R) {
     );
 }
 
-fn order_within_a_batch<R: Fixture>(rig: &mut R) {
-    let store = rig.open();
+fn order_within_a_batch<R: Fixture>(fixture: &mut R) {
+    let store = fixture.open();
     write(&store, [put("k1", "old"), put("k2", "old")]);
     write(
         &store,
@@ -158,8 +158,8 @@ fn order_within_a_batch<R: Fixture>(rig: &mut R) {
     assert_eq!(all(&store), Model::from([(bytes("k2"), bytes("new"))]));
 }
 
-fn frozen_views<R: Fixture>(rig: &mut R) {
-    let store = rig.open();
+fn frozen_views<R: Fixture>(fixture: &mut R) {
+    let store = fixture.open();
     write(&store, [put("a", "1"), put("b", "1")]);
     let Ok(view) = store.view() else {
         panic!("no view")
@@ -181,8 +181,8 @@ fn frozen_views<R: Fixture>(rig: &mut R) {
     );
 }
 
-fn views_outlive_the_store<R: Fixture>(rig: &mut R) {
-    let store = rig.open();
+fn views_outlive_the_store<R: Fixture>(fixture: &mut R) {
+    let store = fixture.open();
     write(&store, [put("a", "1")]);
     let Ok(view) = store.view() else {
         panic!("no view")
@@ -198,27 +198,30 @@ fn views_outlive_the_store<R: Fixture>(rig: &mut R) {
     );
 }
 
-fn flushed_is_durable<R: Fixture>(rig: &mut R) {
+fn flushed_is_durable<R: Fixture>(fixture: &mut R) {
     let mut rng = fastrand::Rng::with_seed(1);
-    let store = rig.open();
+    let store = fixture.open();
     write(&store, [put("a", "1"), put("b", "1")]);
     write(&store, [delete_range("b", "c")]);
     assert!(store.flush().is_ok());
-    rig.crash(store, &mut rng);
-    assert_eq!(all(&rig.open()), Model::from([(bytes("a"), bytes("1"))]));
+    fixture.crash(store, &mut rng);
+    assert_eq!(
+        all(&fixture.open()),
+        Model::from([(bytes("a"), bytes("1"))])
+    );
 }
 
 /// Runs random batches, flushes and crashes. After each crash the store must hold a prefix of the batches that includes
 /// all flushed ones.
-fn crashes_keep_a_prefix<R: Fixture>(rig: &mut R, seed: u64) {
+fn crashes_keep_a_prefix<R: Fixture>(fixture: &mut R, seed: u64) {
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut model = Model::new();
-    for life in 0..3 {
-        let store = rig.open();
+    for run in 0..3 {
+        let store = fixture.open();
         assert_eq!(
             all(&store),
             model,
-            "seed {seed}, life {life}: not what the crash had left"
+            "seed {seed}, life {run}: not what the crash had left"
         );
         let mut prefixes = vec![model.clone()];
         for number in 0..rng.usize(1..30) {
@@ -232,11 +235,11 @@ fn crashes_keep_a_prefix<R: Fixture>(rig: &mut R, seed: u64) {
                 prefixes = vec![model.clone()];
             }
         }
-        rig.crash(store, &mut rng);
-        model = all(&rig.open());
+        fixture.crash(store, &mut rng);
+        model = all(&fixture.open());
         assert!(
             prefixes.contains(&model),
-            "seed {seed}, life {life}: {model:?} is no prefix of the batches"
+            "seed {seed}, life {run}: {model:?} is no prefix of the batches"
         );
     }
 }

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_command_is_answered_and_changes_nothing() {
+    fn invalid_command_is_rejected_and_changes_nothing() {
         let stored = &mut Stored::default();
         run(stored, vec![], vec![put("a", "1")]);
         for command in [&b""[..], b"\xff\xff", &Command::default().encode()] {

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_ends_at_its_limit_and_says_where_the_next_begins() {
+    fn page_ends_at_its_limit_and_returns_the_next_key() {
         let stored = stored(&[b"a", b"b/1", b"b/2", b"b/3", b"c"]);
         let page = stored.view(|view| view.page(&query(b"b/", b"", 2)));
         assert_eq!(

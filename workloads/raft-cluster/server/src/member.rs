@@ -7,7 +7,7 @@ use anyhow::Context;
 use quorate_group::admin::Admin;
 use quorate_group::data::{self, Data};
 use quorate_group::lifecycle::{probe_liveness, until_stopped};
-use quorate_group::{GroupVitals, Handle, Options, TransportLimits};
+use quorate_group::{GroupStatusSource, Handle, Options, TransportLimits};
 use quorate_group_core::Config;
 use quorate_node::conn::ClientAuth;
 use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
@@ -20,7 +20,7 @@ use quorate_node::resolve::{Resolver, split};
 use quorate_node::shutdown::on_signal;
 use quorate_node::tls::{self, Tls};
 use quorate_node::{listen, metrics, telemetry};
-use quorate_raft::Contact;
+use quorate_raft::MemberAddress;
 use quorate_raft_cluster_core::KeyValue;
 use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
@@ -174,14 +174,14 @@ fn status_reporter(
         name: settings.name.clone(),
         tls,
     };
-    let vitals = GroupVitals {
-        about: info,
+    let status_source = GroupStatusSource {
+        info,
         group: GROUP,
         groups: handle.status(),
         stop,
     };
     StatusReporter {
-        group: vitals,
+        group: status_source,
         build,
     }
 }
@@ -192,7 +192,7 @@ fn options(
     tls: Option<Arc<Tls>>,
     fd_budget: FdBudget,
 ) -> Options {
-    let contact = Contact {
+    let contact = MemberAddress {
         name: settings.name.clone(),
         address: settings.peer_address.clone(),
     };

@@ -256,9 +256,9 @@ mod tests {
             (&["--allowed-hosts=a.example,b:80"], "b:80 is no host"),
             (&["--allowed-origins=a.example"], "--allowed-origins"),
         ];
-        for (more, words) in table {
+        for (more, expected) in table {
             let error = load(more).unwrap_err();
-            assert!(error.contains(words), "{more:?}: {error}");
+            assert!(error.contains(expected), "{more:?}: {error}");
         }
     }
 
@@ -280,9 +280,9 @@ mod tests {
             assert_eq!(given[limit.key()], limit.default, "{}", limit.field);
             let flag = format!("--{}", limit.id().replace('_', "-"));
             let refused = |value: u64| {
-                let told = load(&[&format!("{flag}={value}")]).err();
-                let words = format!("file key {}): {}", limit.key(), limit.requirement());
-                told.is_some_and(|told| told.contains(&words))
+                let error = load(&[&format!("{flag}={value}")]).err();
+                let expected = format!("file key {}): {}", limit.key(), limit.requirement());
+                error.is_some_and(|error| error.contains(&expected))
             };
             let (least, most) = (*limit.range().start(), *limit.range().end());
             assert!(!refused(least) && !refused(most), "{}", limit.field);

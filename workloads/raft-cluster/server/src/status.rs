@@ -1,6 +1,6 @@
 //! The member's status and readiness, with the override that test builds use.
 
-use quorate_group::GroupVitals;
+use quorate_group::GroupStatusSource;
 use quorate_node::health::StatusSource;
 use quorate_wire::MemberStatus;
 
@@ -9,7 +9,7 @@ use crate::build::Build;
 /// The status source of the health listener.
 pub struct StatusReporter {
     /// The Raft group's status.
-    pub group: GroupVitals,
+    pub group: GroupStatusSource,
     /// The build, which may force unreadiness.
     pub build: Build,
 }

@@ -25,7 +25,7 @@ fn main() {
         let begun = Instant::now();
         for at in 0..DECISIONS {
             let (address, path) = &clients[at % CLIENTS];
-            let ask = Descriptor {
+            let descriptor = Descriptor {
                 domain: "shop",
                 entries: &[
                     ("remote_address", address.as_str()),
@@ -36,7 +36,7 @@ fn main() {
                 limit_override: None,
             };
             let mut claims = Vec::with_capacity(1);
-            rules.claim(0, &ask, &mut claims);
+            rules.claim(0, &descriptor, &mut claims);
             let now = 1_700_000_000_000_000 + at as Micros;
             black_box(counters.decide(&claims, DecisionMode::Decide, now));
         }

@@ -275,12 +275,12 @@ impl Counters {
             let earlier = claims[..others].iter().zip(&results).zip(&slots);
             let same =
                 earlier.filter(|((_, result), other)| **other == slot && result.is_within_limit);
-            let promised = same.fold(0_u32, |sum, ((claim, _), _)| match claim.action {
+            let pending_cost = same.fold(0_u32, |sum, ((claim, _), _)| match claim.action {
                 Action::Consume | Action::Charge => sum.saturating_add(claim.cost),
                 Action::Refund => sum,
             });
             results.push(match slot {
-                Some(slot) => self.evaluate(slot, claim, promised),
+                Some(slot) => self.evaluate(slot, claim, pending_cost),
                 None => ClaimResult {
                     is_out_of_capacity: true,
                     source: Source::Counter,
@@ -363,7 +363,7 @@ impl Counters {
     }
 
     /// Evaluates a claim without consuming. `pending_cost` hits belong to earlier descriptors of the same request.
-    fn evaluate(&mut self, slot: usize, claim: &Claim, promised: u32) -> ClaimResult {
+    fn evaluate(&mut self, slot: usize, claim: &Claim, pending_cost: u32) -> ClaimResult {
         let (now, others) = (self.now, self.withheld(claim.key));
         let (entry, quota) = (&mut self.entries[slot], &claim.quota);
         entry
@@ -373,10 +373,12 @@ impl Counters {
         let count = entry.state.as_dyn();
         let others = others.saturating_add(claim.reserved);
         let remaining = count.remaining(quota, now);
-        let remaining = remaining.saturating_sub(promised).saturating_sub(others);
+        let remaining = remaining
+            .saturating_sub(pending_cost)
+            .saturating_sub(others);
         let cost = claim.cost.max(1);
         let fits = claim.action != Action::Consume || cost <= remaining;
-        let needed = cost.saturating_add(promised);
+        let needed = cost.saturating_add(pending_cost);
         let wait = match fits {
             true => Some(0),
             false => count
@@ -420,8 +422,8 @@ impl Counters {
     }
 
     fn find(&self, key: u128) -> Option<usize> {
-        let is_it = |at: &u32| self.entries[*at as usize].key == key;
-        let found = self.index[index_partition(key)].find(key as u64, is_it);
+        let is_match = |at: &u32| self.entries[*at as usize].key == key;
+        let found = self.index[index_partition(key)].find(key as u64, is_match);
         found.map(|at| *at as usize)
     }
 
@@ -478,9 +480,9 @@ impl Counters {
                 continue;
             }
             entry.state.release(&mut self.log_budget);
-            let is_it = |it: &u32| *it as usize == at;
+            let is_match = |it: &u32| *it as usize == at;
             if let Ok(found) =
-                self.index[index_partition(entry.key)].find_entry(entry.key as u64, is_it)
+                self.index[index_partition(entry.key)].find_entry(entry.key as u64, is_match)
             {
                 found.remove();
             }

@@ -253,10 +253,10 @@ impl Gossip {
     /// The claim with its `onPartition` applied if a peer is partitioned.
     fn with_fallback(&self, claim: &Claim, members: u32, now: Micros) -> Claim {
         let is_in_sync = self.lag(now).is_some();
-        let (most, mut claim) = (claim.quota.capacity(), claim.clone());
+        let (capacity, mut claim) = (claim.quota.capacity(), claim.clone());
         match claim.on_partition {
             _ if is_in_sync => {}
-            OnPartition::Local => claim.reserved = most - most / members.max(1),
+            OnPartition::Local => claim.reserved = capacity - capacity / members.max(1),
             OnPartition::Deny => claim.reserved = u32::MAX,
             OnPartition::Allow => claim.is_shadow = true,
         }

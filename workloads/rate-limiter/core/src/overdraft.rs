@@ -88,14 +88,14 @@ mod tests {
     }
 
     fn claims(rules: &Rules, cost: u32) -> Vec<Claim> {
-        let ask = Descriptor {
+        let descriptor = Descriptor {
             domain: "d",
             entries: &[],
             cost,
             action: Action::Consume,
             limit_override: None,
         };
-        rules.claims(&[ask]).claims
+        rules.claims(&[descriptor]).claims
     }
 
     fn request(counters: &mut Counters, rules: &Rules, cost: u32, now: Micros) -> Decision {

@@ -99,8 +99,8 @@ mod tests {
     ) {
         let mode = reservation.mode();
         for (at, owner) in owners.iter_mut().enumerate() {
-            let said = owner.decide(&claims[at..=at], mode, now);
-            reservation.record(&[at], said.results);
+            let outcome = owner.decide(&claims[at..=at], mode, now);
+            reservation.record(&[at], outcome.results);
         }
     }
 
@@ -140,15 +140,18 @@ mod tests {
     fn reservation_expires_and_late_commit_is_decided_again() {
         let (mut owner, [claim, _]) = (Counters::new(9), claims([1, 1]));
         let claims = [claim];
-        let mut said = |mode, now| owner.decide(&claims, mode, now).is_allowed;
-        assert!(said(DecisionMode::Reserve(1), NOW));
-        assert!(!said(DecisionMode::Reserve(2), NOW + RESERVATION_TTL - 1));
-        assert!(said(DecisionMode::Reserve(3), NOW + RESERVATION_TTL));
+        let mut outcome = |mode, now| owner.decide(&claims, mode, now).is_allowed;
+        assert!(outcome(DecisionMode::Reserve(1), NOW));
+        assert!(!outcome(
+            DecisionMode::Reserve(2),
+            NOW + RESERVATION_TTL - 1
+        ));
+        assert!(outcome(DecisionMode::Reserve(3), NOW + RESERVATION_TTL));
         assert!(
-            !said(DecisionMode::Commit(1), NOW + RESERVATION_TTL),
+            !outcome(DecisionMode::Commit(1), NOW + RESERVATION_TTL),
             "another has it"
         );
-        assert!(said(DecisionMode::Commit(3), NOW + RESERVATION_TTL));
-        assert!(!said(DecisionMode::Decide, NOW + 3 * RESERVATION_TTL));
+        assert!(outcome(DecisionMode::Commit(3), NOW + RESERVATION_TTL));
+        assert!(!outcome(DecisionMode::Decide, NOW + 3 * RESERVATION_TTL));
     }
 }

@@ -162,8 +162,8 @@ mod tests {
                 at.as_microsecond() as Micros
             };
             let count = NonZeroU32::new(count).unwrap();
-            let told = Window { count, unit }.end(at(now));
-            assert_eq!(told, at(end), "{count} {unit:?} of {now}");
+            let actual = Window { count, unit }.end(at(now));
+            assert_eq!(actual, at(end), "{count} {unit:?} of {now}");
         }
     }
 

@@ -55,7 +55,7 @@ async fn should_rate_limit(
     body: Body,
 ) -> Response {
     let (envoy, unary) = &*shared;
-    let answer = async {
+    let handling = async {
         let request = match unary.read(&usage, body).await {
             Err(ReadError::TooLong) => return Ok(Envoy::refuse_oversized()),
             request => request?,
@@ -63,7 +63,7 @@ async fn should_rate_limit(
         Envoy::check(&request)?;
         Ok(envoy.should_rate_limit(&request).await)
     };
-    reply(answer.await)
+    reply(handling.await)
 }
 
 async fn should_rate_limit_batch(
@@ -163,9 +163,9 @@ mod tests {
             // `list_services`, and the file that has the service.
             let of_symbol = [&[0x22, name.len() as u8], name.as_bytes()].concat();
             for message in [b"\x3a\x01*", &of_symbol[..]] {
-                let said =
+                let decoded_text =
                     String::from_utf8_lossy(&call(&health, &path, message).await).into_owned();
-                assert!(said.contains("RateLimitService"), "{said}");
+                assert!(decoded_text.contains("RateLimitService"), "{decoded_text}");
             }
         }
         let serves = call(&health, "/grpc.health.v1.Health/Check", b"").await;

@@ -165,7 +165,7 @@ impl Api {
         self.limiter.evaluate(&[descriptor], purpose).await
     }
 
-    fn explained(&self, answer: RuleResponse, result: &RuleResult<'_>) -> RuleExplanation {
+    fn explained(&self, rule_response: RuleResponse, result: &RuleResult<'_>) -> RuleExplanation {
         let source = result.outcome.source;
         let owner = match source {
             Source::InDoubt(_) if result.claim.sharing == Sharing::Gossip => None,
@@ -173,7 +173,7 @@ impl Api {
             Source::Lease(_) | Source::Gossip(_) | Source::LocalFallback => None,
         };
         RuleExplanation {
-            answer,
+            answer: rule_response,
             sharing: result.claim.sharing,
             decided_by: owner.unwrap_or_else(|| self.name.clone()),
             age_ms: match source {
@@ -216,18 +216,21 @@ async fn check(
         true => Json(check_response(&verdict)).into_response(),
         false => over_limit_error(&verdict).into_response(),
     };
-    if let Some(told) = Headers::of(&verdict) {
-        for (name, value) in [(RATE_LIMIT, told.rate_limit), (POLICY, told.policy)] {
+    if let Some(limit_headers) = Headers::of(&verdict) {
+        for (name, value) in [
+            (RATE_LIMIT, limit_headers.rate_limit),
+            (POLICY, limit_headers.policy),
+        ] {
             if let Ok(value) = HeaderValue::try_from(value) {
                 response.headers_mut().insert(name, value);
             }
         }
     }
     if let Some(values) = legacy_values(&verdict).filter(|_| wants_legacy) {
-        let told = LEGACY_HEADERS
+        let limit_headers = LEGACY_HEADERS
             .into_iter()
             .zip(values.map(HeaderValue::from));
-        told.for_each(|(name, value)| drop(response.headers_mut().insert(name, value)));
+        limit_headers.for_each(|(name, value)| drop(response.headers_mut().insert(name, value)));
     }
     Ok(response)
 }
@@ -242,10 +245,10 @@ async fn batch(
     let mut results = Vec::with_capacity(request.checks.len());
     // Run concurrently, so that the timeouts for an unreachable owner do not add up.
     for checks in request.checks.chunks(MAX_CONCURRENT_CHECKS) {
-        let judged = checks
+        let verdicts = checks
             .iter()
             .map(|it| api.evaluate(&it.0, DecisionMode::Decide));
-        results.extend(join_all(judged).await.iter().map(check_response));
+        results.extend(join_all(verdicts).await.iter().map(check_response));
     }
     Ok(Json(BatchResponse { results }))
 }
@@ -258,13 +261,13 @@ async fn explain(
 ) -> Result<Json<ExplainResponse>, ApiError> {
     let request: CheckRequest = api.read(&usage, &headers, body).await?;
     let verdict = api.evaluate(&request, DecisionMode::Explain).await;
-    let told = check_response(&verdict);
-    let rules = told.rules.into_iter().zip(verdict.results());
+    let limit_headers = check_response(&verdict);
+    let rules = limit_headers.rules.into_iter().zip(verdict.results());
     Ok(Json(ExplainResponse {
-        allowed: told.allowed,
-        delay_ms: told.delay_ms,
+        allowed: limit_headers.allowed,
+        delay_ms: limit_headers.delay_ms,
         rules: rules
-            .map(|(answer, result)| api.explained(answer, &result))
+            .map(|(rule_response, result)| api.explained(rule_response, &result))
             .collect(),
     }))
 }
@@ -318,8 +321,8 @@ fn over_limit_error(verdict: &Verdict) -> ApiError {
                 format!("It is over the limit of the rule {name}. Try again in {seconds:.3} s.")
             }
             None => {
-                let most = result.claim.quota.capacity();
-                format!("The rule {name} never lets more than {most} through at once.")
+                let capacity = result.claim.quota.capacity();
+                format!("The rule {name} never lets more than {capacity} through at once.")
             }
         }
     });

@@ -62,8 +62,9 @@ impl Limiter {
                 false => &self.refused,
             };
             counter.fetch_add(1, Ordering::Relaxed);
-            let said = claims.iter().zip(&decision.results);
-            said.for_each(|(claim, finding)| self.metrics.count(&snapshot.metrics, claim, finding));
+            let results = claims.iter().zip(&decision.results);
+            results
+                .for_each(|(claim, finding)| self.metrics.count(&snapshot.metrics, claim, finding));
         }
         Verdict::new(snapshot, request, decision)
     }

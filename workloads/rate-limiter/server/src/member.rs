@@ -7,7 +7,7 @@ use anyhow::Context;
 use axum::Router;
 use futures::future::OptionFuture;
 use prometheus::Registry;
-use quorate_group::GroupVitals;
+use quorate_group::GroupStatusSource;
 use quorate_group::admin::Admin;
 use quorate_node::address::own_names;
 use quorate_node::conn::ClientAuth;
@@ -117,8 +117,8 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         tls: tls.clone(),
     };
     let cluster_status = cluster.as_ref().map(|(peers, metadata)| ClusterStatus {
-        group: GroupVitals {
-            about: about.clone(),
+        group: GroupStatusSource {
+            info: about.clone(),
             group: GROUP,
             groups: metadata.handle.status(),
             stop: stop.clone(),
@@ -127,16 +127,16 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         peers: Arc::clone(peers),
     });
     let heartbeat = Heartbeat::default();
-    let vitals = StatusReporter::new(about, Arc::clone(&limiter), cluster_status, stop.clone());
-    let vitals = Arc::new(vitals);
+    let reporter = StatusReporter::new(about, Arc::clone(&limiter), cluster_status, stop.clone());
+    let reporter = Arc::new(reporter);
     let grpc_health = HealthReporter::new();
     tokio::spawn(grpc::report_health(
         grpc_health.clone(),
-        Arc::clone(&vitals),
+        Arc::clone(&reporter),
         stop.clone(),
     ));
     let health_of_member = Health {
-        member: Arc::clone(&vitals),
+        member: Arc::clone(&reporter),
         heartbeat: heartbeat.clone(),
         stalled_after: STALLED_AFTER,
         registry: registry.clone(),
@@ -160,9 +160,9 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         tokio::spawn(peers::hand_over(Arc::clone(&peers), move || {
             checkpointer.request_checkpoint();
         }));
-        let book = Arc::clone(&rule_store);
+        let shared_rules = Arc::clone(&rule_store);
         tokio::spawn(peers::run_notifier(Arc::clone(&peers), move || {
-            book.snapshot().has_gossip
+            shared_rules.snapshot().has_gossip
         }));
         match peers::is_voter(&settings.name) {
             true => tokio::spawn(peers::run_voter(
@@ -189,7 +189,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             routes: guarded(routes(&settings, &limiter), password)
                 .merge(grpc::tool_routes(&grpc_health)?),
         });
-        vitals.opened();
+        reporter.opened();
         tracing::info!(
             version = VERSION,
             name = settings.name,

@@ -40,7 +40,7 @@ impl Metrics {
             "quorate_rate_limiter_counters",
             "Counters in memory, including expired ones that can be reused",
         )?;
-        let crowded_out = IntCounter::new(
+        let capacity_rejections_counter = IntCounter::new(
             "quorate_rate_limiter_crowded_out_total",
             "Requests refused because the counter table was full",
         )?;
@@ -56,10 +56,10 @@ impl Metrics {
         registry.register(Box::new(in_doubt.clone()))?;
         registry.register(Box::new(decisions.clone()))?;
         registry.register(Box::new(counters.clone()))?;
-        registry.register(Box::new(crowded_out.clone()))?;
+        registry.register(Box::new(capacity_rejections_counter.clone()))?;
         Ok(Self {
             counters,
-            capacity_rejections_alias: crowded_out,
+            capacity_rejections_alias: capacity_rejections_counter,
             capacity_rejections,
             in_doubt,
             decisions,

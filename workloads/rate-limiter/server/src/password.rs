@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     /// Returns the HTTP status and the gRPC status.
-    async fn ask(kind: &str, given: Option<&str>) -> (u16, Option<String>) {
+    async fn request_with_password(kind: &str, given: Option<&str>) -> (u16, Option<String>) {
         let routes = Router::new().fallback(|| async {});
         let routes = guarded(routes, Some(b"open sesame"[..].into()));
         let mut request = Request::post("/").header(CONTENT_TYPE, kind);
@@ -74,13 +74,20 @@ mod tests {
     async fn missing_password_is_rejected_over_http_and_grpc() {
         let (http, grpc) = ("application/json", "application/grpc+proto");
         for kind in [http, grpc] {
-            assert_eq!(ask(kind, Some("bearer open sesame")).await, (200, None));
+            assert_eq!(
+                request_with_password(kind, Some("bearer open sesame")).await,
+                (200, None)
+            );
         }
         let wrong = ["Bearer open sesam", "Bearer ", "Basic  open sesame", "B"];
         for given in wrong.map(Some).into_iter().chain([None]) {
-            assert_eq!(ask(http, given).await, (401, None), "{given:?}");
             assert_eq!(
-                ask(grpc, given).await,
+                request_with_password(http, given).await,
+                (401, None),
+                "{given:?}"
+            );
+            assert_eq!(
+                request_with_password(grpc, given).await,
                 (200, Some("16".into())),
                 "{given:?}"
             );

@@ -186,14 +186,14 @@ mod tests {
 
     #[test]
     fn invalid_settings_are_named() {
-        for (more, words) in [
+        for (more, expected_error) in [
             ("--health-port=6379", "--health-port"),
             ("--max-counters=1", "must be 1000 to"),
             ("--response-headers=perhaps", "--response-headers"),
             ("--mode=Cluster", "--data-dir"),
         ] {
             let error = load(&[more]).unwrap_err();
-            assert!(error.contains(words), "{more}: {error}");
+            assert!(error.contains(expected_error), "{more}: {error}");
         }
     }
 }

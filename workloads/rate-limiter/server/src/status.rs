@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_group::GroupVitals;
+use quorate_group::GroupStatusSource;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::rate_limiter::BAD_RULES;
@@ -27,7 +27,7 @@ pub struct StatusReporter {
 /// The sources of status in cluster mode.
 pub struct ClusterStatus {
     /// The status of the metadata group.
-    pub group: GroupVitals,
+    pub group: GroupStatusSource,
     /// Whether this member is a voter. A non-voter's group stays empty.
     pub is_voter: bool,
     /// The state of counter ownership.

@@ -101,8 +101,8 @@ async fn http_check_reports_remaining_quota() {
     );
     assert_eq!(headers["retry-after"], "1800");
     let (status, _, body) = post(&limiter, "/api/v1/explain", check).await;
-    let told = (&body["rules"][0]["decidedBy"], &body["rules"][0]["sharing"]);
-    assert_eq!((status, told), (200, (&json!("a-0"), &json!("Owner"))));
+    let reported = (&body["rules"][0]["decidedBy"], &body["rules"][0]["sharing"]);
+    assert_eq!((status, reported), (200, (&json!("a-0"), &json!("Owner"))));
     // The refused request consumed none of the tenant's quota.
     assert_eq!(body["rules"][0]["remaining"], 1, "{body}");
 }
@@ -115,10 +115,10 @@ async fn legacy_headers_report_the_tightest_rule() {
     assert!(!headers.contains_key("x-ratelimit-limit"));
     let path = "/api/v1/check?headers=X-RateLimit";
     for (status, remaining, reset) in [(200, 0, 3600), (429, 0, 3600)] {
-        let (said, headers, _) = post(&limiter, path, check.clone()).await;
-        let told = crate::headers::LEGACY_HEADERS.map(|name| headers[name].to_str().unwrap());
+        let (outcome, headers, _) = post(&limiter, path, check.clone()).await;
+        let reported = crate::headers::LEGACY_HEADERS.map(|name| headers[name].to_str().unwrap());
         let expected = [2, remaining, reset].map(|number: u64| number.to_string());
-        assert_eq!((said, told.map(str::to_owned)), (status, expected));
+        assert_eq!((outcome, reported.map(str::to_owned)), (status, expected));
     }
     let (status, _, body) = post(&limiter, "/api/v1/check?headers=all", check).await;
     assert_eq!((status, &body["field"]), (400, &json!("headers")));
@@ -145,10 +145,10 @@ async fn rule_reload_keeps_the_counters_of_unchanged_rules() {
     let names = async || {
         let (status, _, body) = post(&limiter, "/api/v1/check", check.clone()).await;
         let rules = body["rules"].as_array().cloned().unwrap_or_default();
-        let told = rules
+        let reported = rules
             .iter()
             .map(|rule| format!("{} {}", rule["name"], rule["remaining"]));
-        (status, told.collect::<Vec<_>>())
+        (status, reported.collect::<Vec<_>>())
     };
     assert_eq!(
         names().await.1,
@@ -237,8 +237,8 @@ async fn call<R: Message + Default>(
         .body(Body::from(body));
     let response = router(limiter, true).oneshot(request.unwrap()).await;
     let (head, body) = response.unwrap().into_parts();
-    if let Some(words) = head.headers.get("grpc-message") {
-        return Err(words.to_str().unwrap().to_owned());
+    if let Some(grpc_message) = head.headers.get("grpc-message") {
+        return Err(grpc_message.to_str().unwrap().to_owned());
     }
     let body = to_bytes(body, usize::MAX).await.unwrap();
     Ok(R::decode(&body[5..]).unwrap())
@@ -264,8 +264,8 @@ async fn requests_of_a_batch_are_answered_as_if_each_had_come_alone() {
     assert!(refused.unwrap_err().contains("domain"));
     // The rejected batch consumed nothing.
     for expected in [[1, 0, 0], [0, 0, 0]] {
-        let answer: RateLimitBatchResponse = call(&limiter, path, &both("shop")).await.unwrap();
-        let left = answer.responses.iter();
+        let reply: RateLimitBatchResponse = call(&limiter, path, &both("shop")).await.unwrap();
+        let left = reply.responses.iter();
         let left: Vec<_> = left.map(|it| it.statuses[0].limit_remaining).collect();
         assert_eq!(left, expected);
     }
@@ -281,10 +281,10 @@ async fn envoy_gets_a_status_for_each_descriptor() {
         ]
     };
     for (remaining, code) in [(1, Code::Ok), (0, Code::Ok), (0, Code::OverLimit)] {
-        let answer = should_rate_limit(&limiter, "shop", both()).await.unwrap();
-        assert_eq!(answer.overall_code(), code);
-        assert_eq!(answer.statuses.len(), 2);
-        let (of_user, of_path) = (&answer.statuses[0], &answer.statuses[1]);
+        let reply = should_rate_limit(&limiter, "shop", both()).await.unwrap();
+        assert_eq!(reply.overall_code(), code);
+        assert_eq!(reply.statuses.len(), 2);
+        let (of_user, of_path) = (&reply.statuses[0], &reply.statuses[1]);
         assert_eq!((of_user.code(), of_user.limit_remaining), (code, remaining));
         let limit = of_user.current_limit.as_ref().unwrap();
         assert_eq!(
@@ -292,11 +292,11 @@ async fn envoy_gets_a_status_for_each_descriptor() {
             ("user", 2, Unit::Hour)
         );
         assert_eq!((of_path.code(), &of_path.current_limit), (Code::Ok, &None));
-        assert_eq!(answer.response_headers_to_add[0].key, "ratelimit");
-        let told = format!("{:?}", answer.dynamic_metadata.unwrap());
+        assert_eq!(reply.response_headers_to_add[0].key, "ratelimit");
+        let reported = format!("{:?}", reply.dynamic_metadata.unwrap());
         assert!(
-            told.contains(r#""tenant=t""#) && told.contains(r#""shop""#),
-            "{told}"
+            reported.contains(r#""tenant=t""#) && reported.contains(r#""shop""#),
+            "{reported}"
         );
     }
 }
@@ -321,11 +321,11 @@ async fn envoy_override_hits_addend_and_negative_hits_work() {
         (0, false, Code::Ok, 4),
         (2, false, Code::Ok, 2),
     ] {
-        let answer = should_rate_limit(&limiter, "shop", vec![of(hits, is_negative)])
+        let reply = should_rate_limit(&limiter, "shop", vec![of(hits, is_negative)])
             .await
             .unwrap();
-        let told = (answer.overall_code(), answer.statuses[0].limit_remaining);
-        assert_eq!(told, (code, remaining), "{hits}");
+        let reported = (reply.overall_code(), reply.statuses[0].limit_remaining);
+        assert_eq!(reported, (code, remaining), "{hits}");
     }
 }
 
@@ -338,10 +338,10 @@ async fn invalid_envoy_requests_are_rejected() {
         ("shop", vec![], "descriptors"),
         ("shop", vec![descriptor(&[("a", "b"); 65])], "64"),
     ] {
-        let said = should_rate_limit(&limiter, domain, descriptors)
+        let outcome = should_rate_limit(&limiter, domain, descriptors)
             .await
             .unwrap_err();
-        assert!(said.contains(word), "{said}");
+        assert!(outcome.contains(word), "{outcome}");
     }
 }
 
@@ -354,8 +354,8 @@ async fn cl_throttle_uses_the_limit_in_the_command() {
     let input =
         b"CL.THROTTLE a 1 60 3600\r\ncl.throttle a 1 60 3600 1\r\nCL.THROTTLE a 1 60 3600\r\n\
         CL.THROTTLE a 1 60 3600 9\r\nCL.THROTTLE a x 60 3600\r\nCL.THROTTLE a\r\nPING\r\nPI";
-    let answered = session.process(&mut parser, input, &mut output).await;
-    assert_eq!(answered, input.len() - 2);
+    let processed = session.process(&mut parser, input, &mut output).await;
+    assert_eq!(processed, input.len() - 2);
     let output = String::from_utf8(output).unwrap();
     let replies: Vec<_> = output.split("*5\r\n").collect();
     assert_eq!(replies[1], ":0\r\n:2\r\n:1\r\n:-1\r\n:60\r\n");
@@ -421,14 +421,19 @@ async fn editing_a_limit_keeps_the_usage() {
 #[test]
 fn a_member_that_starts_after_an_edit_gets_the_counter_keys_from_the_group() {
     let key = |rule_store: &RuleStore| {
-        let ask = quorate_rate_limiter_core::Descriptor {
+        let core_descriptor = quorate_rate_limiter_core::Descriptor {
             domain: "",
             entries: &[],
             cost: 1,
             action: quorate_rate_limiter_core::Action::Consume,
             limit_override: None,
         };
-        rule_store.snapshot().rules.claims(&[ask]).claims[0].key
+        rule_store
+            .snapshot()
+            .rules
+            .claims(&[core_descriptor])
+            .claims[0]
+            .key
     };
     let original = key(&limiter_with(monthly(1, 10)).1);
     let mut stored = (1, serde_json::to_string(&monthly(1, 10)).unwrap());
@@ -482,8 +487,8 @@ async fn descriptors_that_share_a_counter_are_charged_once_and_both_get_its_stat
             descriptor(&[("tenant", "t")]),
             descriptor(&[("tenant", "t"), ("special", "s")]),
         ];
-        let answer = should_rate_limit(&limiter, "shop", both).await.unwrap();
-        let statuses = answer.statuses.iter();
+        let reply = should_rate_limit(&limiter, "shop", both).await.unwrap();
+        let statuses = reply.statuses.iter();
         let statuses: Vec<_> = statuses.map(|it| (it.code(), it.limit_remaining)).collect();
         assert_eq!(statuses, [(code, remaining); 2]);
     }
@@ -502,8 +507,8 @@ async fn an_override_may_span_several_units() {
             ..descriptor(&[("tenant", "t")])
         }]
     };
-    let answer = should_rate_limit(&limiter, "shop", with(10)).await.unwrap();
-    let limit = answer.statuses[0].current_limit.as_ref().unwrap();
+    let reply = should_rate_limit(&limiter, "shop", with(10)).await.unwrap();
+    let limit = reply.statuses[0].current_limit.as_ref().unwrap();
     let multiplier = limit.unit_multiplier.as_ref().map(|it| it.value);
     assert_eq!((limit.unit(), multiplier), (Unit::Second, Some(10)));
     let error = should_rate_limit(&limiter, "shop", with(0))

@@ -100,17 +100,17 @@ impl Unary {
     }
 
     fn admit(&self, usage: &ConnectionUsage, length: usize) -> Result<Admitted, Status> {
-        let told = HeaderMap::from_iter([(CONTENT_LENGTH, length.into())]);
-        let admitted = self
-            .admission
-            .admit(usage, &told, length, "body", "max-request-bytes");
+        let length_header = HeaderMap::from_iter([(CONTENT_LENGTH, length.into())]);
+        let admitted =
+            self.admission
+                .admit(usage, &length_header, length, "body", "max-request-bytes");
         admitted.map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))
     }
 }
 
 /// Encodes a unary response or an error status.
-pub fn reply(answer: Result<impl Message, Status>) -> Response {
-    let message = match answer {
+pub fn reply(result: Result<impl Message, Status>) -> Response {
+    let message = match result {
         Ok(message) => message.encode_to_vec(),
         Err(status) => return status.into_http(),
     };

@@ -25,8 +25,8 @@ const ITEM_KEYWORDS: [&str; 8] = [
 impl Source {
     /// Reads a file into it.
     pub fn read(&mut self, text: &str) {
-        let words = tokens(text);
-        let (mut rest, mut before) = (words.as_slice(), "");
+        let lexemes = tokens(text);
+        let (mut rest, mut before) = (lexemes.as_slice(), "");
         while let Some((word, after)) = rest.split_first() {
             rest = after;
             match (*word, after) {
@@ -69,8 +69,8 @@ impl Source {
     }
 
     /// Parses one branch of a `use` under this prefix, and returns the remaining tokens.
-    fn import<'w, 't>(&mut self, steps: &mut ModulePath, words: &'w [&'t str]) -> &'w [&'t str] {
-        let (before, mut rest) = (steps.len(), words);
+    fn import<'w, 't>(&mut self, steps: &mut ModulePath, lexemes: &'w [&'t str]) -> &'w [&'t str] {
+        let (before, mut rest) = (steps.len(), lexemes);
         loop {
             rest = match rest {
                 ["{", after @ ..] => {
@@ -134,7 +134,7 @@ fn is_name(word: &str) -> bool {
 
 /// Splits into identifiers, `::` and punctuation. Skips comments, strings and numbers.
 fn tokens(text: &str) -> Vec<&str> {
-    let (mut words, mut rest) = (Vec::new(), text);
+    let (mut lexemes, mut rest) = (Vec::new(), text);
     while let Some(first) = rest.chars().next() {
         let is_part = |c: char| c.is_alphanumeric() || c == '_';
         let length = if rest.starts_with("//") {
@@ -143,7 +143,7 @@ fn tokens(text: &str) -> Vec<&str> {
             length
         } else if is_part(first) {
             let length = rest.find(|c| !is_part(c)).unwrap_or(rest.len());
-            words.extend(rest.get(..length));
+            lexemes.extend(rest.get(..length));
             length
         } else {
             let length = if rest.starts_with("::") {
@@ -151,12 +151,12 @@ fn tokens(text: &str) -> Vec<&str> {
             } else {
                 first.len_utf8()
             };
-            words.extend(rest.get(..length).filter(|word| !word.trim().is_empty()));
+            lexemes.extend(rest.get(..length).filter(|word| !word.trim().is_empty()));
             length
         };
         rest = rest.get(length..).unwrap_or_default();
     }
-    words
+    lexemes
 }
 
 /// The length of the string or character literal that starts here.

@@ -256,9 +256,9 @@ fn load(cell: &Scenario, clients: &Path, peer: &Peer, arguments: &[&str]) -> Res
         arguments,
     ]
     .concat();
-    let said =
+    let stdout =
         tool::run("taskset", &all).with_context(|| format!("{}: {}", peer.name, cell.name))?;
-    serde_json::from_str(&said).with_context(|| said.clone())
+    serde_json::from_str(&stdout).with_context(|| stdout.clone())
 }
 
 /// Formats the ratios of the first row's figure to the others'.
@@ -283,9 +283,9 @@ fn clients(root: &Path) -> Result<PathBuf> {
     ]);
     cargo.arg("--message-format=json").stdout(Stdio::piped());
     let mut building = cargo.spawn().context("cannot run cargo")?;
-    let told = BufReader::new(building.stdout.take().context("no output pipe")?);
+    let reader = BufReader::new(building.stdout.take().context("no output pipe")?);
     let mut found = None;
-    for message in Message::parse_stream(told) {
+    for message in Message::parse_stream(reader) {
         match message? {
             // The member itself is built too.
             Message::CompilerArtifact(artifact) if artifact.target.name == CLIENTS => {

@@ -114,10 +114,14 @@ impl Peer {
             protocol,
             process,
         };
-        let begun = Instant::now();
+        let started = Instant::now();
         while TcpStream::connect(address).is_err() {
-            let is_there = peer.process.try_wait()?.is_none() && begun.elapsed() < DEADLINE;
-            ensure!(is_there, "{name} does not serve: `{}`", command.join(" "));
+            let is_starting = peer.process.try_wait()?.is_none() && started.elapsed() < DEADLINE;
+            ensure!(
+                is_starting,
+                "{name} does not serve: `{}`",
+                command.join(" ")
+            );
             std::thread::sleep(Duration::from_millis(20));
         }
         Ok(peer)

@@ -41,14 +41,14 @@ impl Clients {
         topic: &str,
         records: u64,
     ) -> Result<Measurement> {
-        let [records, bytes, pace] =
+        let [records, bytes, rate] =
             [records, cell.bytes, cell.rate.unwrap_or(0)].map(|number| number.to_string());
         let mut arguments = vec![address, topic, &records];
         if let Some(settings) = cell.settings {
-            arguments.extend([&bytes, &pace, "acks=all"]);
+            arguments.extend([&bytes, &rate, "acks=all"]);
             arguments.extend(settings);
         }
-        let said = tool::run(&self.0, &arguments)?;
-        serde_json::from_str(&said).with_context(|| said.clone())
+        let stdout = tool::run(&self.0, &arguments)?;
+        serde_json::from_str(&stdout).with_context(|| stdout.clone())
     }
 }

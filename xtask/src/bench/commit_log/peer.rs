@@ -46,14 +46,14 @@ impl Peer {
         });
         let file = folder.join("resource.yaml");
         std::fs::write(&file, resource.to_string())?;
-        let (file, begun) = (file.to_str().context("non-UTF-8 path")?, Instant::now());
+        let (file, started) = (file.to_str().context("non-UTF-8 path")?, Instant::now());
         let up = Up::start(&release.join("quorate"), &folder.join("s"), &["-f", file])?;
         up.wait_ready("commitlogs", "bench", DEADLINE)?;
         let members = up.members()?;
         Ok(Self {
             address: format!("{}:9092", members.first().context("no broker")?.address),
             pids: members.iter().map(|member| member.pid).collect(),
-            started_in: begun.elapsed(),
+            started_in: started.elapsed(),
             _brokers: None,
             _up: Some(up),
         })

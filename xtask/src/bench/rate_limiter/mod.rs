@@ -72,9 +72,9 @@ impl Scenario<'_> {
         let load = ["-c", "1", program, "load", "--addresses", &self.addresses];
         let load: Vec<&str> = load.into_iter().chain(clients).collect();
         let before = usage::cpu(&self.pids)?;
-        let said = tool::run("taskset", &load).with_context(|| self.server)?;
+        let stdout = tool::run("taskset", &load).with_context(|| self.server)?;
         let used = usage::cpu(&self.pids)?.saturating_sub(before);
-        let found: Measurement = serde_json::from_str(&said).with_context(|| said.clone())?;
+        let found: Measurement = serde_json::from_str(&stdout).with_context(|| stdout.clone())?;
         let cpu = used.as_secs_f64() * 1e6 / found.checks.max(1.0);
         Ok((found, cpu))
     }
@@ -216,9 +216,9 @@ impl Bench {
             let what = ["-n", &requests, "-r", "32", "CL.THROTTLE", "__rand_int__"];
             let limit = ["1000000000", "1000000000", "3600"];
             let before = usage::cpu(&pids)?;
-            let said = tool::run("taskset", &[&load[..], &what, &limit].concat())?;
+            let stdout = tool::run("taskset", &[&load[..], &what, &limit].concat())?;
             let used = usage::cpu(&pids)?.saturating_sub(before).as_secs_f64();
-            let row = said.lines().last().context("no row")?;
+            let row = stdout.lines().last().context("no row")?;
             let rate = row.rsplit("\",\"").nth(6).context("no rate")?;
             found.push((rate.parse::<f64>()?, used * 1e6 / f64::from(REQUESTS)));
         }

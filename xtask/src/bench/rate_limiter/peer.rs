@@ -159,12 +159,12 @@ impl Peer {
             address: address.to_owned(),
             processes: vec![process],
         };
-        let begun = Instant::now();
+        let started = Instant::now();
         while TcpStream::connect(address).is_err() {
             for process in &mut peer.processes {
                 ensure!(process.try_wait()?.is_none(), "{name} has ended");
             }
-            ensure!(begun.elapsed() < DEADLINE, "{name} does not serve");
+            ensure!(started.elapsed() < DEADLINE, "{name} does not serve");
             std::thread::sleep(Duration::from_millis(20));
         }
         Ok(peer)

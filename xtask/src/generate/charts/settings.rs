@@ -25,10 +25,10 @@ use Target::{Field, Variable};
 
 /// In the order of values.yaml.
 pub fn settings() -> Vec<Setting> {
-    let setting = |name, about, places, schema| Setting {
+    let setting = |name, about, targets, schema| Setting {
         name,
         description: about,
-        targets: places,
+        targets,
         schema,
     };
     vec![
@@ -213,8 +213,8 @@ pub fn settings() -> Vec<Setting> {
 /// Replaces each setting's targets with placeholders, and takes the original value as its default.
 pub fn insert_placeholders(settings: &mut [Setting], deployment: &mut Value) -> Result<()> {
     for setting in settings {
-        for place in setting.targets {
-            let there = place.of(deployment)?;
+        for target in setting.targets {
+            let there = target.of(deployment)?;
             let asked = if there.is_string() {
                 text(setting.name)
             } else {

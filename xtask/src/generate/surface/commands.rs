@@ -20,9 +20,9 @@ pub fn entries(workspace: &Metadata) -> Result<Vec<String>> {
 }
 
 /// `words` are the binary's name and the subcommands that follow it.
-fn of_command(binary: &Path, words: &[&str]) -> Result<Vec<String>> {
-    let name = words.join(" ");
-    let output = run(binary, &[&words[1..], &["-h"]].concat())?;
+fn of_command(binary: &Path, command_path: &[&str]) -> Result<Vec<String>> {
+    let name = command_path.join(" ");
+    let output = run(binary, &[&command_path[1..], &["-h"]].concat())?;
     ensure!(output.status.success(), "`{name} -h` failed: {output:?}");
     // The operator's default image is tagged with the version.
     let text = String::from_utf8(output.stdout)?
@@ -32,12 +32,12 @@ fn of_command(binary: &Path, words: &[&str]) -> Result<Vec<String>> {
         help.flags().any(|flag| flag == "help"),
         "cannot parse the output of `{name} -h`:\n{text}"
     );
-    let mut entries = help.entries(words);
+    let mut entries = help.entries(command_path);
     if help.flags().any(|flag| flag == "print-config") {
         entries.extend(member_settings(binary, &name, &help)?);
     }
     for subcommand in &help.subcommands {
-        entries.extend(of_command(binary, &[words, &[subcommand]].concat())?);
+        entries.extend(of_command(binary, &[command_path, &[subcommand]].concat())?);
     }
     Ok(entries)
 }
@@ -122,8 +122,8 @@ impl<'a> Help<'a> {
         names.filter_map(|name| name.strip_prefix("--"))
     }
 
-    fn entries(&self, words: &[&str]) -> Vec<String> {
-        let command = format!("command {}", words.join(" "));
+    fn entries(&self, command_path: &[&str]) -> Vec<String> {
+        let command = format!("command {}", command_path.join(" "));
         let mut entries = vec![command.clone()];
         let mut add = |name: &str, description: &str| {
             let entry = format!("{command} {name}");
@@ -134,7 +134,7 @@ impl<'a> Help<'a> {
             let values = list(description, "possible values");
             entries.extend(values.map(|value| format!("{entry} enum {value}")));
             let variable = annotation(description, "env").map(|name| name.trim_end_matches('='));
-            entries.extend(variable.map(|name| format!("env {} {name}", words[0])));
+            entries.extend(variable.map(|name| format!("env {} {name}", command_path[0])));
             entries.push(entry);
         };
         for (position, description) in self.positionals.iter().enumerate() {

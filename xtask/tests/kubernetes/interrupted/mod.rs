@@ -186,7 +186,10 @@ async fn run_series(world: &Arc<World>, series: &Series) -> Result<()> {
                 .with_context(|| format!("{hit:?}"))
         });
         if lifecycles.len() == CONCURRENCY {
-            lifecycles.join_next().await.context("no lifecycle is running")???;
+            lifecycles
+                .join_next()
+                .await
+                .context("no lifecycle is running")???;
         }
     }
     while let Some(lifecycle) = lifecycles.join_next().await {

@@ -105,18 +105,18 @@ fn sorted(value: Value) -> Value {
 /// Masks the namespace, UIDs, digests and identities: runs of hexadecimal digits and dashes.
 fn mask(text: &str, namespace: &str) -> String {
     let text = text.replace(namespace, "NAMESPACE");
-    let mut words = String::new();
+    let mut masked = String::new();
     let mut run = String::new();
     for c in text.chars().map(Some).chain([None]) {
         if let Some(digit) = c.filter(|c| c.is_ascii_hexdigit() || *c == '-') {
             run.push(digit);
             continue;
         }
-        words += if run.len() >= 8 { "#" } else { &run };
+        masked += if run.len() >= 8 { "#" } else { &run };
         run.clear();
-        words.extend(c);
+        masked.extend(c);
     }
-    words
+    masked
 }
 
 /// A unified diff of each object that differs.

@@ -185,11 +185,11 @@ impl SyncLoop {
                 None => return Ok(()),
             },
         };
-        let says = pod
+        let reported = pod
             .status
             .as_ref()
             .and_then(|status| status.pod_ip.as_ref());
-        if says.is_none() || is_ready(pod) != ready {
+        if reported.is_none() || is_ready(pod) != ready {
             let patch = Patch::Merge(status(uid, address, ready));
             pods.patch_status(name, &PatchParams::default(), &patch)
                 .await?;

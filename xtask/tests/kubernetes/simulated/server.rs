@@ -63,7 +63,7 @@ async fn handle(
         };
     }
     let (path, body) = match read(request).await {
-        Ok(asked) => asked,
+        Ok(parsed) => parsed,
         Err(error) => return refuse(400, &format!("{error:#}")),
     };
     let Some(request) = GroupRequest::parse(&path, &body) else {
@@ -101,12 +101,12 @@ fn respond(status: u16, body: &impl Serialize) -> Response<Full<Bytes>> {
     response
 }
 
-fn refuse(status: u16, words: &str) -> Response<Full<Bytes>> {
+fn refuse(status: u16, message: &str) -> Response<Full<Bytes>> {
     let problem = Problem {
         kind: format!("{PROBLEM_BASE}simulated"),
-        title: words.into(),
+        title: message.into(),
         status,
-        detail: words.into(),
+        detail: message.into(),
         field: None,
         leader: None,
     };

@@ -54,9 +54,9 @@ fn run_suite(folder: &Path, address: &str) -> Result<SuiteResult> {
             Some("skipped" | "pending") => {}
             _ => {
                 let groups = test["ContainerHierarchyTexts"].as_array();
-                let words = groups.into_iter().flatten().chain([&test["LeafNodeText"]]);
-                let words: Vec<_> = words.filter_map(Value::as_str).collect();
-                failed.insert(words.join(" "));
+                let name_parts = groups.into_iter().flatten().chain([&test["LeafNodeText"]]);
+                let name_parts: Vec<_> = name_parts.filter_map(Value::as_str).collect();
+                failed.insert(name_parts.join(" "));
             }
         }
     }

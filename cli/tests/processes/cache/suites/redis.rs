@@ -31,13 +31,13 @@ fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
     let (_cache, address) = start_cache(Mode::Standalone)?;
     let result = run_suite(&source()?, &units, "-slow", &address)?;
     // Each test name ends with its file name.
-    let of_units = |name: &&str| {
+    let is_in_units = |name: &&str| {
         let mut units = units.iter();
         units.any(|unit| name.ends_with(&format!("/{unit}.tcl")))
     };
     let known = known_failures(KNOWN, Server::Ours)?
         .into_iter()
-        .filter(of_units);
+        .filter(is_in_units);
     check_failures("Redis' tests", &result, &known.collect())
 }
 
@@ -70,9 +70,9 @@ fn run_suite(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result
         "tclsh tests/test_helper.tcl --host {host} --port {port}{single} --tags '{TAGS} {tags}' --ignore-encoding \
          --ignore-digest --durable | sed 's/\\x1b\\[[0-9;]*m//g'"
     );
-    let said = run(folder, &command, &[])?;
-    ensure!(said.contains("The End"), "{said}");
-    Ok(SuiteResult::parse(&said, "[ok]: ", "[err]: "))
+    let output = run(folder, &command, &[])?;
+    ensure!(output.contains("The End"), "{output}");
+    Ok(SuiteResult::parse(&output, "[ok]: ", "[err]: "))
 }
 
 fn source() -> Result<PathBuf> {

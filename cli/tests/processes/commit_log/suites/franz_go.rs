@@ -18,7 +18,7 @@ fn the_franz_go_suite_passes_except_for_known_failures() -> Result<()> {
     let package = go_module(folder.path(), MODULE)?.join("pkg/kgo");
     run(&package, "go test -c -o kgo.test .", &[])?;
     // Known failures run separately, because one that hangs would time out the whole run.
-    let apart = Vec::from_iter(known_failures(KNOWN, Server::Ours)?);
+    let excluded = Vec::from_iter(known_failures(KNOWN, Server::Ours)?);
     compare("commit log: franz-go's tests", KNOWN, |address| {
         let environment = [
             ("KGO_SEEDS", address),
@@ -26,7 +26,7 @@ fn the_franz_go_suite_passes_except_for_known_failures() -> Result<()> {
             ("KGO_TEST_RECORDS", "50000"),
             ("KGO_TEST_MAX_TOPIC_PARTS", "3"),
         ];
-        let skip = format!("-test.skip '^({})$'", apart.join("|"));
+        let skip = format!("-test.skip '^({})$'", excluded.join("|"));
         let tests = format!("./kgo.test -test.v -test.timeout 10m {skip} || [ $? = 1 ]");
         let printed = run(
             &package,
@@ -34,7 +34,7 @@ fn the_franz_go_suite_passes_except_for_known_failures() -> Result<()> {
             &environment,
         )?;
         let mut result = SuiteResult::parse(&printed, "--- PASS: ", "--- FAIL: ");
-        for name in &apart {
+        for name in &excluded {
             let test = format!("./kgo.test -test.timeout 4m -test.run '^{name}$'");
             match run(&package, &test, &environment) {
                 Ok(_) => result.passed += 1,

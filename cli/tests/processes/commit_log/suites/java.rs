@@ -58,8 +58,8 @@ fn the_java_clients_read_what_they_wrote_while_a_leader_is_killed() -> Result<()
     ensure!(values == numbers(0..100), "{read}");
 
     // VerifiableProducer does not retry by default.
-    let patient = "retries=2147483647\nenable.idempotence=true\n";
-    std::fs::write(folder.join("patient"), patient)?;
+    let retry_settings = "retries=2147483647\nenable.idempotence=true\n";
+    std::fs::write(folder.join("patient"), retry_settings)?;
     let options = format!("--topic {TOPIC} --max-messages {RECORDS}");
     let write = format!(
         "{} {options} --throughput 2000 --command-config patient >written",

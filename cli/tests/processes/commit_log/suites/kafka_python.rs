@@ -43,14 +43,14 @@ fn the_kafka_python_suite_passes_except_for_known_failures() -> Result<()> {
         ];
         let tests = "python/bin/python -m pytest -q -rfEp --tb=no --show-capture=no --timeout 120 test/integration/test_admin_integration.py \
                  test/integration/test_consumer_integration.py test/integration/test_producer_integration.py || true";
-        let said = run(&folder, tests, &environment)?;
+        let output = run(&folder, tests, &environment)?;
         let named = |mark: &str| -> BTreeSet<String> {
-            let lines = said.lines().filter_map(|line| line.strip_prefix(mark));
+            let lines = output.lines().filter_map(|line| line.strip_prefix(mark));
             let names = lines.filter_map(|line| line.split("::").nth(1)?.split([' ', '[']).next());
             names.map(str::to_owned).collect()
         };
         let (passed, failed) = (named("PASSED "), &named("FAILED ") | &named("ERROR "));
-        ensure!(passed.len() > 15, "{said}");
+        ensure!(passed.len() > 15, "{output}");
         let passed = passed.len();
         Ok(SuiteResult { passed, failed })
     })

@@ -248,9 +248,9 @@ impl World {
     }
 
     pub(super) fn request(&mut self, client: usize, number: u64, at: usize, frame: Bytes) {
-        let asked = self.clients[client].in_flight;
+        let pending = self.clients[client].in_flight;
         // A client that timed out has closed its connection.
-        if asked.is_none_or(|(asked, _, _)| asked != number) {
+        if pending.is_none_or(|(pending, _, _)| pending != number) {
             return;
         }
         let now = self.now();
@@ -268,7 +268,10 @@ impl World {
 
     pub(super) fn client_timeout(&mut self, client: usize, number: u64) {
         let state = &mut self.clients[client];
-        let Some((_, at, _)) = state.in_flight.take_if(|(asked, _, _)| *asked == number) else {
+        let Some((_, at, _)) = state
+            .in_flight
+            .take_if(|(pending, _, _)| *pending == number)
+        else {
             return;
         };
         state.needs_metadata = true;

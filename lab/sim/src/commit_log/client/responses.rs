@@ -27,10 +27,10 @@ impl World {
             .first_chunk()
             .map_or(0, |number| i32::from_be_bytes(*number));
         let state = &mut self.clients[client];
-        let answered = state
+        let completed = state
             .in_flight
-            .take_if(|(asked, _, _)| *asked == number as u64);
-        let Some((_, at, kind)) = answered else {
+            .take_if(|(pending_number, _, _)| *pending_number == number as u64);
+        let Some((_, at, kind)) = completed else {
             return;
         };
         let now = self.queue.now();

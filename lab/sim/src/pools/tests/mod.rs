@@ -119,7 +119,10 @@ impl World {
         });
         let configuration = self.members.all.group.configuration();
         let voters = configuration.map(|configuration| {
-            let mut voters: Vec<_> = configuration.voters().map(|seat| &seat.name).collect();
+            let mut voters: Vec<_> = configuration
+                .voters()
+                .map(|group_member| &group_member.name)
+                .collect();
             voters.sort_unstable();
             json!(voters)
         });

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use fastrand::Rng;
 use quorate_group_core::{Input, Outcome, Refused, Reply, Request, Write, read_state};
-use quorate_raft::{Index, Role, Ticket};
+use quorate_raft::{CorrelationId, Index, Role};
 use quorate_raft_cluster_core::{
     Command, CommandResponse, Condition, Expect, Operation, Verdict, View,
 };
@@ -20,7 +20,7 @@ pub(in crate::raft) struct Client {
     number: usize,
     session: Option<Session>,
     op: Option<Op>,
-    ticket: Option<Ticket>,
+    correlation_id: Option<CorrelationId>,
     /// The last revision seen, used in conditional writes.
     revision: u64,
     /// Operations completed since the faults ended.
@@ -66,7 +66,7 @@ impl Client {
             number,
             session: None,
             op: None,
-            ticket: None,
+            correlation_id: None,
             revision: 0,
             reads_done: 0,
             writes_done: 0,
@@ -84,7 +84,7 @@ fn key(rng: &mut Rng) -> Bytes {
 
 impl World {
     pub(in crate::raft) fn client_step(&mut self, number: usize) {
-        if self.clients[number].ticket.is_some() {
+        if self.clients[number].correlation_id.is_some() {
             return;
         }
         if self.clients[number].op.is_none() {
@@ -173,7 +173,7 @@ impl World {
             },
             Op::Close { session } => Request::CloseSession { session: *session },
         };
-        let ticket = self.send_request(
+        let correlation_id = self.send_request(
             slot,
             Requester::Client {
                 client: number,
@@ -182,13 +182,13 @@ impl World {
             },
             request,
         );
-        self.clients[number].ticket = Some(ticket);
+        self.clients[number].correlation_id = Some(correlation_id);
         let timeout = ms(self.rng.u64(50..900));
         self.queue.after(
             timeout,
             Event::ClientTimeout {
                 client: number,
-                ticket,
+                correlation_id,
             },
         );
     }
@@ -210,40 +210,45 @@ impl World {
     pub(in crate::raft) fn send_request(
         &mut self,
         slot: usize,
-        asker: Requester,
+        origin: Requester,
         request: Request,
-    ) -> Ticket {
+    ) -> CorrelationId {
         let now = self.now();
-        let ticket = self.next_id();
+        let correlation_id = self.next_id();
         let node = &self.slots[slot];
-        self.trace.event(now, &[6, slot as u64, ticket], || {
-            format!("{} receives {request:?}", node.name)
-        });
+        self.trace
+            .event(now, &[6, slot as u64, correlation_id], || {
+                format!("{} receives {request:?}", node.name)
+            });
         let incarnation = node.incarnation;
-        self.tickets.insert(
-            ticket,
+        self.pending_requests.insert(
+            correlation_id,
             PendingRequest {
-                requester: asker,
+                requester: origin,
                 slot,
                 incarnation,
             },
         );
-        self.attempts.record_request(ticket, &request);
+        self.attempts.record_request(correlation_id, &request);
         self.push_input(
             slot,
             Input::Request {
-                ticket,
+                correlation_id,
                 group: GROUP,
                 request,
             },
         );
-        ticket
+        correlation_id
     }
 
     /// Times out a request, whose outcome is then unknown.
-    pub(in crate::raft) fn on_client_timeout(&mut self, number: usize, ticket: Ticket) {
-        if self.clients[number].ticket == Some(ticket) {
-            self.clients[number].ticket = None;
+    pub(in crate::raft) fn on_client_timeout(
+        &mut self,
+        number: usize,
+        correlation_id: CorrelationId,
+    ) {
+        if self.clients[number].correlation_id == Some(correlation_id) {
+            self.clients[number].correlation_id = None;
             self.unknown(number);
         }
     }
@@ -276,15 +281,15 @@ impl World {
     pub(in crate::raft) fn on_client_reply(
         &mut self,
         number: usize,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         slot: usize,
         op: &Op,
         since: Time,
         reply: Reply,
     ) {
-        let current = self.clients[number].ticket == Some(ticket);
+        let current = self.clients[number].correlation_id == Some(correlation_id);
         if current {
-            self.clients[number].ticket = None;
+            self.clients[number].correlation_id = None;
         }
         match (op, reply) {
             (Op::Write { command, .. }, Reply::Outcome { index, outcome }) => {
@@ -298,8 +303,8 @@ impl World {
             (Op::Stale { key }, Reply::Stale { sent }) => {
                 if let Some(sent) = sent {
                     self.counters.hit(Reached::StaleRead);
-                    let asked = self.slots[slot].time_of_past(sent);
-                    let floor = self.model.floor_at(asked);
+                    let sent_at = self.slots[slot].time_of_past(sent);
+                    let floor = self.model.floor_at(sent_at);
                     self.read(number, slot, key, floor, false);
                 } else {
                     self.finish(number);
@@ -362,12 +367,12 @@ impl World {
     ) {
         let now = self.now();
         match outcome {
-            Outcome::Response(answer) => {
+            Outcome::Response(response) => {
                 self.note_written(slot);
-                if self.model.answered(now, command, index, &answer) {
+                if self.model.on_response(now, command, index, &response) {
                     self.counters.hit(Reached::RetryAnswered);
                 }
-                let Ok((revision, verdict)) = CommandResponse::from_bytes(&answer) else {
+                let Ok((revision, verdict)) = CommandResponse::from_bytes(&response) else {
                     panic!("the answer cannot be read")
                 };
                 if matches!(verdict, Verdict::Failed(_)) {

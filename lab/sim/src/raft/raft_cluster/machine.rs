@@ -39,16 +39,16 @@ impl StateMachine for RecordingMachine {
         index: u64,
         command: Bytes,
     ) -> Result<Bytes, StateError> {
-        let answer = KeyValue.apply(txn, index, command.clone())?;
+        let response = KeyValue.apply(txn, index, command.clone())?;
         let applied = Applied {
             index,
             command,
-            response: answer.clone(),
+            response: response.clone(),
         };
         self.recorded
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .push(applied);
-        Ok(answer)
+        Ok(response)
     }
 }

@@ -143,7 +143,13 @@ impl KvModel {
     }
 
     /// Checks the response to a client's write. Returns true if it came from the session cache.
-    pub fn answered(&mut self, now: Time, command: &Bytes, index: Index, answer: &Bytes) -> bool {
+    pub fn on_response(
+        &mut self,
+        now: Time,
+        command: &Bytes,
+        index: Index,
+        response: &Bytes,
+    ) -> bool {
         let applied_at = self.index_by_command.get(command).copied();
         let Some(applied_at) = applied_at else {
             panic!("an answer for {index} to a command that was never applied")
@@ -157,7 +163,7 @@ impl KvModel {
             .get(&applied_at)
             .map(|applied| &applied.response);
         assert!(
-            first == Some(answer),
+            first == Some(response),
             "sessions: a retry of {applied_at} did not get the first answer"
         );
         self.observe(now, applied_at);

@@ -38,8 +38,8 @@ pub(super) fn report(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &
     };
     pool::report_status(pools, scheme, &mut status.common);
     let members = pools.iter().flat_map(|pool| {
-        let there = pool.members.values().filter(|member| member.pod.is_some());
-        there.map(|member| member_status(pool, member))
+        let existing = pool.members.values().filter(|member| member.pod.is_some());
+        existing.map(|member| member_status(pool, member))
     });
     status.members = members.collect();
     scale::report(resource.spec.mode, status);

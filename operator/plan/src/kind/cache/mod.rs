@@ -88,8 +88,8 @@ impl Kind for Caches {
         (valid.mode == CacheMode::Cluster).then_some(GROUP.voters)
     }
 
-    fn fake_kind_status(asked: Option<(&str, &Value)>) -> Option<Value> {
-        resharding::fake_status(asked)
+    fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
+        resharding::fake_status(request)
     }
 
     fn classes() -> Vec<RequestClass> {

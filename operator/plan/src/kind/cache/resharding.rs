@@ -76,18 +76,18 @@ pub(super) fn reshard(resource: &Cache, group: &Group<'_>, before: &Step) -> Ste
     }
     // The first layout need not wait until all voters have joined.
     let members = i32::try_from(wanted.shards * (1 + wanted.replicas)).unwrap_or(i32::MAX);
-    let all_answer = (0..members).all(|ordinal| view.member(ordinal).status.is_some());
-    if !all_answer || before.is_busy() && !is_new {
+    let all_respond = (0..members).all(|ordinal| view.member(ordinal).status.is_some());
+    if !all_respond || before.is_busy() && !is_new {
         return Step::default();
     }
     let pod = view.pod_name(lead.ordinal);
-    let ask = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
+    let action = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
     if layout.shards == wanted.shards && layout.settled {
         // Usually another part of the spec changed.
-        return Step::with_actions(ask);
+        return Step::with_actions(action);
     }
     let message = format!("assigning the slots to {} shards", wanted.shards);
-    Step::attempt(reason, Ok(()), message, ask)
+    Step::attempt(reason, Ok(()), message, action)
 }
 
 fn progress_message(layout: &CacheLayout) -> String {
@@ -98,16 +98,16 @@ fn progress_message(layout: &CacheLayout) -> String {
 }
 
 /// The status of a fake member. Its cluster is empty, so resharding finishes at once.
-pub(super) fn fake_status(asked: Option<(&str, &Value)>) -> Option<Value> {
-    let layout = match asked {
+pub(super) fn fake_status(request: Option<(&str, &Value)>) -> Option<Value> {
+    let layout = match request {
         None => CacheLayout::default(),
         Some(("layout", body)) => {
-            let asked: Reshard = serde_json::from_value(body.clone()).ok()?;
+            let request: Reshard = serde_json::from_value(body.clone()).ok()?;
             CacheLayout {
-                generation: asked.generation,
-                shards: asked.shards,
+                generation: request.generation,
+                shards: request.shards,
                 misplaced_slots: 0,
-                needed: asked.shards * (1 + asked.replicas),
+                needed: request.shards * (1 + request.replicas),
                 settled: true,
             }
         }

@@ -69,29 +69,29 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
         };
     }
     let stay = resource.spec.brokers;
-    let all_answer = (0..stay).all(|ordinal| view.member(ordinal).status.is_some());
-    if !all_answer || before.is_busy() {
+    let all_respond = (0..stay).all(|ordinal| view.member(ordinal).status.is_some());
+    if !all_respond || before.is_busy() {
         return Step::default();
     }
     let pod = view.pod_name(lead.ordinal);
-    let ask = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
+    let action = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
     if view.replicas().is_none_or(|current| current <= stay) {
         // Usually another part of the spec changed.
-        return Step::with_actions(ask);
+        return Step::with_actions(action);
     }
     let message = format!("reassigning all partitions to the {stay} remaining brokers");
-    Step::attempt(Reason::SCALING, Ok(()), message, ask)
+    Step::attempt(Reason::SCALING, Ok(()), message, action)
 }
 
 /// The status of a fake broker. It has no partitions, so a resize finishes at once.
-pub(super) fn fake_status(asked: Option<(&str, &Value)>) -> Option<Value> {
-    let size = match asked {
+pub(super) fn fake_status(request: Option<(&str, &Value)>) -> Option<Value> {
+    let size = match request {
         None => CommitLogSize::default(),
         Some(("size", body)) => {
-            let asked: Resize = serde_json::from_value(body.clone()).ok()?;
+            let request: Resize = serde_json::from_value(body.clone()).ok()?;
             CommitLogSize {
-                generation: asked.generation,
-                needed: asked.brokers,
+                generation: request.generation,
+                needed: request.brokers,
                 moving_partitions: 0,
             }
         }

@@ -49,8 +49,12 @@ const REQUESTS: [&str; 8] = {
 
 /// The first 3 or 5 brokers vote, so every majority includes one of the first three, which all others contact.
 /// Leaving brokers keep their vote while they exist.
-fn group_of(valid: &ValidCommitLog, there: i32) -> Option<GroupSpec> {
-    let voters = if valid.brokers.max(there) < 5 { 3 } else { 5 };
+fn group_of(valid: &ValidCommitLog, current_replicas: i32) -> Option<GroupSpec> {
+    let voters = if valid.brokers.max(current_replicas) < 5 {
+        3
+    } else {
+        5
+    };
     valid.is_cluster().then_some(GroupSpec {
         number: GROUP,
         voters: Voters::First(voters),
@@ -107,8 +111,8 @@ impl Kind for CommitLogs {
         group_of(valid, valid.brokers).map(|group| group.voters)
     }
 
-    fn fake_kind_status(asked: Option<(&str, &Value)>) -> Option<Value> {
-        drain::fake_status(asked)
+    fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
+        drain::fake_status(request)
     }
 
     fn classes() -> Vec<RequestClass> {
@@ -178,8 +182,8 @@ impl Kind for CommitLogs {
         now: Timestamp,
     ) -> Decision<CommitLogStatus> {
         let set = observed.stateful_sets.get(&desired.pools[0].set);
-        let there = set.and_then(|set| set.spec.as_ref()?.replicas);
-        let spec = group_of(&desired.valid, there.unwrap_or(0));
+        let current_replicas = set.and_then(|set| set.spec.as_ref()?.replicas);
+        let spec = group_of(&desired.valid, current_replicas.unwrap_or(0));
         let own = group::GroupHooks {
             pool: drain::pool,
             after_phases: drain::drain,
@@ -201,8 +205,8 @@ impl Kind for CommitLogs {
         };
         pool::report_status(pools, scheme, &mut status.common);
         let brokers = pools.iter().flat_map(|pool| {
-            let there = pool.members.values().filter(|member| member.pod.is_some());
-            there.map(|member| broker_status(pool, member))
+            let current_replicas = pool.members.values().filter(|member| member.pod.is_some());
+            current_replicas.map(|member| broker_status(pool, member))
         });
         status.brokers = brokers.collect();
     }

@@ -47,10 +47,10 @@ pub(super) fn client(pool: &Pool) -> Option<Service> {
     })
 }
 
-fn ports(pool: &Pool, is_meant: impl Fn(Audience) -> bool) -> Vec<ServicePort> {
+fn ports(pool: &Pool, includes_audience: impl Fn(Audience) -> bool) -> Vec<ServicePort> {
     let ports = pool.program.ports.iter();
     ports
-        .filter(|port| is_meant(port.audience))
+        .filter(|port| includes_audience(port.audience))
         .map(|port| service_port(port.name, port.number))
         .collect()
 }

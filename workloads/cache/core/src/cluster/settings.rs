@@ -82,7 +82,7 @@ impl Settings {
             ),
         ];
         let wrong = wrong.iter().find(|(is_wrong, _)| *is_wrong);
-        wrong.map_or(Ok(()), |(_, why)| Err(why))
+        wrong.map_or(Ok(()), |(_, reason)| Err(reason))
     }
 
     /// How long a member must be silent before clients are told that it has failed. It outlasts a change of controller.

@@ -327,8 +327,11 @@ mod tests {
 
     #[test]
     fn an_oversized_length_is_rejected() {
-        let mut lie = vec![VERSION];
-        u64::MAX.put(&mut lie);
-        assert_eq!(decode::<Vec<u64>>(lie.into()), Err(Malformed("truncated")));
+        let mut malformed = vec![VERSION];
+        u64::MAX.put(&mut malformed);
+        assert_eq!(
+            decode::<Vec<u64>>(malformed.into()),
+            Err(Malformed("truncated"))
+        );
     }
 }

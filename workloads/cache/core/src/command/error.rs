@@ -8,8 +8,8 @@ use crate::engine::{Wait, WriteError};
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum CommandError {
-    #[error("ERR unknown command '{name}', with args beginning with: {words}")]
-    Unknown { name: String, words: String },
+    #[error("ERR unknown command '{name}', with args beginning with: {detail}")]
+    Unknown { name: String, detail: String },
     #[error("ERR unknown subcommand '{word}'. Try {command} HELP.")]
     Subcommand { word: String, command: String },
     #[error("ERR wrong number of arguments for '{0}' command")]
@@ -87,21 +87,21 @@ impl CommandError {
     pub fn unknown(args: Args<'_>) -> Self {
         let shorten =
             |word: &[u8]| String::from_utf8_lossy(&word[..word.len().min(128)]).into_owned();
-        let mut words = String::new();
+        let mut detail = String::new();
         for word in args.from(1).iter() {
-            if words.len() >= 128 {
+            if detail.len() >= 128 {
                 break;
             }
-            words += &format!("'{}' ", shorten(word));
+            detail += &format!("'{}' ", shorten(word));
         }
         Self::Unknown {
             name: args.get(0).map(shorten).unwrap_or_default(),
-            words,
+            detail,
         }
     }
 
-    pub fn other(words: impl Into<String>) -> Self {
-        Self::Other(words.into())
+    pub fn other(detail: impl Into<String>) -> Self {
+        Self::Other(detail.into())
     }
 }
 

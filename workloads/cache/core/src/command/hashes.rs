@@ -186,8 +186,8 @@ pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
         return Ok(());
     }
     let in_pairs = with_values && call.reply.version == Version::Resp3;
-    let words = if with_values && !in_pairs { 2 } else { 1 };
-    call.reply.array(words * starts.len());
+    let elements_per_field = if with_values && !in_pairs { 2 } else { 1 };
+    call.reply.array(elements_per_field * starts.len());
     for field in starts.iter().filter_map(field) {
         if in_pairs {
             call.reply.array(2);

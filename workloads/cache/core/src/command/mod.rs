@@ -112,12 +112,12 @@ impl Flags {
 
 impl Command {
     /// Whether the arity allows this many arguments.
-    pub fn accepts_arity(&self, words: usize) -> bool {
+    pub fn accepts_arity(&self, arguments: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 {
-            words >= arity
+            arguments >= arity
         } else {
-            words == arity
+            arguments == arity
         }
     }
 
@@ -383,9 +383,9 @@ mod tests {
 
     #[test]
     fn key_specs_select_the_keys() {
-        let keys = |words: &[&str]| {
-            let request = Request::of(words);
-            let command = find(words[0].as_bytes()).unwrap();
+        let keys = |arguments: &[&str]| {
+            let request = Request::of(arguments);
+            let command = find(arguments[0].as_bytes()).unwrap();
             command
                 .keys(request.args())
                 .map(|key| String::from_utf8_lossy(key).into_owned())

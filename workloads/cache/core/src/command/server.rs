@@ -42,12 +42,12 @@ pub(super) fn command(call: &mut Call<'_>) -> Done {
             }
         }
         b"docs" => {
-            let asked: Vec<_> = match names.is_empty() {
+            let requested: Vec<_> = match names.is_empty() {
                 true => all().iter().collect(),
                 false => names.iter().filter_map(find).collect(),
             };
-            call.reply.map(asked.len());
-            asked
+            call.reply.map(requested.len());
+            requested
                 .iter()
                 .for_each(|command| document(command, &mut call.reply));
         }
@@ -86,18 +86,18 @@ fn document(command: &Command, reply: &mut Reply<'_>) {
 }
 
 fn get_keys(call: &mut Call<'_>) -> Done {
-    let asked = call.args.from(2);
+    let requested = call.args.from(2);
     let command = find(call.arg(2)).ok_or(CommandError::other("Invalid command specified"))?;
     if command.keys == Keys::NONE {
         return Err(CommandError::other("The command has no key arguments").into());
     }
-    if !command.accepts_arity(asked.len()) {
+    if !command.accepts_arity(requested.len()) {
         return Err(
             CommandError::other("Invalid number of arguments specified for command").into(),
         );
     }
-    call.reply.array(command.keys(asked).count());
-    command.keys(asked).for_each(|key| call.reply.bulk(key));
+    call.reply.array(command.keys(requested).count());
+    command.keys(requested).for_each(|key| call.reply.bulk(key));
     Ok(())
 }
 
@@ -150,9 +150,9 @@ fn set_config(call: &mut Call<'_>) -> Done {
     for at in (2..call.args.len()).step_by(2) {
         let name = String::from_utf8_lossy(call.arg(at)).into_owned();
         let value = String::from_utf8_lossy(call.arg(at + 1)).into_owned();
-        let config_error = |why: &str| {
+        let config_error = |cause: &str| {
             CommandError::other(format!(
-                "CONFIG SET failed (possibly related to argument '{name}') - {why}"
+                "CONFIG SET failed (possibly related to argument '{name}') - {cause}"
             ))
         };
         match &name.to_ascii_lowercase()[..] {

@@ -44,8 +44,8 @@ impl FieldIndex {
 
     fn find<'a>(&self, value: &'a [u8], name: &[u8], hashing: &Hashing) -> Option<Field<'a>> {
         let at = |start: &u32| fields_from(value, *start as usize).next();
-        let is_it = |start: &u32| at(start).is_some_and(|field| field.name == name);
-        at(&self.starts.find(hashing.hash(name), is_it)?)
+        let is_match = |start: &u32| at(start).is_some_and(|field| field.name == name);
+        at(&self.starts.find(hashing.hash(name), is_match)?)
     }
 }
 

@@ -85,8 +85,9 @@ impl HotKeys {
         if key.len() > MAX_KEY_LEN {
             return;
         }
-        let is_it = |counter: &&mut Counter| counter.hash == hash && counter.database == database;
-        let counter = match self.counters.iter_mut().find(is_it) {
+        let is_match =
+            |counter: &&mut Counter| counter.hash == hash && counter.database == database;
+        let counter = match self.counters.iter_mut().find(is_match) {
             Some(counter) => counter,
             None => self.counter_for(database, key, hash),
         };
@@ -102,10 +103,10 @@ impl HotKeys {
             self.counters.push(Counter::default());
         }
         let counts = self.counters.iter().map(Counter::count).enumerate();
-        let least = counts
+        let min = counts
             .min_by_key(|(_, count)| *count)
             .map_or(0, |(at, _)| at);
-        let counter = &mut self.counters[least];
+        let counter = &mut self.counters[min];
         counter.inherited = counter.count();
         (counter.reads, counter.writes) = (0, 0);
         (counter.hash, counter.database) = (hash, database);

@@ -112,12 +112,12 @@ fn jitter_shortens_ttls_but_not_absolute_expiries() {
         ..Settings::default()
     });
     let at = format!("pexpireat a {}", client.now + 100_000);
-    for (request, least) in [("set a 1 ex 100", 90), ("pexpire a 100000", 90), (&at, 100)] {
-        let lives = (0..500).map(|_| {
+    for (request, min_ttl) in [("set a 1 ex 100", 90), ("pexpire a 100000", 90), (&at, 100)] {
+        let ttls = (0..500).map(|_| {
             client.request(request);
             client.request("ttl a")[1..].parse().unwrap()
         });
-        let lives: std::collections::BTreeSet<u32> = lives.collect();
-        assert_eq!(lives, (least..=100).collect(), "{request}");
+        let ttls: std::collections::BTreeSet<u32> = ttls.collect();
+        assert_eq!(ttls, (min_ttl..=100).collect(), "{request}");
     }
 }

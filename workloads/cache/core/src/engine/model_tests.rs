@@ -51,12 +51,12 @@ impl Model {
     }
 
     /// Returns the request's text and the expected reply.
-    fn run(&mut self, (what, key, other, number): Request, now: Millis) -> (String, String) {
+    fn run(&mut self, (operation, key, other, number): Request, now: Millis) -> (String, String) {
         self.0
             .retain(|_, (_, expires)| expires.is_none_or(|at| at > now));
         let (key, other) = (NAMES[key], NAMES[other]);
         let text = "v".repeat(usize::from(number) % 70 * usize::from(number % 7));
-        let (request, answer) = match what % 14 {
+        let (request, expected_reply) = match operation % 14 {
             0 | 1 => {
                 self.0
                     .insert(key, (Value::String(number.to_string()), None));
@@ -72,20 +72,20 @@ impl Model {
                 )
             }
             3 => {
-                let answer = self
+                let expected_reply = self
                     .string(key)
                     .map(|found| found.map_or("$-1".into(), |text| bulk(text)));
-                (format!("get {key}"), answer)
+                (format!("get {key}"), expected_reply)
             }
             4 => {
-                let answer = self.string(key).map(Option::<&String>::cloned).map(|old| {
+                let expected_reply = self.string(key).map(Option::<&String>::cloned).map(|old| {
                     let new = format!("{}{text}y", old.unwrap_or_default());
                     let length = new.len() as i64;
                     let expires = self.0.get(key).and_then(|(_, expires)| *expires);
                     self.0.insert(key, (Value::String(new), expires));
                     integer(length)
                 });
-                (format!("append {key} {text}y"), answer)
+                (format!("append {key} {text}y"), expected_reply)
             }
             5 => (
                 format!("del {key}"),
@@ -93,38 +93,38 @@ impl Model {
             ),
             6 => {
                 let found = self.0.get_mut(key);
-                let answer = integer(found.is_some());
+                let expected_reply = integer(found.is_some());
                 if let Some((_, expires)) = found {
                     *expires = Some(now + 1 + Millis::from(number));
                 }
-                (format!("pexpire {key} {}", number + 1), Ok(answer))
+                (format!("pexpire {key} {}", number + 1), Ok(expected_reply))
             }
             7 => {
                 let found = self.0.get_mut(key).and_then(|(_, expires)| expires.take());
                 (format!("persist {key}"), Ok(integer(found.is_some())))
             }
             8 => {
-                let answer = match self.0.get(key) {
+                let expected_reply = match self.0.get(key) {
                     None => -2,
                     Some((_, None)) => -1,
                     Some((_, Some(at))) => (at - now) as i64,
                 };
-                (format!("pttl {key}"), Ok(integer(answer)))
+                (format!("pttl {key}"), Ok(integer(expected_reply)))
             }
             9 | 10 => {
-                let answer = self
+                let expected_reply = self
                     .hash(key)
                     .map(|hash| integer(hash.insert(other.into(), text.clone() + "z").is_none()));
-                (format!("hset {key} {other} {text}z"), answer)
+                (format!("hset {key} {other} {text}z"), expected_reply)
             }
             11 => {
-                let answer = self
+                let expected_reply = self
                     .hash(key)
                     .map(|hash| integer(hash.remove(other).is_some()));
-                (format!("hdel {key} {other}"), answer)
+                (format!("hdel {key} {other}"), expected_reply)
             }
             12 => {
-                let answer = match self.0.get(key).cloned() {
+                let expected_reply = match self.0.get(key).cloned() {
                     None => Err("-ERR no such key".into()),
                     Some(value) => {
                         self.0.remove(key);
@@ -132,16 +132,16 @@ impl Model {
                         Ok("+OK".into())
                     }
                 };
-                (format!("rename {key} {other}"), answer)
+                (format!("rename {key} {other}"), expected_reply)
             }
             _ => {
-                let answer = self.hash(key).map(|hash| integer(hash.len() as i64));
-                (format!("hlen {key}"), answer)
+                let expected_reply = self.hash(key).map(|hash| integer(hash.len() as i64));
+                (format!("hlen {key}"), expected_reply)
             }
         };
         self.0
             .retain(|_, (value, _)| *value != Value::Hash(BTreeMap::new()));
-        (request, answer.unwrap_or_else(|refusal| refusal))
+        (request, expected_reply.unwrap_or_else(|refusal| refusal))
     }
 }
 

@@ -68,16 +68,16 @@ impl SlowLog {
         at: Millis,
         from: SocketAddr,
     ) {
-        let mut words: Vec<_> = args.iter().take(MAX_ARGS).map(shorten).collect();
+        let mut arguments: Vec<_> = args.iter().take(MAX_ARGS).map(shorten).collect();
         if args.len() > MAX_ARGS {
-            words[MAX_ARGS - 1] =
+            arguments[MAX_ARGS - 1] =
                 format!("... ({} more arguments)", args.len() - MAX_ARGS + 1).into_bytes();
         }
         self.entries.push_front(SlowLogEntry {
             id: self.next_id,
             at,
             micros,
-            args: words,
+            args: arguments,
             from,
             client: shorten(&session.name),
         });

@@ -25,10 +25,10 @@ impl Client {
 
     pub fn send<W: AsRef<[u8]>>(
         &mut self,
-        words: impl IntoIterator<Item = W>,
+        args: impl IntoIterator<Item = W>,
     ) -> (Outcome, Vec<u8>) {
         let mut out = Vec::new();
-        let request = Request::of(words);
+        let request = Request::of(args);
         let outcome = self
             .engine
             .execute(&mut self.session, request.args(), self.now, &mut out);
@@ -361,12 +361,12 @@ fn server_commands_are_left_to_the_caller() {
 #[test]
 fn wait_is_left_to_the_caller_and_does_not_block_in_a_transaction() {
     let mut client = Client::new(Settings::default());
-    let asked = Wait {
+    let expected_wait = Wait {
         replicas: 2,
         millis: 50,
     };
     assert!(
-        matches!(client.send(["wait", "2", "50"]), (Outcome::Wait(wait), out) if wait == asked && out.is_empty())
+        matches!(client.send(["wait", "2", "50"]), (Outcome::Wait(wait), out) if wait == expected_wait && out.is_empty())
     );
     client.session.replicas = 1;
     client.check(&[
@@ -403,11 +403,11 @@ fn memory_stays_within_the_budget_whatever_comes() {
                     vec![number as u8; random.usize(size as usize / 2..size as usize * 3 / 2)];
                 let key = format!("{phase}:{:08}", random.u64(0..2 * count));
                 let expires = if number % 2 == 0 { "px 100000" } else { "" };
-                let words = [&b"set"[..], key.as_bytes(), &value];
-                let words = words
+                let args = [&b"set"[..], key.as_bytes(), &value];
+                let args = args
                     .into_iter()
                     .chain(expires.split_terminator(' ').map(str::as_bytes));
-                assert_eq!(client.send(words).1, b"+OK\r\n");
+                assert_eq!(client.send(args).1, b"+OK\r\n");
                 let usage = client.engine.memory_usage();
                 assert!(usage.used() <= memory, "{eviction} at {size}: {usage:?}");
                 written.insert(key, value.len());
@@ -509,11 +509,10 @@ fn scan_returns_every_stable_key_once() {
     let (mut cursor, mut returned, mut calls) = ("0".to_owned(), Vec::new(), 0);
     loop {
         let reply = client.request(&format!("scan {cursor} match {{tag}}* count 100"));
-        let words: Vec<_> = reply.split(' ').collect();
-        cursor = words[2].to_owned();
+        let args: Vec<_> = reply.split(' ').collect();
+        cursor = args[2].to_owned();
         returned.extend(
-            words
-                .into_iter()
+            args.into_iter()
                 .filter(|word| word.starts_with("{tag}"))
                 .map(str::to_owned),
         );

@@ -193,8 +193,9 @@ impl GhostList {
     fn remove(&mut self, hash: u64) {
         let short = short(hash);
         let (order, first) = (&self.order, self.first);
-        let is_it = |number: &u32| order.get(number.wrapping_sub(first) as usize) == Some(&short);
-        if let Ok(found) = self.numbers[Self::table(short)].find_entry(long(short), is_it) {
+        let is_match =
+            |number: &u32| order.get(number.wrapping_sub(first) as usize) == Some(&short);
+        if let Ok(found) = self.numbers[Self::table(short)].find_entry(long(short), is_match) {
             found.remove();
             self.length -= 1;
         }

@@ -49,8 +49,11 @@ pub async fn run(
                 Effect::Read { round } => {
                     in_flight.spawn(read(group.clone(), round));
                 }
-                Effect::Propose { ticket, command } => {
-                    in_flight.spawn(propose(group.clone(), ticket, command));
+                Effect::Propose {
+                    proposal_id,
+                    command,
+                } => {
+                    in_flight.spawn(propose(group.clone(), proposal_id, command));
                 }
             }
         }
@@ -101,7 +104,7 @@ async fn read(group: GroupHandle, round: u64) -> Vec<Input> {
     vec![Input::Read { round, map }]
 }
 
-async fn propose(group: GroupHandle, ticket: u64, command: Bytes) -> Vec<Input> {
+async fn propose(group: GroupHandle, proposal_id: u64, command: Bytes) -> Vec<Input> {
     let write = Write {
         session: None,
         command,
@@ -117,6 +120,9 @@ async fn propose(group: GroupHandle, ticket: u64, command: Bytes) -> Vec<Input> 
     // Deliver the map first. It already reflects the proposal.
     let map = applied_map(&group).map(Input::Map);
     map.into_iter()
-        .chain([Input::Proposed { ticket, outcome }])
+        .chain([Input::Proposed {
+            proposal_id,
+            outcome,
+        }])
         .collect()
 }

@@ -20,7 +20,7 @@ use quorate_node::bus::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::tls::Tls;
-use quorate_raft::Contact as Peer;
+use quorate_raft::MemberAddress as Peer;
 use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
@@ -183,7 +183,7 @@ fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
 
 /// The Raft options. An election must take less than one lease.
 fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resolver>) -> Options {
-    let contact = Peer {
+    let peer = Peer {
         name: settings.name.clone(),
         address: settings.peer_address.clone(),
     };
@@ -191,7 +191,7 @@ fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resol
         election_timeout: Duration::from_millis(500),
         heartbeat_interval: Duration::from_millis(50),
         feature_level: FEATURE_LEVEL,
-        ..Config::new(contact, fastrand::u64(..))
+        ..Config::new(peer, fastrand::u64(..))
     };
     Options {
         resolver,

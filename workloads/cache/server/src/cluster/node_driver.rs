@@ -157,7 +157,9 @@ impl NodeDriver {
             Effect::ShutdownComplete => {
                 self.status.send_modify(|status| status.is_shut_down = true)
             }
-            Effect::Fatal(why) => self.status.send_modify(|status| status.fatal = Some(why)),
+            Effect::Fatal(reason) => self
+                .status
+                .send_modify(|status| status.fatal = Some(reason)),
         }
     }
 

@@ -74,10 +74,10 @@ impl Client {
     }
 
     /// Ends its WAIT. Returns false if it is not blocked.
-    pub fn unblock(&self, how: WaitState) -> bool {
+    pub fn unblock(&self, outcome: WaitState) -> bool {
         let is_blocked = self.wait_state.get() == WaitState::Blocked;
         if is_blocked {
-            self.wait_state.set(how);
+            self.wait_state.set(outcome);
             self.wake();
         }
         is_blocked

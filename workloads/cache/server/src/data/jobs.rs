@@ -86,7 +86,7 @@ impl JobContext<'_> {
         }
         match server.take_output() {
             Ok(mut reply) => RespValue::parse(&mut reply).unwrap_or(RespValue::TooLarge),
-            Err(ReserveError(words)) => RespValue::Error(words.to_owned()),
+            Err(ReserveError(args)) => RespValue::Error(args.to_owned()),
         }
     }
 
@@ -108,8 +108,8 @@ impl JobContext<'_> {
     }
 
     /// Runs a command given by its arguments.
-    pub fn command<const N: usize>(&mut self, words: [&[u8]; N]) -> RespValue {
-        self.execute(&Request::of(words))
+    pub fn command<const N: usize>(&mut self, args: [&[u8]; N]) -> RespValue {
+        self.execute(&Request::of(args))
     }
 
     /// Sets the requests per second from which a key is hot.

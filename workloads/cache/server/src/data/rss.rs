@@ -58,8 +58,8 @@ impl RssSampler {
     fn read(&self) -> Option<(u64, u64)> {
         let mut line = [0; 128];
         let length = self.file.read_at(&mut line, 0).ok()?;
-        let words = str::from_utf8(&line[..length]).ok()?.split(' ');
-        let mut bytes = words.map(|pages| Some(pages.parse::<u64>().ok()? * page_size() as u64));
+        let fields = str::from_utf8(&line[..length]).ok()?.split(' ');
+        let mut bytes = fields.map(|pages| Some(pages.parse::<u64>().ok()? * page_size() as u64));
         Some((bytes.nth(1)??, bytes.next()??))
     }
 }

@@ -102,26 +102,26 @@ fn client_command(
 
 /// `CLIENT UNBLOCK ID [TIMEOUT|ERROR]`.
 fn unblock(server: &mut Server, session: &Session, args: Args<'_>) {
-    let how = args.get(3).unwrap_or(b"timeout").to_ascii_lowercase();
-    let how = match how.as_slice() {
+    let unblock_mode = args.get(3).unwrap_or(b"timeout").to_ascii_lowercase();
+    let unblock_mode = match unblock_mode.as_slice() {
         b"timeout" => Ok(WaitState::TimedOut),
         b"error" => Ok(WaitState::Unblocked),
         _ => Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
     };
     let id = args.get(2).and_then(integer);
     let id = id.ok_or("ERR value is not an integer or out of range");
-    let unblocked = match (args.len(), how, id) {
-        (3 | 4, Ok(how), Ok(id)) => {
+    let unblocked = match (args.len(), unblock_mode, id) {
+        (3 | 4, Ok(unblock_mode), Ok(id)) => {
             let mut clients = server.clients.iter();
             let client = clients.find(|client| client.id as i64 == id);
-            Ok(client.is_some_and(|client| client.unblock(how)))
+            Ok(client.is_some_and(|client| client.unblock(unblock_mode)))
         }
-        (3 | 4, Err(why), _) | (3 | 4, _, Err(why)) => Err(why),
+        (3 | 4, Err(reason), _) | (3 | 4, _, Err(reason)) => Err(reason),
         _ => Err("ERR wrong number of arguments for 'client|unblock' command"),
     };
     match unblocked {
         Ok(was_blocked) => server.reply(session).integer(was_blocked.into()),
-        Err(why) => server.reply(session).error(why),
+        Err(reason) => server.reply(session).error(reason),
     }
 }
 

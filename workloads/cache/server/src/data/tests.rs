@@ -152,17 +152,21 @@ fn each_limit_has_an_error() {
     let member = Member::start(LIMITS);
     let client = member.client();
     let long = "k".repeat(LIMITS.key + 1);
-    let words = format!(
+    let expected_error = format!(
         "-ERR a key of {} bytes is longer than limits.maxKeyBytes ({})\r\n",
         long.len(),
         LIMITS.key
     );
-    assert_reply(&client, format!("SET {long} 1\r\n").as_bytes(), &words);
+    assert_reply(
+        &client,
+        format!("SET {long} 1\r\n").as_bytes(),
+        &expected_error,
+    );
     assert_reply(
         &client,
         format!("MULTI\r\nSET a 1\r\nSET {long} 1\r\nEXEC\r\n").as_bytes(),
         &format!(
-            "+OK\r\n+QUEUED\r\n{words}-EXECABORT Transaction discarded because of previous errors.\r\n"
+            "+OK\r\n+QUEUED\r\n{expected_error}-EXECABORT Transaction discarded because of previous errors.\r\n"
         ),
     );
     assert_reply(

@@ -53,7 +53,7 @@ impl BlockedWait {
                 }
                 return Poll::Pending;
             }
-            Err(why) => reply.error(why),
+            Err(reason) => reply.error(reason),
         }
         client.wait_state.set(WaitState::None);
         Poll::Ready(())

@@ -195,7 +195,7 @@ fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, ApiErro
     let Some(length) = millis(parameters, LEASE_MS)? else {
         let without = [EARLY_MS, COST_MS]
             .into_iter()
-            .find(|name| parameters.word(name).is_some());
+            .find(|name| parameters.value(name).is_some());
         return without.map_or(Ok(None), |name| {
             Err(bad_request(name, "It requires leaseMs."))
         });

@@ -261,7 +261,7 @@ async fn requests_require_the_password() {
 fn moved_becomes_a_redirect() {
     let api = Api::new(job_channel().0, None, LIMITS, ("http", 7070));
     let uri: Uri = "/cache/a%20b?leaseMs=5".parse().unwrap();
-    for (words, there) in [
+    for (fragment, there) in [
         (
             "MOVED 7 m-1.peers:6379",
             "http://m-1.peers:7070/cache/a%20b?leaseMs=5",
@@ -271,7 +271,7 @@ fn moved_becomes_a_redirect() {
             "http://[::1]:7070/cache/a%20b?leaseMs=5",
         ),
     ] {
-        let refused = api.to_http_error(JobError::Command(words.into()), &uri);
+        let refused = api.to_http_error(JobError::Command(fragment.into()), &uri);
         assert_eq!(refused.error.problem.status, 307);
         assert_eq!(refused.header.unwrap().1, there);
     }

@@ -58,7 +58,7 @@ pub struct ConsumerPosition {
 impl RecordPage {
     /// Visits the records until `takes` returns false.
     pub fn records(&self, mut takes: impl FnMut(&Record<'_>) -> bool) -> PageEnd {
-        let mut looked = PageEnd {
+        let mut page_end = PageEnd {
             next: self.from,
             unreadable: 0,
         };
@@ -75,15 +75,15 @@ impl RecordPage {
                 }
             });
             if let Some(left) = left {
-                looked.next = left;
-                return looked;
+                page_end.next = left;
+                return page_end;
             }
             if !is_read {
-                looked.unreadable += batch.header.count as usize;
+                page_end.unreadable += batch.header.count as usize;
             }
-            looked.next = batch.header.last_offset() + 1;
+            page_end.next = batch.header.last_offset() + 1;
         }
-        looked
+        page_end
     }
 }
 
@@ -137,14 +137,14 @@ impl Broker {
         }
         let described = self.describe_group(name.to_owned());
         let mut partitions = BTreeMap::<_, ConsumerPosition>::new();
-        for (place, committed) in known.into_iter().flatten() {
-            let partition = partitions.entry(place.clone()).or_default();
+        for (topic_partition, committed) in known.into_iter().flatten() {
+            let partition = partitions.entry(topic_partition.clone()).or_default();
             partition.committed = Some(committed.offset);
         }
         for member in &described.members {
-            for place in assigned_partitions(&member.assignment) {
+            for topic_partition in assigned_partitions(&member.assignment) {
                 let reader = format!("{} at {}", member.client, member.host);
-                partitions.entry(place).or_default().reader = Some(reader);
+                partitions.entry(topic_partition).or_default().reader = Some(reader);
             }
         }
         for ((topic, index), partition) in &mut partitions {

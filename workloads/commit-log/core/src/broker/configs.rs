@@ -143,19 +143,19 @@ impl Broker {
             .ok_or_else(no_topic)?;
         // Stored configs were validated, so this fails only on a build older than the one that stored them.
         let with = self.settings.topic.with_overrides(&topic.settings);
-        let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        let with = with.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
         let defaults = self.settings.topic.entries().into_iter();
         let defaults = defaults.zip(TopicSettings::default().entries());
         let settings = with.entries().into_iter().zip(defaults);
         let settings = settings.map(|((name, value), ((_, here), (_, everywhere)))| {
-            let said_here = match here == everywhere {
+            let broker_source = match here == everywhere {
                 true => ConfigSource::DEFAULT,
                 false => ConfigSource::BROKER,
             };
             let is_own = topic.settings.iter().any(|own| own.name == name);
             let own = is_own.then_some((ConfigSource::TOPIC, value.clone()));
-            let said = own.into_iter().chain([(said_here, here)]);
-            let synonyms = said.map(|(source, value)| ConfigSynonym {
+            let sources = own.into_iter().chain([(broker_source, here)]);
+            let synonyms = sources.map(|(source, value)| ConfigSynonym {
                 name: name.to_owned(),
                 value: Some(value),
                 source,
@@ -164,7 +164,7 @@ impl Broker {
                 source: if is_own {
                     ConfigSource::TOPIC
                 } else {
-                    said_here
+                    broker_source
                 },
                 synonyms: synonyms.collect(),
                 ..described(name, value)
@@ -189,11 +189,11 @@ impl Broker {
     fn settings_of_broker(&self, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
         let own = &self.settings;
         if !name.is_empty() && name != own.broker.to_string() {
-            let why = format!(
+            let reason = format!(
                 "this is broker {}; a broker describes only its own configs",
                 own.broker
             );
-            return Err((ErrorCode::INVALID_REQUEST, why));
+            return Err((ErrorCode::INVALID_REQUEST, reason));
         }
         let listener = format!("PLAINTEXT://{}:{}", own.host, own.port);
         let replicas = DEFAULT_REPLICATION_FACTOR.min(own.brokers);
@@ -252,16 +252,16 @@ impl Broker {
         let named = new.iter().filter(|one| one.name == "max.message.bytes");
         let mut values = named.filter_map(|one| one.value.as_ref()?.parse::<usize>().ok());
         values.find(|bytes| *bytes > max).map_or(Ok(()), |bytes| {
-            let why = format!("max.message.bytes={bytes} exceeds the largest request, {max} bytes: raise spec.limits.maxRequestBytes first");
-            Err((ErrorCode::INVALID_CONFIG, why))
+            let reason = format!("max.message.bytes={bytes} exceeds the largest request, {max} bytes: raise spec.limits.maxRequestBytes first");
+            Err((ErrorCode::INVALID_CONFIG, reason))
         })
     }
 
     fn alterable(&self, kind: i8, name: &str) -> Result<&Topic, ApiError> {
         match kind {
             ResourceKind::TOPIC if name == offsets::TOPIC => {
-                let why = "the configs of the offsets topic cannot be changed";
-                Err((ErrorCode::POLICY_VIOLATION, why.into()))
+                let reason = "the configs of the offsets topic cannot be changed";
+                Err((ErrorCode::POLICY_VIOLATION, reason.into()))
             }
             ResourceKind::TOPIC => self
                 .lifecycle
@@ -270,8 +270,8 @@ impl Broker {
                 .get(name)
                 .ok_or_else(no_topic),
             ResourceKind::BROKER => {
-                let why = "broker configs are read-only; edit the CommitLog spec instead";
-                Err((ErrorCode::POLICY_VIOLATION, why.into()))
+                let reason = "broker configs are read-only; edit the CommitLog spec instead";
+                Err((ErrorCode::POLICY_VIOLATION, reason.into()))
             }
             _ => Err(unknown_kind()),
         }
@@ -286,16 +286,21 @@ impl Broker {
         let mut settings = Vec::new();
         for AlterConfigOp {
             name,
-            operation: how,
+            operation: config_op,
             value,
         } in changes
         {
-            let value = match how {
+            let value = match config_op {
                 AlterConfigOp::SET => value,
                 AlterConfigOp::DELETE => None,
                 _ if LIST_CONFIGS.contains(&name.as_str()) => {
                     let value = value.unwrap_or_default();
-                    Some(self.edit_list(topic, &name, how == AlterConfigOp::APPEND, &value)?)
+                    Some(self.edit_list(
+                        topic,
+                        &name,
+                        config_op == AlterConfigOp::APPEND,
+                        &value,
+                    )?)
                 }
                 _ => {
                     return Err((
@@ -327,18 +332,18 @@ impl Broker {
         more: &str,
     ) -> Result<String, ApiError> {
         let with = self.settings.topic.with_overrides(&topic.settings);
-        let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        let with = with.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
         let known = with.entries().into_iter().find(|(known, _)| *known == name);
         let known = known.map_or_else(String::new, |(_, value)| value);
         let more: Vec<_> = more.split(',').map(str::trim).collect();
-        let mut words: Vec<_> = known
+        let mut elements: Vec<_> = known
             .split(',')
             .filter(|one| !one.is_empty() && !more.contains(one))
             .collect();
         if adds {
-            words.extend(more);
+            elements.extend(more);
         }
-        Ok(words.join(","))
+        Ok(elements.join(","))
     }
 
     fn validate_alter(
@@ -357,10 +362,10 @@ impl Broker {
         };
         let all = alter.applied(&topic.settings);
         let with = self.settings.topic.with_overrides(&all);
-        let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
-        let says =
+        let with = with.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
+        let sets_min_isr =
             |settings: &[ConfigEntry]| settings.iter().any(|one| one.name == MIN_INSYNC_REPLICAS);
-        if says(&alter.settings) || replaces && says(&topic.settings) {
+        if sets_min_isr(&alter.settings) || replaces && sets_min_isr(&topic.settings) {
             alter.min_isr = with.min_isr;
         }
         Ok(alter)
@@ -383,7 +388,7 @@ impl Broker {
             let mut outcomes = outcomes.into_iter().flatten();
             let resources = wanted.into_iter().map(|(kind, name, alter)| {
                 let outcome = match alter {
-                    Err((error, why)) => rejected(error, Some(why)),
+                    Err((error, reason)) => rejected(error, Some(reason)),
                     Ok(_) if validate_only => Outcome::default(),
                     Ok(_) => outcomes.next().unwrap_or_else(timed_out),
                 };
@@ -418,16 +423,16 @@ fn described(name: &str, value: String) -> DescribedConfig {
     }
 }
 
-fn error_fields((error, why): ApiError) -> (ErrorCode, Option<String>) {
-    (error, Some(why))
+fn error_fields((error, reason): ApiError) -> (ErrorCode, Option<String>) {
+    (error, Some(reason))
 }
 
 fn no_topic() -> ApiError {
-    let why = "the topic does not exist".into();
-    (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
+    let reason = "the topic does not exist".into();
+    (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, reason)
 }
 
 fn unknown_kind() -> ApiError {
-    let why = "only topic and broker resources have configs".into();
-    (ErrorCode::INVALID_REQUEST, why)
+    let reason = "only topic and broker resources have configs".into();
+    (ErrorCode::INVALID_REQUEST, reason)
 }

@@ -10,7 +10,7 @@ use super::Broker;
 use super::dispatch::{Serve, dedup_by_key};
 use super::offsets::{PartitionSet, TOPIC, partition_for, tombstones};
 use crate::Millis;
-use crate::clients::{RequestContext, Ticket};
+use crate::clients::{RequestContext, RequestId};
 use crate::cluster::ClusterMetadata;
 use crate::partition::{Acks, ResponseSlot};
 
@@ -43,12 +43,12 @@ impl Serve for DeleteGroupsRequest {
             .map(|group| broker.deletable_offsets(group));
         let validated: Vec<_> = validated.collect();
         let groups = self.groups.iter().zip(&validated);
-        let groups = groups.filter_map(|(group, places)| {
-            let places = places.as_ref().ok()?;
-            Some((group.clone(), places.clone()))
+        let groups = groups.filter_map(|(group, topic_partitions)| {
+            let topic_partitions = topic_partitions.as_ref().ok()?;
+            Some((group.clone(), topic_partitions.clone()))
         });
         let groups = groups.collect();
-        let (call, ticket) = (call.clone(), call.ticket);
+        let (call, request_id) = (call.clone(), call.request_id);
         let then = move |broker: &mut Broker, result: Vec<ErrorCode>| {
             let mut result = result.into_iter();
             let groups = self.groups.into_iter().zip(validated);
@@ -65,7 +65,7 @@ impl Serve for DeleteGroupsRequest {
             };
             broker.respond::<Self>(&call, &response);
         };
-        broker.delete_offsets(ticket, groups, Box::new(then), now);
+        broker.delete_offsets(request_id, groups, Box::new(then), now);
         None
     }
 }
@@ -88,7 +88,7 @@ impl Serve for OffsetDeleteRequest {
                 ..OffsetDeleteResponse::default()
             });
         }
-        let mut places = PartitionSet::new();
+        let mut topic_partitions = PartitionSet::new();
         let topics = self.topics.into_iter().map(|topic| {
             let group = broker.groups.get(&self.group);
             let is_read = group.is_some_and(|group| group.is_subscribed_to(&topic.name));
@@ -102,7 +102,7 @@ impl Serve for OffsetDeleteRequest {
             let partitions = partitions.collect();
             if !is_read {
                 let indices = topic.partitions.into_iter();
-                places.extend(indices.map(|index| (topic.name.clone(), index)));
+                topic_partitions.extend(indices.map(|index| (topic.name.clone(), index)));
             }
             CommittedTopic {
                 partitions,
@@ -111,8 +111,8 @@ impl Serve for OffsetDeleteRequest {
         });
         let topics: Vec<_> = topics.collect();
         let known = broker.offsets.get(&self.group);
-        places.retain(|place| known.is_some_and(|known| known.contains_key(place)));
-        let (call, ticket) = (call.clone(), call.ticket);
+        topic_partitions.retain(|target| known.is_some_and(|known| known.contains_key(target)));
+        let (call, request_id) = (call.clone(), call.request_id);
         let then = move |broker: &mut Broker, result: Vec<ErrorCode>| {
             let response = OffsetDeleteResponse {
                 error: result.first().copied().unwrap_or_default(),
@@ -121,7 +121,12 @@ impl Serve for OffsetDeleteRequest {
             };
             broker.respond::<Self>(&call, &response);
         };
-        broker.delete_offsets(ticket, vec![(self.group, places)], Box::new(then), now);
+        broker.delete_offsets(
+            request_id,
+            vec![(self.group, topic_partitions)],
+            Box::new(then),
+            now,
+        );
         None
     }
 }
@@ -142,15 +147,20 @@ impl Broker {
     /// Writes tombstones for these offsets. `then` gets each group's result once all have committed or failed.
     fn delete_offsets(
         &mut self,
-        ticket: Ticket,
+        request_id: RequestId,
         groups: Vec<(String, PartitionSet)>,
         then: Callback,
         now: Millis,
     ) {
         let requested = groups.iter().enumerate();
-        let requested = requested.filter(|(_, (_, places))| !places.is_empty());
-        let requested = requested
-            .map(|(at, (group, places))| (at, partition_for(group), tombstones(group, places)));
+        let requested = requested.filter(|(_, (_, topic_partitions))| !topic_partitions.is_empty());
+        let requested = requested.map(|(at, (group, topic_partitions))| {
+            (
+                at,
+                partition_for(group),
+                tombstones(group, topic_partitions),
+            )
+        });
         let requested: Vec<_> = requested.collect();
         let waiting = DelayedOffsetDelete {
             results: vec![ErrorCode::NONE; groups.len()],
@@ -161,16 +171,16 @@ impl Broker {
         if waiting.pending == 0 {
             return (waiting.then)(self, waiting.results);
         }
-        self.delayed_offset_deletes.insert(ticket, waiting);
+        self.delayed_offset_deletes.insert(request_id, waiting);
         for (at, index, records) in requested {
             let appended = self.append_offsets(index, &records, now);
             let waits = appended.and_then(|(_, end)| {
                 let (_, partition) = self.partition(TOPIC, index)?;
-                partition.delay_until_acked(end, Acks::All, ticket, (0, at));
+                partition.delay_until_acked(end, Acks::All, request_id, (0, at));
                 Ok(())
             });
             if let Err(error) = waits {
-                self.acknowledge_offset_delete(ticket, (0, at), error);
+                self.acknowledge_offset_delete(request_id, (0, at), error);
             }
         }
     }
@@ -178,15 +188,15 @@ impl Broker {
     /// Handles the commit or failure of one group's tombstones.
     pub(super) fn acknowledge_offset_delete(
         &mut self,
-        ticket: Ticket,
-        place: ResponseSlot,
+        request_id: RequestId,
+        target: ResponseSlot,
         error: ErrorCode,
     ) {
-        let Some(waiting) = self.delayed_offset_deletes.get_mut(&ticket) else {
+        let Some(waiting) = self.delayed_offset_deletes.get_mut(&request_id) else {
             return;
         };
         waiting.pending -= 1;
-        if let Some(result) = waiting.results.get_mut(place.1) {
+        if let Some(result) = waiting.results.get_mut(target.1) {
             *result = match error {
                 ErrorCode::NONE => ErrorCode::NONE,
                 ErrorCode::NOT_LEADER_OR_FOLLOWER => ErrorCode::NOT_COORDINATOR,
@@ -194,16 +204,16 @@ impl Broker {
             };
         }
         if error == ErrorCode::NONE
-            && let Some((group, places)) = waiting.groups.get(place.1)
+            && let Some((group, topic_partitions)) = waiting.groups.get(target.1)
             && let Some(known) = self.offsets.get_mut(group)
         {
-            known.retain(|place, _| !places.contains(place));
+            known.retain(|target, _| !topic_partitions.contains(target));
             if known.is_empty() {
                 self.offsets.remove(group);
             }
         }
         if waiting.pending == 0
-            && let Some(waiting) = self.delayed_offset_deletes.remove(&ticket)
+            && let Some(waiting) = self.delayed_offset_deletes.remove(&request_id)
         {
             (waiting.then)(self, waiting.results);
         }
@@ -232,15 +242,15 @@ impl Broker {
         self.group_active_at
             .retain(|group, _| self.offsets.contains_key(group));
         for (group, known) in &self.offsets {
-            let heard = self.group_active_at.entry(group.clone()).or_insert(now);
+            let active_at = self.group_active_at.entry(group.clone()).or_insert(now);
             let committed = known.values().map(|committed| committed.time).max();
-            *heard = match self.groups.contains_key(group) {
+            *active_at = match self.groups.contains_key(group) {
                 true => now,
-                false => committed.max(Some(*heard)).unwrap_or(now),
+                false => committed.max(Some(*active_at)).unwrap_or(now),
             };
         }
         let expired = self.group_active_at.iter();
-        let expired = expired.filter(|(_, heard)| **heard < now - OFFSETS_RETENTION);
+        let expired = expired.filter(|(_, active_at)| **active_at < now - OFFSETS_RETENTION);
         let expired: BTreeSet<_> = expired.map(|(group, _)| group.clone()).collect();
         if !expired.is_empty() {
             self.remove_offsets(|group, _| expired.contains(group), now);
@@ -255,10 +265,11 @@ impl Broker {
     ) {
         let mut forgotten = Vec::new();
         self.offsets.retain(|group, known| {
-            let places = known.extract_if(.., |place, _| should_remove(group, place));
-            let places: PartitionSet = places.map(|(place, _)| place).collect();
-            if !places.is_empty() {
-                forgotten.push((partition_for(group), tombstones(group, &places)));
+            let topic_partitions = known.extract_if(.., |target, _| should_remove(group, target));
+            let topic_partitions: PartitionSet =
+                topic_partitions.map(|(target, _)| target).collect();
+            if !topic_partitions.is_empty() {
+                forgotten.push((partition_for(group), tombstones(group, &topic_partitions)));
             }
             !known.is_empty()
         });

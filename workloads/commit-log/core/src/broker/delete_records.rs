@@ -5,7 +5,7 @@ use quorate_kafka::apis::*;
 
 use super::dispatch::Serve;
 use super::{Broker, PartitionId, offsets};
-use crate::clients::{RequestContext, Ticket};
+use crate::clients::{RequestContext, RequestId};
 use crate::{Millis, Offset};
 
 /// A DeleteRecords request that waits for the low watermark.
@@ -39,8 +39,10 @@ impl Serve for DeleteRecordsRequest {
             due: now + Millis::from(self.timeout_ms.max(0)),
             call: call.clone(),
         };
-        broker.deadlines.insert((waiting.due, call.ticket));
-        broker.delayed_delete_records.insert(call.ticket, waiting);
+        broker.deadlines.insert((waiting.due, call.request_id));
+        broker
+            .delayed_delete_records
+            .insert(call.request_id, waiting);
         broker.try_complete_delete_records();
         None
     }
@@ -86,17 +88,17 @@ impl Broker {
                 .flat_map(|(_, partitions)| partitions);
             !partitions.any(is_open)
         });
-        let done: Vec<_> = done.map(|(ticket, _)| *ticket).collect();
+        let done: Vec<_> = done.map(|(request_id, _)| *request_id).collect();
         done.into_iter()
-            .for_each(|ticket| self.complete_delete_records(ticket));
+            .for_each(|request_id| self.complete_delete_records(request_id));
     }
 
     /// Responds now. Partitions that have not reached their target time out.
-    pub(super) fn complete_delete_records(&mut self, ticket: Ticket) {
-        let Some(waiting) = self.delayed_delete_records.remove(&ticket) else {
+    pub(super) fn complete_delete_records(&mut self, request_id: RequestId) {
+        let Some(waiting) = self.delayed_delete_records.remove(&request_id) else {
             return;
         };
-        self.deadlines.remove(&(waiting.due, ticket));
+        self.deadlines.remove(&(waiting.due, request_id));
         let topics = waiting.targets.into_iter().map(|(name, partitions)| {
             let partitions = partitions.into_iter().map(|(index, target)| {
                 let low_watermark =

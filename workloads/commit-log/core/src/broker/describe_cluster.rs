@@ -44,7 +44,7 @@ impl Serve for DescribeLogDirsRequest {
         _: &RequestContext,
         _: Millis,
     ) -> Option<DescribeLogDirsResponse> {
-        let is_asked = |name: &str, index: i32| {
+        let is_requested = |name: &str, index: i32| {
             let topics = self.topics.as_ref();
             topics.is_none_or(|topics| {
                 let mut topics = topics.iter();
@@ -59,7 +59,7 @@ impl Serve for DescribeLogDirsRequest {
                 .topic(id.topic)
                 .map(|(name, _)| name);
             if let Some(name) = name
-                && is_asked(name, id.index)
+                && is_requested(name, id.index)
                 && let Ok(log) = partition.log()
             {
                 topics.entry(name).or_default().push(LogDirPartition {

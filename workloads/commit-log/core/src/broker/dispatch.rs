@@ -133,7 +133,7 @@ pub fn request(
     let (api, version) = (header.api, header.version);
     let served = HANDLERS.iter().find(|served| served.api == api);
     let mut call = RequestContext {
-        ticket: broker.clients.begin_request(client),
+        request_id: broker.clients.begin_request(client),
         version,
         correlation: header.correlation,
         client: header.client.unwrap_or_default(),

@@ -11,7 +11,7 @@ use quorate_kafka::apis::{
 use super::Broker;
 use super::dispatch::Serve;
 use crate::Millis;
-use crate::clients::{RequestContext, Ticket};
+use crate::clients::{RequestContext, RequestId};
 
 /// The value of an unknown high watermark.
 const UNKNOWN: i64 = -1;
@@ -90,9 +90,9 @@ impl Broker {
     }
 
     /// Retries a delayed fetch, and completes it if it is satisfied or expired.
-    pub(super) fn retry_delayed_fetch(&mut self, ticket: Ticket, now: Millis) {
-        if let Some(waiting) = self.delayed_fetches.remove(&ticket) {
-            self.deadlines.remove(&(waiting.due, ticket));
+    pub(super) fn retry_delayed_fetch(&mut self, request_id: RequestId, now: Millis) {
+        if let Some(waiting) = self.delayed_fetches.remove(&request_id) {
+            self.deadlines.remove(&(waiting.due, request_id));
             self.watch(&waiting, false);
             self.fetch(waiting, now);
         }
@@ -108,21 +108,21 @@ impl Broker {
         if is_enough || is_full || totals.has_error || waiting.due <= now {
             self.fetch_budget = self.fetch_budget.saturating_sub(bytes);
             if bytes > 0 {
-                self.isolation.record_progress(waiting.call.ticket);
+                self.isolation.record_progress(waiting.call.request_id);
             }
             return self.respond::<FetchRequest>(&waiting.call, &response);
         }
         self.watch(&waiting, true);
-        let ticket = waiting.call.ticket;
-        self.deadlines.insert((waiting.due, ticket));
-        self.delayed_fetches.insert(ticket, waiting);
+        let request_id = waiting.call.request_id;
+        self.deadlines.insert((waiting.due, request_id));
+        self.delayed_fetches.insert(request_id, waiting);
     }
 
     fn watch(&mut self, waiting: &DelayedFetch, watches: bool) {
         for topic in &waiting.request.topics {
             for requested in &topic.partitions {
                 if let Ok((_, partition)) = self.partition(&topic.name, requested.index) {
-                    partition.watch(waiting.call.ticket, watches);
+                    partition.watch(waiting.call.request_id, watches);
                 }
             }
         }

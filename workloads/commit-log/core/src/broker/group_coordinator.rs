@@ -80,7 +80,7 @@ impl Serve for JoinGroupRequest {
         let (replies, more) =
             with_memory_growth(group, |group| group.join(call, self, name, delay, now));
         broker.group_bytes += more;
-        broker.reply_when_stored(id, call.ticket, replies, now);
+        broker.reply_when_stored(id, call.request_id, replies, now);
         None
     }
 }
@@ -106,7 +106,7 @@ impl Serve for SyncGroupRequest {
             }
         };
         broker.group_bytes += more;
-        broker.reply_when_stored(id, call.ticket, replies, now);
+        broker.reply_when_stored(id, call.request_id, replies, now);
         None
     }
 }
@@ -245,8 +245,8 @@ impl Broker {
     }
 
     /// Unloads the groups that have moved to another coordinator.
-    pub(super) fn unload_groups(&mut self, are_theirs: impl Fn(&str) -> bool) {
-        let ended = self.groups.extract_if(.., |name, _| are_theirs(name));
+    pub(super) fn unload_groups(&mut self, should_unload: impl Fn(&str) -> bool) {
+        let ended = self.groups.extract_if(.., |name, _| should_unload(name));
         let replies: Replies = ended.flat_map(|(_, group)| group.unload()).collect();
         self.reply(replies);
     }

@@ -9,7 +9,7 @@ use quorate_kafka::{DecodeError, ErrorCode, Record};
 
 use super::Broker;
 use super::offsets::{TOPIC, decode, encode, partition_for};
-use crate::clients::Ticket;
+use crate::clients::RequestId;
 use crate::groups::{Group, Replies};
 use crate::partition::Acks;
 use crate::{Millis, Offset};
@@ -44,7 +44,7 @@ impl Broker {
             .get(name)
             .filter(|group| group.needs_storing())?;
         i16::try_from(name.len()).ok()?;
-        let value = group.metadata(|ticket| self.clients.host(ticket), now);
+        let value = group.metadata(|request_id| self.clients.host(request_id), now);
         let key = GroupKey {
             version: KEY_VERSION,
             group: name.to_owned(),
@@ -61,18 +61,18 @@ impl Broker {
     pub(super) fn reply_when_stored(
         &mut self,
         group: String,
-        ticket: Ticket,
+        request_id: RequestId,
         replies: Replies,
         now: Millis,
     ) {
         if let Some(end) = self.store_group(&group, now)
             && let Ok((_, partition)) = self.partition(TOPIC, partition_for(&group))
-            && partition.delay_until_acked(end, Acks::All, ticket, (0, 0))
+            && partition.delay_until_acked(end, Acks::All, request_id, (0, 0))
         {
             let due = now + COMMIT_TIMEOUT;
-            self.deadlines.insert((due, ticket));
+            self.deadlines.insert((due, request_id));
             self.group_writes.insert(
-                ticket,
+                request_id,
                 PendingWrite {
                     group,
                     replies,
@@ -92,11 +92,11 @@ impl Broker {
     }
 
     /// Releases the responses that wait under `request_id`, if any.
-    pub(super) fn finish_group_write(&mut self, ticket: Ticket, error: ErrorCode) {
-        let Some(PendingWrite { replies, due, .. }) = self.group_writes.remove(&ticket) else {
+    pub(super) fn finish_group_write(&mut self, request_id: RequestId, error: ErrorCode) {
+        let Some(PendingWrite { replies, due, .. }) = self.group_writes.remove(&request_id) else {
             return;
         };
-        self.deadlines.remove(&(due, ticket));
+        self.deadlines.remove(&(due, request_id));
         let replies = replies.into_iter().map(|reply| match error {
             ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT => reply,
             _ => reply.failed(ErrorCode::NOT_COORDINATOR),

@@ -40,13 +40,13 @@ impl Identity {
         if (&found.cluster, found.broker) == (&own.cluster, own.broker) {
             return Ok(found);
         }
-        let why = format!(
+        let reason = format!(
             "this disk belongs to broker {} of cluster {}; give this broker its own volume",
             found.broker, found.cluster
         );
         Err(LogError::Io {
             file: FILE.into(),
-            source: io::Error::other(why),
+            source: io::Error::other(reason),
         })
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Broker;
 use crate::Millis;
-use crate::clients::{ClientId, Ticket};
+use crate::clients::{ClientId, RequestId};
 
 /// Heartbeat intervals that a client may stall while no controller responds. A new controller would have been elected by then.
 const MAX_STALLED_HEARTBEATS: Millis = 6;
@@ -23,8 +23,8 @@ pub struct Isolation {
 
 impl Isolation {
     /// Records progress for a client. Partitions can keep working without a controller.
-    pub fn record_progress(&mut self, ticket: Ticket) {
-        self.remove(ticket.client());
+    pub fn record_progress(&mut self, request_id: RequestId) {
+        self.remove(request_id.client());
     }
 
     /// Stops tracking a client.
@@ -44,12 +44,12 @@ impl Broker {
         if has_controller {
             return self.isolation.stalled_since.clear();
         }
-        let tickets = self
+        let request_ids = self
             .delayed_produces
             .keys()
             .chain(self.delayed_fetches.keys());
-        let tickets = tickets.chain(self.delayed_commits.keys());
-        let clients: BTreeSet<_> = tickets.map(|ticket| ticket.client()).collect();
+        let request_ids = request_ids.chain(self.delayed_commits.keys());
+        let clients: BTreeSet<_> = request_ids.map(|request_id| request_id.client()).collect();
         for client in clients {
             // A delayed operation can outlive its connection.
             if self.clients.in_flight(client) == 0 {

@@ -134,8 +134,10 @@ impl Broker {
 
     /// Whether the disk belongs to different cluster metadata. The broker then keeps its topics but serves none.
     pub fn has_cluster_id_mismatch(&self) -> bool {
-        let birth = self.identity.cluster_uid;
-        self.is_registered() && birth != 0 && birth != self.lifecycle.metadata.cluster_uid
+        let cluster_uid = self.identity.cluster_uid;
+        self.is_registered()
+            && cluster_uid != 0
+            && cluster_uid != self.lifecycle.metadata.cluster_uid
     }
 
     /// The number of partitions that would fall below `min.insync.replicas` if this broker stopped, although they have spare
@@ -199,8 +201,8 @@ impl Broker {
         let topics = self.lifecycle.metadata.topics.values();
         let counted = topics.map(|topic| {
             let min_isr = topic.min_isr as usize;
-            let meant = topic.partitions.iter();
-            meant
+            let assigned = topic.partitions.iter();
+            assigned
                 .filter(|partition_state| predicate(partition_state, min_isr))
                 .count()
         });
@@ -339,8 +341,8 @@ impl Broker {
             self.lifecycle.send_request(0, vec![leaving]);
         } else {
             let version = self.lifecycle.metadata.version;
-            let beat = Message::Heartbeat(BrokerHeartbeat { version });
-            self.lifecycle.send(self.lifecycle.controller, beat);
+            let heartbeat = Message::Heartbeat(BrokerHeartbeat { version });
+            self.lifecycle.send(self.lifecycle.controller, heartbeat);
             self.register();
         }
         let isr_changes = self.isr_proposals(now);

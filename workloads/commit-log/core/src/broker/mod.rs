@@ -42,7 +42,7 @@ use quorate_kafka::{ErrorCode, Request, encode_response};
 use quorate_store::{Disk, LogError};
 
 use crate::Millis;
-use crate::clients::{ClientId, Clients, Frame, RequestContext, Ticket};
+use crate::clients::{ClientId, Clients, Frame, RequestContext, RequestId};
 use crate::cluster::ClusterMetadata;
 use crate::groups::Group;
 use crate::log::Flush;
@@ -100,21 +100,21 @@ pub struct Broker {
     repairing: BTreeSet<PartitionId>,
     /// The unused part of this broker's producer id block.
     producer_ids: Range<i64>,
-    delayed_produces: BTreeMap<Ticket, produce::DelayedProduce>,
+    delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
     produce_outcomes: Vec<ProduceOutcome>,
     /// The error of the `acks=0` request being served, which closes its connection.
     acks0_error: Option<ErrorCode>,
     /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
     clock_skew: Millis,
-    delayed_fetches: BTreeMap<Ticket, fetch::DelayedFetch>,
+    delayed_fetches: BTreeMap<RequestId, fetch::DelayedFetch>,
     /// See [`Broker::set_fetch_budget`].
     fetch_budget: usize,
-    delayed_commits: BTreeMap<Ticket, offsets::DelayedCommit>,
-    delayed_offset_deletes: BTreeMap<Ticket, delete_offsets::DelayedOffsetDelete>,
-    group_writes: BTreeMap<Ticket, group_store::PendingWrite>,
-    delayed_delete_records: BTreeMap<Ticket, delete_records::DelayedDeleteRecords>,
+    delayed_commits: BTreeMap<RequestId, offsets::DelayedCommit>,
+    delayed_offset_deletes: BTreeMap<RequestId, delete_offsets::DelayedOffsetDelete>,
+    group_writes: BTreeMap<RequestId, group_store::PendingWrite>,
+    delayed_delete_records: BTreeMap<RequestId, delete_records::DelayedDeleteRecords>,
     /// The deadlines of all delayed operations.
-    deadlines: BTreeSet<(Millis, Ticket)>,
+    deadlines: BTreeSet<(Millis, RequestId)>,
     groups: BTreeMap<String, Group>,
     /// The estimated memory use of the groups.
     group_bytes: usize,
@@ -287,17 +287,17 @@ impl Broker {
 
     /// Runs the timers that are due. Returns the next deadline.
     pub fn tick(&mut self, now: Millis) -> Millis {
-        while let Some((_, ticket)) = self
+        while let Some((_, request_id)) = self
             .deadlines
             .first()
             .filter(|(due, _)| *due <= now)
             .copied()
         {
             self.deadlines.pop_first();
-            self.expire_produce(ticket);
-            self.complete_delete_records(ticket);
-            self.finish_group_write(ticket, ErrorCode::REQUEST_TIMED_OUT);
-            self.retry_delayed_fetch(ticket, now);
+            self.expire_produce(request_id);
+            self.complete_delete_records(request_id);
+            self.finish_group_write(request_id, ErrorCode::REQUEST_TIMED_OUT);
+            self.retry_delayed_fetch(request_id, now);
         }
         if self.has_missing_logs {
             self.reconcile_replicas(&Arc::clone(&self.lifecycle.metadata), now);
@@ -373,7 +373,7 @@ impl Broker {
 
     fn respond<R: Request>(&mut self, call: &RequestContext, with: &R::Response) {
         let frame = encode_response::<R>(call.correlation, call.version, with);
-        self.clients.respond(call.ticket, frame);
+        self.clients.respond(call.request_id, frame);
     }
 
     /// Schedules flush and replication after an append.
@@ -388,12 +388,12 @@ impl Broker {
             return;
         };
         let progress = partition.complete_delayed();
-        for (ticket, place, error) in progress.acknowledged {
-            self.acknowledge(ticket, place, error);
+        for (request_id, slot, error) in progress.acknowledged {
+            self.acknowledge(request_id, slot, error);
         }
         self.update_coordinator(id, now);
-        for ticket in progress.readers {
-            self.retry_delayed_fetch(ticket, now);
+        for request_id in progress.readers {
+            self.retry_delayed_fetch(request_id, now);
         }
     }
 
@@ -403,24 +403,24 @@ impl Broker {
         }
     }
 
-    fn acknowledge(&mut self, ticket: Ticket, place: ResponseSlot, error: ErrorCode) {
-        self.isolation.record_progress(ticket);
-        if self.delayed_commits.contains_key(&ticket) {
-            self.acknowledge_commit(ticket, error);
-        } else if self.group_writes.contains_key(&ticket) {
-            self.finish_group_write(ticket, error);
-        } else if self.delayed_offset_deletes.contains_key(&ticket) {
-            self.acknowledge_offset_delete(ticket, place, error);
+    fn acknowledge(&mut self, request_id: RequestId, slot: ResponseSlot, error: ErrorCode) {
+        self.isolation.record_progress(request_id);
+        if self.delayed_commits.contains_key(&request_id) {
+            self.acknowledge_commit(request_id, error);
+        } else if self.group_writes.contains_key(&request_id) {
+            self.finish_group_write(request_id, error);
+        } else if self.delayed_offset_deletes.contains_key(&request_id) {
+            self.acknowledge_offset_delete(request_id, slot, error);
         } else {
-            self.acknowledge_produce(ticket, place, error);
+            self.acknowledge_produce(request_id, slot, error);
         }
     }
 
     /// Resolves a topic name and partition index, whether or not the replica is local.
     fn partition_id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
         let topic = self.lifecycle.metadata.topics.get(topic);
-        let has_it = |partitions: usize| (0..partitions as i32).contains(&index);
-        let topic = topic.filter(|topic| has_it(topic.partitions.len()));
+        let has_partition = |partitions: usize| (0..partitions as i32).contains(&index);
+        let topic = topic.filter(|topic| has_partition(topic.partitions.len()));
         let topic = topic.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?.id;
         Ok(PartitionId { topic, index })
     }

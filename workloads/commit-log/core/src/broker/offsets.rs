@@ -13,7 +13,7 @@ use quorate_kafka::{
 use super::dispatch::{Serve, dedup_by_key};
 use super::topics::TopicSpec;
 use super::{Broker, PartitionId, group_store};
-use crate::clients::{RequestContext, Ticket};
+use crate::clients::{RequestContext, RequestId};
 use crate::cluster::Command;
 use crate::partition::{Acks, Partition};
 use crate::planted::planted;
@@ -80,7 +80,7 @@ pub struct DelayedCommit {
     call: RequestContext,
     group: String,
     offsets: Offsets,
-    answer: OffsetCommitResponse,
+    response: OffsetCommitResponse,
 }
 
 impl Serve for OffsetCommitRequest {
@@ -119,7 +119,7 @@ impl Serve for OffsetCommitRequest {
             call: call.clone(),
             group: self.group,
             offsets,
-            answer: response,
+            response,
         };
         broker.commit(waiting, now);
         None
@@ -309,17 +309,17 @@ impl Broker {
 
     /// Appends offsets. They become visible once they are replicated.
     fn commit(&mut self, waiting: DelayedCommit, now: Millis) {
-        let (ticket, index) = (waiting.call.ticket, partition_for(&waiting.group));
+        let (request_id, index) = (waiting.call.request_id, partition_for(&waiting.group));
         let records: Vec<_> = records(&waiting.group, &waiting.offsets).collect();
-        self.delayed_commits.insert(ticket, waiting);
+        self.delayed_commits.insert(request_id, waiting);
         let appended = self.append_offsets(index, &records, now);
         let waits = appended.and_then(|(_, end)| {
             let (_, partition) = self.partition(TOPIC, index)?;
-            partition.delay_until_acked(end, Acks::All, ticket, (0, 0));
+            partition.delay_until_acked(end, Acks::All, request_id, (0, 0));
             Ok(())
         });
         if let Err(error) = waits {
-            self.acknowledge_commit(ticket, error);
+            self.acknowledge_commit(request_id, error);
         }
     }
 
@@ -343,8 +343,8 @@ impl Broker {
     }
 
     /// Completes an OffsetCommit whose records have been replicated or have failed.
-    pub(super) fn acknowledge_commit(&mut self, ticket: Ticket, error: ErrorCode) {
-        let Some(mut waiting) = self.delayed_commits.remove(&ticket) else {
+    pub(super) fn acknowledge_commit(&mut self, request_id: RequestId, error: ErrorCode) {
+        let Some(mut waiting) = self.delayed_commits.remove(&request_id) else {
             return;
         };
         if error == ErrorCode::NONE {
@@ -354,7 +354,7 @@ impl Broker {
                 .append(&mut waiting.offsets);
         } else {
             let partitions = waiting
-                .answer
+                .response
                 .topics
                 .iter_mut()
                 .flat_map(|topic| &mut topic.partitions);
@@ -364,7 +364,7 @@ impl Broker {
             };
             partitions.for_each(|partition| partition.error = error);
         }
-        self.respond::<OffsetCommitRequest>(&waiting.call, &waiting.answer);
+        self.respond::<OffsetCommitRequest>(&waiting.call, &waiting.response);
     }
 
     fn fetch_offsets(

@@ -29,7 +29,7 @@ impl Serve for CreatePartitionsRequest {
             let topics = self.topics.into_iter().zip(refused);
             let topics = topics.map(|(topic, refused)| {
                 let outcome = match refused {
-                    Some((error, why)) => rejected(error, Some(why)),
+                    Some((error, reason)) => rejected(error, Some(reason)),
                     None => outcomes.next().unwrap_or_else(timed_out),
                 };
                 CreatePartitionsTopicResult {
@@ -98,8 +98,9 @@ impl Serve for ElectLeadersRequest {
                 });
                 let mut partitions: Vec<_> = partitions.collect();
                 // An election of all partitions reports only those that needed one.
-                let is_news = |one: &ElectedPartition| one.error != ErrorCode::ELECTION_NOT_NEEDED;
-                partitions.retain(|one| !is_everywhere || is_news(one));
+                let should_report =
+                    |one: &ElectedPartition| one.error != ErrorCode::ELECTION_NOT_NEEDED;
+                partitions.retain(|one| !is_everywhere || should_report(one));
                 ElectedTopic {
                     name: topic.name,
                     partitions,
@@ -126,21 +127,21 @@ impl Broker {
     ) -> Result<AddPartitions, (ErrorCode, String)> {
         let topic = self.lifecycle.metadata.topics.get(&wanted.name);
         let Some(topic) = topic else {
-            let why = "the topic does not exist".into();
-            return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
+            let reason = "the topic does not exist".into();
+            return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, reason));
         };
         if wanted.name == offsets::TOPIC {
-            let why = "the partition count of the offsets topic is fixed, because groups are hashed onto it".into();
-            return Err((ErrorCode::INVALID_PARTITIONS, why));
+            let reason = "the partition count of the offsets topic is fixed, because groups are hashed onto it".into();
+            return Err((ErrorCode::INVALID_PARTITIONS, reason));
         }
         if wanted.assignments.is_some() {
-            let why = "manual replica assignment is not supported".into();
-            return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
+            let reason = "manual replica assignment is not supported".into();
+            return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason));
         }
         let has = topic.partitions.len();
         if wanted.partitions <= has as i32 {
-            let why = format!("the topic has {has} partitions; the new count must be higher");
-            return Err((ErrorCode::INVALID_PARTITIONS, why));
+            let reason = format!("the topic has {has} partitions; the new count must be higher");
+            return Err((ErrorCode::INVALID_PARTITIONS, reason));
         }
         Ok(AddPartitions {
             topic: topic.id,

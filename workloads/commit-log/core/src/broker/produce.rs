@@ -10,7 +10,7 @@ use quorate_kafka::apis::{
 
 use super::dispatch::Serve;
 use super::{Broker, offsets};
-use crate::clients::{Frame, RequestContext, Ticket};
+use crate::clients::{Frame, RequestContext, RequestId};
 use crate::partition::{Acks, ResponseSlot};
 use crate::{Millis, Offset};
 
@@ -65,7 +65,7 @@ impl Serve for ProduceRequest {
                 if let Ok((_, end)) = appended
                     && self.acks != 0
                     && let Ok((_, written)) = broker.partition(&topic.name, partition.index)
-                    && written.delay_until_acked(end, acks, call.ticket, slot)
+                    && written.delay_until_acked(end, acks, call.request_id, slot)
                 {
                     open.insert(slot);
                 }
@@ -92,7 +92,7 @@ impl Serve for ProduceRequest {
             });
         }
         if self.acks == 0 {
-            broker.finish_acks0(call.ticket, &response, now);
+            broker.finish_acks0(call.request_id, &response, now);
             return None;
         }
         if open.is_empty() {
@@ -100,7 +100,7 @@ impl Serve for ProduceRequest {
             return Some(response);
         }
         let due = now + Millis::from(self.timeout_ms.max(0));
-        broker.deadlines.insert((due, call.ticket));
+        broker.deadlines.insert((due, call.request_id));
         let waiting = DelayedProduce {
             call: call.clone(),
             received_at: now,
@@ -108,7 +108,7 @@ impl Serve for ProduceRequest {
             pending: open,
             due,
         };
-        broker.delayed_produces.insert(call.ticket, waiting);
+        broker.delayed_produces.insert(call.request_id, waiting);
         None
     }
 }
@@ -120,7 +120,7 @@ impl Broker {
     }
 
     /// Completes a request that has no response. The client will not retry, so a stale leader counts as a failure of the service.
-    fn finish_acks0(&mut self, ticket: Ticket, response: &ProduceResponse, now: Millis) {
+    fn finish_acks0(&mut self, request_id: RequestId, response: &ProduceResponse, now: Millis) {
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let mut errors = partitions.map(|partition| partition.error);
         let is_served = !errors.clone().any(|error| {
@@ -131,7 +131,7 @@ impl Broker {
             is_served,
         });
         self.acks0_error = errors.find(|error| *error != ErrorCode::NONE);
-        self.clients.respond(ticket, Frame::new());
+        self.clients.respond(request_id, Frame::new());
     }
 
     fn append(
@@ -183,11 +183,11 @@ impl Broker {
     /// Handles the acknowledgement or failure of one partition.
     pub(super) fn acknowledge_produce(
         &mut self,
-        ticket: Ticket,
+        request_id: RequestId,
         slot: ResponseSlot,
         error: ErrorCode,
     ) {
-        let Some(waiting) = self.delayed_produces.get_mut(&ticket) else {
+        let Some(waiting) = self.delayed_produces.get_mut(&request_id) else {
             return;
         };
         waiting.pending.remove(&slot);
@@ -195,23 +195,23 @@ impl Broker {
             waiting.fail(slot, error);
         }
         if waiting.pending.is_empty() {
-            self.complete_produce(ticket);
+            self.complete_produce(request_id);
         }
     }
 
     /// Expires a delayed produce: the unacknowledged partitions time out.
-    pub(super) fn expire_produce(&mut self, ticket: Ticket) {
-        if let Some(waiting) = self.delayed_produces.get_mut(&ticket) {
+    pub(super) fn expire_produce(&mut self, request_id: RequestId) {
+        if let Some(waiting) = self.delayed_produces.get_mut(&request_id) {
             for slot in std::mem::take(&mut waiting.pending) {
                 waiting.fail(slot, ErrorCode::REQUEST_TIMED_OUT);
             }
-            self.complete_produce(ticket);
+            self.complete_produce(request_id);
         }
     }
 
-    fn complete_produce(&mut self, ticket: Ticket) {
-        if let Some(waiting) = self.delayed_produces.remove(&ticket) {
-            self.deadlines.remove(&(waiting.due, ticket));
+    fn complete_produce(&mut self, request_id: RequestId) {
+        if let Some(waiting) = self.delayed_produces.remove(&request_id) {
+            self.deadlines.remove(&(waiting.due, request_id));
             self.record_produce_outcome(waiting.received_at, &waiting.response);
             self.respond::<ProduceRequest>(&waiting.call, &waiting.response);
         }

@@ -82,11 +82,11 @@ impl Broker {
             return Ok(None);
         };
         if self.settings.broker != 0 && self.settings.brokers > 1 {
-            let why = "this disk belongs to a standalone broker, and the cluster would not know its topics: only broker 0 can \
+            let reason = "this disk belongs to a standalone broker, and the cluster would not know its topics: only broker 0 can \
                        bring existing topics";
             return Err(LogError::Io {
                 file: TOPICS_DIR.into(),
-                source: std::io::Error::other(why),
+                source: std::io::Error::other(reason),
             });
         }
         let kept = Manifest {
@@ -204,21 +204,21 @@ impl Broker {
         if missing.is_empty() {
             return 0;
         }
-        let (count, mut made) = (missing.len(), Vec::new());
+        let (count, mut created) = (missing.len(), Vec::new());
         for id in missing {
             let disk = Arc::clone(&self.disk);
             // An earlier attempt may have left files behind.
             let log = Log::replace(disk, log_dir(id), 0, settings.segment_bytes, now);
-            made.push((id, log));
+            created.push((id, log));
         }
         let there = ids.iter().filter(|id| !later.contains(id));
         let kept = Manifest {
             partitions: there.map(|id| id.index).collect(),
         };
-        let noted = document::write(&*self.disk, &topic_dir(topic.id).join(MANIFEST_FILE), &kept);
-        let noted = noted.map_err(|error| error.to_string());
-        for (id, log) in made {
-            let log = noted.clone().map_err(manifest_error).and(log);
+        let written = document::write(&*self.disk, &topic_dir(topic.id).join(MANIFEST_FILE), &kept);
+        let written = written.map_err(|error| error.to_string());
+        for (id, log) in created {
+            let log = written.clone().map_err(manifest_error).and(log);
             self.partitions.insert(id, Partition::new(log));
         }
         count
@@ -235,12 +235,12 @@ impl Broker {
             return self.disk.remove_dir_all(&folder);
         }
         let names: BTreeSet<_> = partitions.iter().map(i32::to_string).collect();
-        let noted = document::write(
+        let written = document::write(
             &*self.disk,
             &folder.join(MANIFEST_FILE),
             &Manifest { partitions },
         );
-        noted.map_err(std::io::Error::other)?;
+        written.map_err(std::io::Error::other)?;
         let old = self.disk.list(&folder)?.into_iter();
         let mut old = old.filter(|name| name != MANIFEST_FILE && !names.contains(name));
         old.try_for_each(|name| self.disk.remove_dir_all(&folder.join(name)))
@@ -314,9 +314,9 @@ fn has_same_session(
     before.is_some_and(|before| state.is_registered(broker, before.session))
 }
 
-fn manifest_error(why: String) -> LogError {
+fn manifest_error(reason: String) -> LogError {
     LogError::Io {
         file: MANIFEST_FILE.into(),
-        source: std::io::Error::other(why),
+        source: std::io::Error::other(reason),
     }
 }

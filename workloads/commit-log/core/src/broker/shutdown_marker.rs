@@ -37,18 +37,18 @@ impl ShutdownMarker {
         // A missing or unreadable file counts as a power loss.
         let before = document::read::<MarkerFile>(&**disk, Path::new(FILE));
         let before = before.ok().flatten().unwrap_or_default();
-        let is_sure = before.is_clean || before.boot_id == boot_id;
+        let is_intact = before.is_clean || before.boot_id == boot_id;
         let new = MarkerFile {
             boot_id,
             is_clean: false,
         };
-        if is_sure && before != new {
+        if is_intact && before != new {
             document::write(&**disk, Path::new(FILE), &new)?;
         }
         Ok(Self {
             boot_id,
-            is_written: is_sure,
-            may_have_lost_tails: !is_sure,
+            is_written: is_intact,
+            may_have_lost_tails: !is_intact,
         })
     }
 
@@ -66,11 +66,11 @@ impl ShutdownMarker {
     }
 
     fn write(&self, disk: &Disk, is_clean: bool) -> Result<(), LogError> {
-        let noted = MarkerFile {
+        let marker = MarkerFile {
             boot_id: self.boot_id,
             is_clean,
         };
-        document::write(&**disk, Path::new(FILE), &noted)
+        document::write(&**disk, Path::new(FILE), &marker)
     }
 }
 

@@ -44,8 +44,8 @@ pub fn legacy_partition_count(
     disk: &dyn FileSystem,
     folder: &Path,
 ) -> Result<Option<i32>, LogError> {
-    let noted = document::read::<LegacyTopic>(disk, &folder.join(LEGACY_TOPIC_FILE))?;
-    Ok(noted.map(|noted| noted.partitions))
+    let stored = document::read::<LegacyTopic>(disk, &folder.join(LEGACY_TOPIC_FILE))?;
+    Ok(stored.map(|stored| stored.partitions))
 }
 
 /// Loads the standalone metadata; empty on a new disk.
@@ -63,9 +63,9 @@ fn load_legacy(disk: &dyn FileSystem, broker: i32) -> Result<ClusterMetadata, Lo
     })?;
     let mut state = ClusterMetadata::default();
     for name in names {
-        let noted =
+        let stored =
             document::read::<LegacyTopic>(disk, &folder.join(&name).join(LEGACY_TOPIC_FILE))?;
-        let (Some(noted), Ok(id)) = (noted, u128::from_str_radix(&name, 16)) else {
+        let (Some(stored), Ok(id)) = (stored, u128::from_str_radix(&name, 16)) else {
             continue;
         };
         let partition_state = PartitionState {
@@ -73,19 +73,19 @@ fn load_legacy(disk: &dyn FileSystem, broker: i32) -> Result<ClusterMetadata, Lo
             isr: [broker].into(),
             ..PartitionState::default()
         };
-        let settings = match noted.name.as_str() {
+        let settings = match stored.name.as_str() {
             offsets::TOPIC => offsets::settings(),
-            _ => noted.settings,
+            _ => stored.settings,
         };
         let topic = Topic {
             id,
-            partitions: vec![partition_state; noted.partitions.max(0) as usize],
+            partitions: vec![partition_state; stored.partitions.max(0) as usize],
             settings,
             replicas: DEFAULT_REPLICATION_FACTOR,
             target_min_isr: TopicSettings::default().min_isr,
             ..Topic::default()
         };
-        state.topics.insert(noted.name, topic);
+        state.topics.insert(stored.name, topic);
     }
     if let Some(ids) = document::read::<ProducerIds>(disk, Path::new(LEGACY_PRODUCER_IDS_FILE))? {
         state.next_producer = ids.reserved;

@@ -82,18 +82,18 @@ impl Broker {
     /// The checks of a new topic that need no controller.
     fn validate_new_topic(&self, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
         if !is_valid_topic_name(&topic.name) {
-            let why =
+            let reason =
                 "a name has 1 to 249 letters, digits, `.`, `_` or `-`, and is neither `.` nor `..`";
-            return Err((ErrorCode::INVALID_TOPIC, why.into()));
+            return Err((ErrorCode::INVALID_TOPIC, reason.into()));
         }
         if !topic.assignments.is_empty() {
-            let why = "manual replica assignment is not supported";
-            return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
+            let reason = "manual replica assignment is not supported";
+            return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason.into()));
         }
         check_lengths(&topic.settings)?;
         self.check_max_message_bytes(&topic.settings)?;
         let known = self.settings.topic.with_overrides(&topic.settings);
-        known.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        known.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
         Ok(())
     }
 
@@ -121,15 +121,15 @@ impl Broker {
     }
 
     fn created(&self, topic: &NewTopic, outcome: Outcome) -> CreatedTopic {
-        let made = self.lifecycle.metadata.topics.get(&topic.name);
-        let made = made.filter(|_| outcome.error == ErrorCode::NONE);
-        let replicas = made.and_then(|made| made.partitions.first());
+        let new_topic = self.lifecycle.metadata.topics.get(&topic.name);
+        let new_topic = new_topic.filter(|_| outcome.error == ErrorCode::NONE);
+        let replicas = new_topic.and_then(|new_topic| new_topic.partitions.first());
         CreatedTopic {
             name: topic.name.clone(),
-            id: made.map_or(0, |made| made.id),
+            id: new_topic.map_or(0, |new_topic| new_topic.id),
             error: outcome.error,
             message: outcome.message,
-            partitions: made.map_or(-1, |made| made.partitions.len() as i32),
+            partitions: new_topic.map_or(-1, |new_topic| new_topic.partitions.len() as i32),
             replicas: replicas.map_or(-1, |partition_state| partition_state.replicas.len() as i16),
             // The Java client fails without the configs.
             settings: Some(self.created_settings(&topic.name)),
@@ -164,7 +164,7 @@ impl Serve for CreateTopicsRequest {
             let mut outcomes = outcomes.into_iter().flatten();
             let topics = self.topics.iter().zip(refused).map(|(topic, refused)| {
                 let outcome = match refused {
-                    Some((error, why)) => rejected(error, Some(why)),
+                    Some((error, reason)) => rejected(error, Some(reason)),
                     None => outcomes.next().unwrap_or_else(timed_out),
                 };
                 broker.created(topic, outcome)
@@ -230,8 +230,8 @@ pub fn check_lengths(settings: &[ConfigEntry]) -> Result<(), (ErrorCode, String)
     {
         return Ok(());
     }
-    let why = format!("the name or value of a config is longer than {MAX_BYTES} bytes");
-    Err((ErrorCode::INVALID_CONFIG, why))
+    let reason = format!("the name or value of a config is longer than {MAX_BYTES} bytes");
+    Err((ErrorCode::INVALID_CONFIG, reason))
 }
 
 /// The outcome of a command that was rejected before it reached the controller.

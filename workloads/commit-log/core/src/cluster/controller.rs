@@ -41,7 +41,7 @@ pub enum Input {
     /// A proposal has completed.
     Proposed {
         /// The proposal's id.
-        ticket: u64,
+        proposal_id: u64,
         /// The state machine's response; `None` if the outcome is unknown.
         response: Option<Bytes>,
     },
@@ -60,7 +60,7 @@ pub enum Effect {
     /// Propose commands to the metadata group.
     Propose {
         /// The proposal's id.
-        ticket: u64,
+        proposal_id: u64,
         /// The feature level that the commands need.
         level: u32,
         /// The commands.
@@ -74,7 +74,7 @@ type Requester = (i32, i64, i64);
 /// The in-flight proposal, with each requester and its number of commands.
 #[derive(Debug, Default)]
 struct Proposal {
-    ticket: u64,
+    proposal_id: u64,
     requesters: Vec<(Requester, usize)>,
 }
 
@@ -97,7 +97,7 @@ pub struct Controller {
     /// Commands that need no response.
     one_way_commands: Vec<Command>,
     proposal: Option<Proposal>,
-    last_ticket: u64,
+    last_proposal_id: u64,
     next: Duration,
 }
 
@@ -116,7 +116,7 @@ impl Controller {
             waiting: BTreeMap::new(),
             one_way_commands: Vec::new(),
             proposal: None,
-            last_ticket: 0,
+            last_proposal_id: 0,
             next: now,
         }
     }
@@ -129,7 +129,10 @@ impl Controller {
             Input::Level(level) => self.level = level,
             Input::State(state) => self.update_metadata(state, now, out),
             Input::Message(envelope) => self.handle_message(envelope, now, out),
-            Input::Proposed { ticket, response } => self.proposed(ticket, response, out),
+            Input::Proposed {
+                proposal_id,
+                response,
+            } => self.proposed(proposal_id, response, out),
         }
         if self.is_active() && self.proposal.is_none() {
             self.propose(now, out);
@@ -195,7 +198,7 @@ impl Controller {
             );
         }
         match message {
-            Message::Heartbeat(beat) => {
+            Message::Heartbeat(broker_heartbeat) => {
                 self.last_heartbeats.insert(from, (session, now));
                 send(
                     from,
@@ -204,13 +207,18 @@ impl Controller {
                     }),
                     out,
                 );
-                if beat.version < self.state.version {
+                if broker_heartbeat.version < self.state.version {
                     send(from, Message::Metadata(Arc::clone(&self.state)), out);
                 }
             }
-            Message::Request(ask) if level_of(&ask.commands) > self.level => {
-                let refused = Outcome::too_new(level_of(&ask.commands), self.level);
-                let (number, outcomes) = (ask.number, vec![refused; ask.commands.len()]);
+            Message::Request(controller_request)
+                if level_of(&controller_request.commands) > self.level =>
+            {
+                let refused = Outcome::too_new(level_of(&controller_request.commands), self.level);
+                let (number, outcomes) = (
+                    controller_request.number,
+                    vec![refused; controller_request.commands.len()],
+                );
                 send(
                     from,
                     Message::Response(ControllerResponse { number, outcomes }),
@@ -245,8 +253,10 @@ impl Controller {
         }
     }
 
-    fn proposed(&mut self, ticket: u64, response: Option<Bytes>, out: &mut Vec<Effect>) {
-        let ended = self.proposal.take_if(|proposal| proposal.ticket == ticket);
+    fn proposed(&mut self, proposal_id: u64, response: Option<Bytes>, out: &mut Vec<Effect>) {
+        let ended = self
+            .proposal
+            .take_if(|proposal| proposal.proposal_id == proposal_id);
         // Brokers that get no response retry.
         let (Some(Proposal { requesters, .. }), Some(response)) = (ended, response) else {
             return;
@@ -278,12 +288,15 @@ impl Controller {
         if commands.is_empty() {
             return;
         }
-        self.last_ticket += 1;
-        let (ticket, level) = (self.last_ticket, level_of(&commands));
-        self.proposal = Some(Proposal { ticket, requesters });
+        self.last_proposal_id += 1;
+        let (proposal_id, level) = (self.last_proposal_id, level_of(&commands));
+        self.proposal = Some(Proposal {
+            proposal_id,
+            requesters,
+        });
         let commands = MetadataMachine::encode(&commands);
         out.push(Effect::Propose {
-            ticket,
+            proposal_id,
             level,
             commands,
         });
@@ -291,9 +304,9 @@ impl Controller {
 
     /// Preferred leader elections, once the cluster has been stable for long enough.
     fn preferred_elections(&mut self, now: Duration) -> Vec<Command> {
-        let is_calm =
+        let is_stable =
             |since: Duration| now > since + self.session_timeout * STABLE_SESSION_TIMEOUTS;
-        if !self.stable_since.is_some_and(is_calm) {
+        if !self.stable_since.is_some_and(is_stable) {
             return Vec::new();
         }
         self.stable_since = Some(now);
@@ -309,14 +322,15 @@ impl Controller {
     fn fencing_commands(&self, now: Duration) -> Vec<Command> {
         let changed = self.state.brokers.iter().filter_map(|(broker, member)| {
             let (broker, session) = (*broker, member.session);
-            let heard = self.last_heartbeats.get(&broker);
-            let heard = heard.filter(|heard| heard.0 == session);
-            let since = heard.map_or(self.since, |heard| heard.1);
+            let last_heartbeat = self.last_heartbeats.get(&broker);
+            let last_heartbeat =
+                last_heartbeat.filter(|last_heartbeat| last_heartbeat.0 == session);
+            let since = last_heartbeat.map_or(self.since, |last_heartbeat| last_heartbeat.1);
             let is_silent = now > since + self.session_timeout;
             let presence = BrokerSession { broker, session };
             match (is_silent, member.is_fenced) {
                 (true, false) => Some(Command::Fence(presence)),
-                (false, true) if heard.is_some() => Some(Command::Unfence(presence)),
+                (false, true) if last_heartbeat.is_some() => Some(Command::Unfence(presence)),
                 _ => None,
             }
         });
@@ -383,12 +397,17 @@ mod tests {
             for effect in effects {
                 match effect {
                     Effect::Propose {
-                        ticket, commands, ..
+                        proposal_id,
+                        commands,
+                        ..
                     } => {
                         let response =
                             Some(MetadataMachine::run(&mut self.state, commands).unwrap());
                         self.step(Input::State(Arc::new(self.state.clone())));
-                        self.step(Input::Proposed { ticket, response });
+                        self.step(Input::Proposed {
+                            proposal_id,
+                            response,
+                        });
                     }
                     Effect::Send {
                         message: Message::Response(response),
@@ -416,11 +435,11 @@ mod tests {
         /// Submits a command and returns its outcome.
         fn request(&mut self, from: i32, command: Command) -> Outcome {
             let commands = vec![command];
-            let ask = ControllerRequest {
+            let controller_request = ControllerRequest {
                 number: 1,
                 commands,
             };
-            self.receive(from, Message::Request(ask));
+            self.receive(from, Message::Request(controller_request));
             self.outcomes.pop().unwrap()
         }
     }
@@ -460,8 +479,8 @@ mod tests {
         world.step(Input::Level(1));
         let refused = world.request(1, elect());
         assert_eq!(refused.error, ErrorCode::UNSUPPORTED_VERSION);
-        let words = refused.message.unwrap();
-        assert!(words.contains("feature level 2"), "{words}");
+        let error_message = refused.message.unwrap();
+        assert!(error_message.contains("feature level 2"), "{error_message}");
         assert_eq!(world.state.version, known);
         world.step(Input::Level(FEATURE_LEVEL));
         let outcome = world.request(1, elect());

@@ -52,12 +52,12 @@ impl StateMachine for MetadataMachine {
 }
 
 fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
-    decode(bytes).map_err(|why| undecodable("the command", why))
+    decode(bytes).map_err(|reason| undecodable("the command", reason))
 }
 
 fn stored(bytes: Option<Bytes>) -> Result<ClusterMetadata, StateError> {
     let state = bytes.map_or(Ok(ClusterMetadata::default()), decode);
-    state.map_err(|why| undecodable("the stored cluster metadata", why))
+    state.map_err(|reason| undecodable("the stored cluster metadata", reason))
 }
 
 /// Reads the cluster metadata from a group's store.

@@ -6,7 +6,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{CONSUMER_PROTOCOL_TYPE, assigned_partitions, subscribed_topics};
 
 use super::{Group, GroupState};
-use crate::clients::Ticket;
+use crate::clients::RequestId;
 
 /// The state of a group that has only committed offsets.
 pub const EMPTY: &str = "Empty";
@@ -33,7 +33,7 @@ impl Group {
     }
 
     /// The DescribeGroups entry. `host` resolves a request to its client's host.
-    pub fn describe(&self, name: &str, host: impl Fn(Ticket) -> String) -> DescribedGroup {
+    pub fn describe(&self, name: &str, host: impl Fn(RequestId) -> String) -> DescribedGroup {
         // Assignments are valid only in a stable group.
         let is_settled = self.state == GroupState::Stable;
         let members = self.members.iter().map(|(name, member)| DescribedMember {
@@ -69,8 +69,8 @@ impl Group {
             return BTreeSet::new();
         }
         let members = self.members.values();
-        let told = members.flat_map(|member| member.protocols.first());
-        let topics = told.flat_map(|protocol| subscribed_topics(&protocol.metadata));
+        let first_protocols = members.flat_map(|member| member.protocols.first());
+        let topics = first_protocols.flat_map(|protocol| subscribed_topics(&protocol.metadata));
         topics.collect()
     }
 

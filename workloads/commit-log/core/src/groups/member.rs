@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_kafka::apis::{JoinGroupRequest, JoinProtocol};
 
 use crate::Millis;
-use crate::clients::{RequestContext, Ticket};
+use crate::clients::{RequestContext, RequestId};
 
 /// Estimated memory per member or protocol, excluding its strings.
 pub const OVERHEAD: usize = 256;
@@ -15,7 +15,7 @@ pub struct Member {
     /// `client.id`.
     pub client: String,
     /// Its latest JoinGroup request.
-    pub caller: Option<Ticket>,
+    pub caller: Option<RequestId>,
     /// Its host according to the stored group metadata. Used until it joins on this coordinator.
     pub stored_host: String,
     /// `group.instance.id`. A static member keeps its assignment across restarts.
@@ -86,7 +86,7 @@ impl Member {
     }
 
     /// The host it connected from.
-    pub fn host(&self, of_call: impl Fn(Ticket) -> String) -> String {
+    pub fn host(&self, of_call: impl Fn(RequestId) -> String) -> String {
         self.caller
             .map_or_else(|| self.stored_host.clone(), of_call)
     }

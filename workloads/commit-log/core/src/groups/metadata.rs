@@ -6,7 +6,7 @@ use quorate_kafka::apis::JoinProtocol;
 use super::member::Member;
 use super::{Group, GroupState};
 use crate::Millis;
-use crate::clients::Ticket;
+use crate::clients::RequestId;
 
 quorate_kafka::message! {
     /// The value of a group metadata record.
@@ -102,7 +102,11 @@ impl Group {
     }
 
     /// The record to store; `None` is a tombstone.
-    pub fn metadata(&self, host: impl Fn(Ticket) -> String, now: Millis) -> Option<GroupMetadata> {
+    pub fn metadata(
+        &self,
+        host: impl Fn(RequestId) -> String,
+        now: Millis,
+    ) -> Option<GroupMetadata> {
         let members = self.members.iter().map(|(id, member)| MemberMetadata {
             id: id.clone(),
             instance: member.instance.clone(),

@@ -95,11 +95,11 @@ impl Group {
     pub fn bytes(&self) -> usize {
         let members = self.members.iter();
         let members = members.map(|(name, member)| name.len() + member.bytes());
-        let promised = self
+        let pending = self
             .pending_members
             .keys()
             .map(|name| OVERHEAD + name.len());
-        self.protocol_type.len() + members.chain(promised).sum::<usize>()
+        self.protocol_type.len() + members.chain(pending).sum::<usize>()
     }
 
     /// Handles JoinGroup. A new member gets the id `name`. The initial rebalance waits `delay` for more members.
@@ -138,13 +138,14 @@ impl Group {
             return refuse(ErrorCode::INVALID_SESSION_TIMEOUT);
         }
         let is_only = self.members.keys().all(|member| *member == request.member);
-        let speaks = |protocol: &JoinProtocol| {
+        let is_supported = |protocol: &JoinProtocol| {
             self.members
                 .values()
                 .all(|member| member.supports(&protocol.name))
         };
         let fits = is_only
-            || request.protocol_type == self.protocol_type && request.protocols.iter().any(speaks);
+            || request.protocol_type == self.protocol_type
+                && request.protocols.iter().any(is_supported);
         if request.protocols.is_empty() || !fits {
             return refuse(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
@@ -172,8 +173,8 @@ impl Group {
             ("", None) => Ok(name),
             (member, Some(known)) if member != known => refuse(ErrorCode::FENCED_INSTANCE_ID),
             (member, _) => {
-                let is_promised = self.pending_members.remove(member).is_some();
-                match is_promised || self.members.contains_key(member) {
+                let was_pending = self.pending_members.remove(member).is_some();
+                match was_pending || self.members.contains_key(member) {
                     true => Ok(member.to_owned()),
                     false => refuse(ErrorCode::UNKNOWN_MEMBER_ID),
                 }
@@ -204,7 +205,7 @@ impl Group {
         let member = self.members.entry(name.clone()).or_default();
         member.update(request, now);
         member.client.clone_from(&call.client);
-        member.caller = Some(call.ticket);
+        member.caller = Some(call.request_id);
         if is_unchanged && is_settled {
             let response = self.join_response(&name);
             return vec![Reply::Join(call.clone(), response)];
@@ -418,10 +419,10 @@ impl Group {
             Some(_) => return Err(ErrorCode::FENCED_INSTANCE_ID),
             None => member.to_owned(),
         };
-        let is_promised = self.pending_members.remove(&name).is_some();
+        let was_pending = self.pending_members.remove(&name).is_some();
         match self.members.remove(&name) {
             Some(_) => Ok(self.on_member_removed(now)),
-            None if is_promised => Ok(self.try_complete_join(now)),
+            None if was_pending => Ok(self.try_complete_join(now)),
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
         }
     }

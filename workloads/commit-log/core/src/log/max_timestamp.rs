@@ -37,8 +37,8 @@ impl Log {
                         ControlFlow::Continue(())
                     })
                 };
-                if let (at, Some(why)) = self.with_file(segment, scan)? {
-                    return Err(corrupt(&segment::path(&self.dir, segment.base), at, why));
+                if let (at, Some(reason)) = self.with_file(segment, scan)? {
+                    return Err(corrupt(&segment::path(&self.dir, segment.base), at, reason));
                 }
                 if mark.offset <= self.start {
                     break;

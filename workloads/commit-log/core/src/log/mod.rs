@@ -127,9 +127,9 @@ impl Log {
     /// # Errors
     /// An I/O error.
     pub fn create(disk: &Disk, dir: &Path, first: Offset) -> Result<(), LogError> {
-        let made = disk.create_dir_all(dir);
-        let made = made.and_then(|()| disk.create(&segment::path(dir, first)));
-        made.map_err(|source| io_error(dir, source))?;
+        let create_result = disk.create_dir_all(dir);
+        let create_result = create_result.and_then(|()| disk.create(&segment::path(dir, first)));
+        create_result.map_err(|source| io_error(dir, source))?;
         let bounds = Bounds {
             start: first,
             newest: first,
@@ -399,10 +399,10 @@ fn io_error(path: &Path, source: io::Error) -> LogError {
     }
 }
 
-fn corrupt(path: &Path, offset: u64, why: impl Into<String>) -> LogError {
+fn corrupt(path: &Path, offset: u64, reason: impl Into<String>) -> LogError {
     LogError::Corrupt {
         file: path.display().to_string(),
         offset,
-        why: why.into(),
+        why: reason.into(),
     }
 }

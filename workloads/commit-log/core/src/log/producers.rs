@@ -54,8 +54,8 @@ impl ProducerStates {
         let expected = if header.producer_epoch > known.epoch {
             0
         } else {
-            let is_it = |sent: &&BatchMetadata| (sent.first, sent.last) == (first, last);
-            if let Some(sent) = known.sent.iter().find(is_it) {
+            let is_same_batch = |sent: &&BatchMetadata| (sent.first, sent.last) == (first, last);
+            if let Some(sent) = known.sent.iter().find(is_same_batch) {
                 return Ok(Some(sent.offset));
             }
             let before = known.sent.last().map_or(-1, |sent| sent.last);

@@ -60,7 +60,7 @@ impl Log {
             let header =
                 BatchHeader::read(rest).map_err(|bad| corrupt(&path, at, bad.to_string()))?;
             self.validate_header(&header, expected)
-                .map_err(|why| corrupt(&path, at, why))?;
+                .map_err(|reason| corrupt(&path, at, reason))?;
             if header.last_offset() >= from {
                 if at_least_one && header.length > rest.len() {
                     bytes = self.bytes_at(segment, at, header.length)?;
@@ -85,7 +85,7 @@ impl Log {
                 Err(bad) => return Err(corrupt(&path, at, bad.to_string())),
             };
             self.validate_header(&batch.header, expected)
-                .map_err(|why| corrupt(&path, at, why))?;
+                .map_err(|reason| corrupt(&path, at, reason))?;
             let fits = end + batch.bytes.len() - begin <= max_bytes || at_least_one && end == begin;
             if batch.header.last_offset() >= limit || !fits {
                 break;
@@ -145,7 +145,7 @@ impl Log {
             };
             let (at, stopped) = self.with_file(segment, scan)?;
             match (found, stopped) {
-                (None, Some(why)) => return Err(corrupt(&path, at, why)),
+                (None, Some(reason)) => return Err(corrupt(&path, at, reason)),
                 (None, None) => {}
                 (found, _) => return Ok(found),
             }

@@ -143,7 +143,7 @@ fn recover_closed_segment(
     });
     match scanned.map_err(io)? {
         (_, None) => tail.write_summary(&**disk, dir),
-        (at, Some(why)) => Err(corrupt(&path, at, why)),
+        (at, Some(reason)) => Err(corrupt(&path, at, reason)),
     }
 }
 
@@ -159,12 +159,12 @@ fn check_recovery_point(
     let Some(lost) = recovery_point.filter(|recovery_point| *recovery_point > found) else {
         return Ok(());
     };
-    let why = damage.unwrap_or_else(|| "unexpected end of file".into());
-    let why = format!(
-        "{why}, but the log was durable up to byte {} of segment {}",
+    let reason = damage.unwrap_or_else(|| "unexpected end of file".into());
+    let reason = format!(
+        "{reason}, but the log was durable up to byte {} of segment {}",
         lost.offset, lost.segment
     );
-    Err(corrupt(path, end, why))
+    Err(corrupt(path, end, reason))
 }
 
 /// Truncates the file to `end` and makes it durable. Bytes after `durable` are rewritten, not only synced: after a failed fsync

@@ -61,7 +61,7 @@ impl Log {
         for (segment, next) in self.closed.iter().zip(self.segments().skip(1)) {
             let is_too_much = keep
                 .bytes
-                .is_some_and(|least| bytes - segment.bytes >= least);
+                .is_some_and(|retention_bytes| bytes - segment.bytes >= retention_bytes);
             if next.base > limit || !(is_too_much || is_old(segment)) {
                 break;
             }

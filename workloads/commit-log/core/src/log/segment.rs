@@ -62,8 +62,8 @@ pub fn scan(
         let bad = loop {
             match Batch::parse(&bytes[taken..read]) {
                 Ok(batch) => {
-                    if let ControlFlow::Break(why) = visit(at + taken as u64, &batch) {
-                        return Ok((at + taken as u64, Some(why)));
+                    if let ControlFlow::Break(reason) = visit(at + taken as u64, &batch) {
+                        return Ok((at + taken as u64, Some(reason)));
                     }
                     taken += batch.bytes.len();
                 }

@@ -100,16 +100,16 @@ impl Tail {
     pub fn recover_batch(&mut self, batch: &Batch<'_>, now: Millis) -> ControlFlow<String> {
         let header = &batch.header;
         if header.base_offset != self.end {
-            let why = format!("found offset {}, expected {}", header.base_offset, self.end);
-            return ControlFlow::Break(why);
+            let reason = format!("found offset {}, expected {}", header.base_offset, self.end);
+            return ControlFlow::Break(reason);
         }
         let epoch = self.epochs.0.last().map_or(0, |last| last.epoch);
         if header.leader_epoch < epoch {
-            let why = format!(
+            let reason = format!(
                 "leader epoch {} follows the higher epoch {epoch}",
                 header.leader_epoch
             );
-            return ControlFlow::Break(why);
+            return ControlFlow::Break(reason);
         }
         self.append(header, now);
         ControlFlow::Continue(())

@@ -92,9 +92,9 @@ fn every_read_is_contiguous_from_the_requested_offset() {
             assert_eq!(found, expected.collect::<Vec<_>>(), "seed {seed}");
             assert!(read.len() <= max_bytes || at_least_one && found.len() == 1);
             assert!(found.last().is_none_or(|(_, last)| *last < limit));
-            let can_be = appended[holds.unwrap()].1 < limit;
+            let is_readable = appended[holds.unwrap()].1 < limit;
             assert!(
-                !found.is_empty() || !can_be || !at_least_one,
+                !found.is_empty() || !is_readable || !at_least_one,
                 "seed {seed}: nothing"
             );
         }
@@ -114,7 +114,7 @@ fn a_crash_keeps_flushed_records_and_no_partial_batch() {
         let disk = MemFs::default();
         let mut log = create(&disk, rng.u64(1000..30_000));
         let mut appended = Vec::new();
-        for life in 0..3 {
+        for run in 0..3 {
             let mut in_flight = None;
             for _ in 0..rng.usize(..40) {
                 let count = rng.usize(1..9);
@@ -141,11 +141,8 @@ fn a_crash_keeps_flushed_records_and_no_partial_batch() {
             cut += u64::from(torn > 0);
             log = opened;
             let found = all(&log, 4000).unwrap();
-            assert!(
-                log.end_offset() >= flushed,
-                "seed {seed}, life {life}: lost"
-            );
-            assert_eq!(found, appended[..found.len()], "seed {seed}, life {life}");
+            assert!(log.end_offset() >= flushed, "seed {seed}, life {run}: lost");
+            assert_eq!(found, appended[..found.len()], "seed {seed}, life {run}");
             appended = found;
         }
     }
@@ -177,8 +174,8 @@ fn damage_below_the_checkpoint_is_corruption_even_after_a_power_loss() {
         disk.crash(&mut rng);
         assert!(disk.flip(&segment::path(Path::new(DIR), base), bytes - 1, 0));
         let found = open_with(&disk, 5000).map(drop);
-        let is_told = matches!(found, Err(LogError::Corrupt { .. }));
-        assert!(is_told, "seed {seed}: {found:?}");
+        let is_reported = matches!(found, Err(LogError::Corrupt { .. }));
+        assert!(is_reported, "seed {seed}: {found:?}");
     }
 }
 
@@ -289,8 +286,12 @@ fn a_flipped_bit_is_reported_and_never_served_or_truncated() {
         }
         assert!(disk.flip(file, byte, bit));
         let found = open_with(&disk, 3000).and_then(|(log, _)| all(&log, 1000));
-        let told = matches!(&found, Err(LogError::Corrupt { .. }));
-        assert!(told, "{} byte {byte} bit {bit}: {found:?}", file.display());
+        let is_corrupt = matches!(&found, Err(LogError::Corrupt { .. }));
+        assert!(
+            is_corrupt,
+            "{} byte {byte} bit {bit}: {found:?}",
+            file.display()
+        );
         disk.kill();
         assert!(disk.flip(file, byte, bit));
     }

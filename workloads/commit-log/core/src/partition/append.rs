@@ -86,12 +86,12 @@ fn fill_max_timestamp(batch: &Batch<'_>, now: Millis) -> Option<Vec<u8>> {
 
 /// The indexes of the records without a key.
 fn keyless(batch: &Batch<'_>) -> Vec<i32> {
-    let (mut keyless, mut place) = (Vec::new(), 0);
+    let (mut keyless, mut record_index) = (Vec::new(), 0);
     batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
         if record.key.is_none() {
-            keyless.push(place);
+            keyless.push(record_index);
         }
-        place += 1;
+        record_index += 1;
     });
     keyless
 }

@@ -232,10 +232,10 @@ impl LeaderState {
         let is_as_listed =
             new_isr.len() == self.isr.len() && self.isr.iter().all(|one| new_isr.contains_key(one));
         self.is_sole_isr |= new_isr.len() == 1;
-        let has_asked = !self.proposed.is_empty() || self.is_sole_isr && self.isr.len() > 1;
+        let has_proposed = !self.proposed.is_empty() || self.is_sole_isr && self.isr.len() > 1;
         let must_checkpoint =
             new_isr.len() == 1 && self.is_sole_isr() && checkpointed < acknowledged;
-        if must_checkpoint || is_as_listed && !has_asked && !self.has_candidates_outside_isr {
+        if must_checkpoint || is_as_listed && !has_proposed && !self.has_candidates_outside_isr {
             return None;
         }
         if planted!(ShrinksIsrLocally) {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use quorate_kafka::{Batch, ErrorCode};
 use quorate_store::LogError;
 
-use crate::clients::Ticket;
+use crate::clients::RequestId;
 use crate::cluster::{PartitionData, PartitionState, ReplicaAction, ReplicaPosition};
 use crate::log::{CleanJob, Compaction, Fetched, Flush, Log, Retention, TimestampAndOffset};
 use crate::planted::planted;
@@ -164,13 +164,15 @@ impl Partition {
     /// last one that it learned as a follower.
     fn readable(&self, from: Offset) -> Result<Offset, ErrorCode> {
         // After an unclean election the leader may have less than was acknowledged.
-        let told = self.known_high_watermark.min(
+        let reported_watermark = self.known_high_watermark.min(
             self.log
                 .as_ref()
                 .map_or(self.known_high_watermark, Log::end_offset),
         );
         match self.high_watermark() {
-            Err(_) if self.leader_state().is_ok() && from < told => Ok(told),
+            Err(_) if self.leader_state().is_ok() && from < reported_watermark => {
+                Ok(reported_watermark)
+            }
             known => known,
         }
     }
@@ -215,8 +217,8 @@ impl Partition {
         &mut self,
         end: Offset,
         until: Acks,
-        ticket: Ticket,
-        place: ResponseSlot,
+        request_id: RequestId,
+        slot: ResponseSlot,
     ) -> bool {
         let reached = match until {
             Acks::Leader => self.log.as_ref().ok().map(|log| self.acked_locally(log)),
@@ -224,14 +226,14 @@ impl Partition {
         };
         let waits = reached < Some(end);
         if waits {
-            self.purgatory.wait(end, until, ticket, place);
+            self.purgatory.wait(end, until, request_id, slot);
         }
         waits
     }
 
     /// Registers or removes a delayed fetch, which is woken when the high watermark advances.
-    pub fn watch(&mut self, ticket: Ticket, watches: bool) {
-        self.purgatory.watch(ticket, watches);
+    pub fn watch(&mut self, request_id: RequestId, watches: bool) {
+        self.purgatory.watch(request_id, watches);
     }
 
     /// Whether the topic acknowledges without an fsync.
@@ -510,8 +512,8 @@ impl Partition {
         }
         let agrees = divergence::find_divergence(log, &position).is_none();
         // The high watermark travels with the next batch. Without one, it is sent when the follower repeats its position.
-        let knows_less = Some(position.high_watermark) < lead.high_watermark();
-        let lacks = !agrees || knows_less || is_behind(log, &position);
+        let has_stale_watermark = Some(position.high_watermark) < lead.high_watermark();
+        let lacks = !agrees || has_stale_watermark || is_behind(log, &position);
         lead.update_follower(from, session, position, agrees, log.end_offset(), now);
         lacks
     }

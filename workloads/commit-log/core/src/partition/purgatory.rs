@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_kafka::ErrorCode;
 
 use crate::Offset;
-use crate::clients::Ticket;
+use crate::clients::RequestId;
 
 /// The position of a partition's entry in a response: topic index and partition index.
 pub type ResponseSlot = (usize, usize);
@@ -20,15 +20,15 @@ pub enum Acks {
 }
 
 /// A delayed operation that waits for the records below an offset.
-type Waiter = (Offset, Ticket, ResponseSlot);
+type Waiter = (Offset, RequestId, ResponseSlot);
 
 /// The delayed operations that can make progress.
 #[derive(Debug, Default)]
 pub struct Completed {
     /// The completed writes, each with its error code.
-    pub acknowledged: Vec<(Ticket, ResponseSlot, ErrorCode)>,
+    pub acknowledged: Vec<(RequestId, ResponseSlot, ErrorCode)>,
     /// The delayed fetches to retry.
-    pub readers: BTreeSet<Ticket>,
+    pub readers: BTreeSet<RequestId>,
 }
 
 /// The delayed operations of one partition.
@@ -36,24 +36,24 @@ pub struct Completed {
 pub struct Purgatory {
     acks_leader: BTreeSet<Waiter>,
     acks_all: BTreeSet<Waiter>,
-    readers: BTreeSet<Ticket>,
+    readers: BTreeSet<RequestId>,
 }
 
 impl Purgatory {
     /// Parks a write until the records below `end` satisfy `acks`.
-    pub fn wait(&mut self, end: Offset, acks: Acks, ticket: Ticket, place: ResponseSlot) {
+    pub fn wait(&mut self, end: Offset, acks: Acks, request_id: RequestId, slot: ResponseSlot) {
         let waiting = match acks {
             Acks::Leader => &mut self.acks_leader,
             Acks::All => &mut self.acks_all,
         };
-        waiting.insert((end, ticket, place));
+        waiting.insert((end, request_id, slot));
     }
 
     /// Registers or removes a delayed fetch.
-    pub fn watch(&mut self, ticket: Ticket, watches: bool) {
+    pub fn watch(&mut self, request_id: RequestId, watches: bool) {
         match watches {
-            true => drop(self.readers.insert(ticket)),
-            false => drop(self.readers.remove(&ticket)),
+            true => drop(self.readers.insert(request_id)),
+            false => drop(self.readers.remove(&request_id)),
         }
     }
 
@@ -84,7 +84,7 @@ impl Purgatory {
         let failed = waiting.into_iter().flatten();
         Completed {
             acknowledged: failed
-                .map(|(_, ticket, place)| (ticket, place, error))
+                .map(|(_, request_id, slot)| (request_id, slot, error))
                 .collect(),
             readers: std::mem::take(&mut self.readers),
         }
@@ -94,7 +94,7 @@ impl Purgatory {
 fn pop_completed(
     waiting: &mut BTreeSet<Waiter>,
     end: Offset,
-) -> Vec<(Ticket, ResponseSlot, ErrorCode)> {
+) -> Vec<(RequestId, ResponseSlot, ErrorCode)> {
     let mut over = Vec::new();
     while let Some(first) = waiting.first().copied().filter(|first| first.0 <= end) {
         waiting.pop_first();

@@ -65,22 +65,22 @@ fn a_sole_isr_member_checkpoints_before_it_has_a_high_watermark() {
 fn the_isr_shrinks_to_the_leader_only_after_a_checkpoint() {
     let mut partition = follower(1);
     partition.assign(1, &state_with(1, &[0, 1]), 1, &TopicSettings::default());
-    let wish = |partition: &mut Partition, now| {
-        let wish = partition.propose_isr(100, now, |_| true);
-        wish.map(|(_, _, isr)| isr.into_keys().collect::<Vec<_>>())
+    let proposal = |partition: &mut Partition, now| {
+        let proposal = partition.propose_isr(100, now, |_| true);
+        proposal.map(|(_, _, isr)| isr.into_keys().collect::<Vec<_>>())
     };
-    assert_eq!(wish(&mut partition, 0), None);
+    assert_eq!(proposal(&mut partition, 0), None);
     assert!(
         !partition.needs_flush(),
         "no checkpoint is needed with two in the ISR"
     );
     assert_eq!(
-        wish(&mut partition, 101),
+        proposal(&mut partition, 101),
         None,
         "the follower lags, but the leader must checkpoint first"
     );
     flush(&mut partition);
-    assert_eq!(wish(&mut partition, 102), Some(vec![1]));
+    assert_eq!(proposal(&mut partition, 102), Some(vec![1]));
     let position = ReplicaPosition {
         epoch: 2,
         end: 3,
@@ -91,7 +91,7 @@ fn the_isr_shrinks_to_the_leader_only_after_a_checkpoint() {
     partition.update_follower(0, 5, position, 103);
     let both = Some(vec![0, 1]);
     assert_eq!(
-        wish(&mut partition, 103),
+        proposal(&mut partition, 103),
         both,
         "the pending shrink must be invalidated"
     );

@@ -57,12 +57,12 @@ async fn resize(
         generation,
         brokers,
     };
-    let ask = ControllerRequest {
+    let controller_request = ControllerRequest {
         number: 0,
         commands: vec![Command::Resize(size)],
     };
     let envelope = Envelope {
-        message: Message::Request(ask),
+        message: Message::Request(controller_request),
         ..Envelope::default()
     };
     let sent = sizes.controller.try_send(envelope);

@@ -35,11 +35,11 @@ pub async fn run(
                 // If the queue is full, drop the message: brokers retry.
                 Effect::Send { to, message } => drop(outbox.try_send((to, message))),
                 Effect::Propose {
-                    ticket,
+                    proposal_id,
                     level,
                     commands,
                 } => {
-                    in_flight.spawn(propose(group.clone(), ticket, level, commands));
+                    in_flight.spawn(propose(group.clone(), proposal_id, level, commands));
                 }
             }
         }
@@ -82,7 +82,7 @@ fn leader(group: &GroupHandle) -> Option<i32> {
     number.parse().ok()
 }
 
-async fn propose(group: GroupHandle, ticket: u64, level: u32, commands: Bytes) -> Vec<Input> {
+async fn propose(group: GroupHandle, proposal_id: u64, level: u32, commands: Bytes) -> Vec<Input> {
     let write = Write {
         session: None,
         command: commands,
@@ -99,6 +99,9 @@ async fn propose(group: GroupHandle, ticket: u64, level: u32, commands: Bytes) -
     };
     // Deliver the new metadata before the response.
     let state = applied(&group).map(Input::State);
-    let proposed = Input::Proposed { ticket, response };
+    let proposed = Input::Proposed {
+        proposal_id,
+        response,
+    };
     state.into_iter().chain([proposed]).collect()
 }

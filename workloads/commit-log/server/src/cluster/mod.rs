@@ -15,7 +15,7 @@ use quorate_node::bus::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::tls::Tls;
-use quorate_raft::Contact;
+use quorate_raft::MemberAddress;
 use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -141,7 +141,7 @@ fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
 }
 
 fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resolver>) -> Options {
-    let contact = Contact {
+    let member_address = MemberAddress {
         name: settings.name.clone(),
         address: settings.peer_address.clone(),
     };
@@ -149,7 +149,7 @@ fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resol
         election_timeout: Duration::from_millis(500),
         heartbeat_interval: Duration::from_millis(50),
         feature_level: FEATURE_LEVEL,
-        ..Config::new(contact, fastrand::u64(..))
+        ..Config::new(member_address, fastrand::u64(..))
     };
     Options {
         resolver,

@@ -128,9 +128,9 @@ fn take_frame(input: &mut BytesMut, max_bytes: usize) -> io::Result<Result<Bytes
     };
     let length = length.get_u32() as usize;
     if length > max_bytes {
-        let why =
+        let reason =
             format!("a request of {length} bytes is longer than maxRequestBytes ({max_bytes})");
-        return Err(io::Error::new(ErrorKind::InvalidData, why));
+        return Err(io::Error::new(ErrorKind::InvalidData, reason));
     }
     if input.len() < LENGTH + length {
         return Ok(Err(LENGTH + length - input.len()));

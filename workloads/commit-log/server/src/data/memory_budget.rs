@@ -50,10 +50,10 @@ impl MemoryBudget {
         stalled.sort_by_key(|(share, _)| share.bytes());
         let mut victims = Vec::new();
         while excess > 0
-            && let Some((share, whose)) = stalled.pop()
+            && let Some((share, owner)) = stalled.pop()
         {
             excess = excess.saturating_sub(share.bytes());
-            victims.push(whose);
+            victims.push(owner);
         }
         victims
     }

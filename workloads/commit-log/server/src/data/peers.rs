@@ -70,9 +70,10 @@ async fn accept(
                     tracing::warn!(%from, "refused a broker connection: too many are open");
                     continue;
                 };
-                let heard = receive(Rc::clone(&shard), stream, Arc::clone(&cluster), tls.clone());
+                let receiving =
+                    receive(Rc::clone(&shard), stream, Arc::clone(&cluster), tls.clone());
                 spawn_local(async move {
-                    if let Err(error) = heard.await {
+                    if let Err(error) = receiving.await {
                         tracing::debug!(%error, "a broker connection closed");
                     }
                     drop(permit);

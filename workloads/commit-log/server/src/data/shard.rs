@@ -154,11 +154,11 @@ impl Shard {
     /// Handles a message from another broker.
     pub fn receive(&mut self, message: Bytes) -> io::Result<()> {
         let transport = self.transport.as_mut();
-        let heard = transport.map_or(Ok(()), |transport| {
+        let received = transport.map_or(Ok(()), |transport| {
             transport.receive(message, &mut self.broker, now())
         });
         self.deliver();
-        heard
+        received
     }
 
     /// Sends a message from the local controller.

@@ -214,9 +214,9 @@ fn a_bad_request_closes_only_its_connection() {
     member.stop();
 }
 
-fn wait(what: &str, is_so: impl Fn() -> bool) {
+fn wait(what: &str, condition: impl Fn() -> bool) {
     let started = std::time::Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(started.elapsed() < Duration::from_secs(60), "{what}");
         std::thread::sleep(Duration::from_millis(10));
     }

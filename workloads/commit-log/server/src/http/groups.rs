@@ -121,7 +121,8 @@ pub async fn describe(
     match (overview, host) {
         (Ok(overview), _) => {
             let partitions = overview.partitions.clone().into_iter();
-            let partitions = partitions.map(|(place, read)| Partition::of(place, read));
+            let partitions =
+                partitions.map(|(topic_partition, read)| Partition::of(topic_partition, read));
             Ok(Json(Group {
                 partitions: partitions.collect(),
                 ..Group::of(group, overview)

@@ -229,8 +229,11 @@ pub async fn records(
         if budget.records == 0 || budget.bytes == 0 {
             break;
         }
-        let place = (topic.clone(), partition);
-        match api.read_page(place, query.from, each, budget).await? {
+        let topic_partition = (topic.clone(), partition);
+        match api
+            .read_page(topic_partition, query.from, each, budget)
+            .await?
+        {
             Ok((here, left)) => {
                 partitions.push(Partition::Here(here));
                 budget = left;

@@ -36,8 +36,9 @@ struct TopicSummary {
 
 impl TopicSummary {
     fn of(name: &str, topic: &Topic) -> Self {
-        let count =
-            |is_such: fn(&&PartitionState) -> bool| topic.partitions.iter().filter(is_such).count();
+        let count = |predicate: fn(&&PartitionState) -> bool| {
+            topic.partitions.iter().filter(predicate).count()
+        };
         Self {
             name: name.to_owned(),
             partitions: topic.partitions.len(),

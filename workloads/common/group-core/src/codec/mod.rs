@@ -54,7 +54,7 @@ pub fn encode_message(message: &PeerMessage) -> Bytes {
             data: data.clone(),
             crc: *crc,
         }),
-        PeerBody::YouWereRemoved => Kind::YouWereRemoved(true),
+        PeerBody::RemovalNotice => Kind::YouWereRemoved(true),
     };
     Envelope {
         group: message.group,
@@ -78,10 +78,10 @@ pub fn decode_message(bytes: Bytes) -> Result<PeerMessage, CodecError> {
             id: forward.id,
             command: forward.command,
         },
-        Kind::ForwardReply(answer) => {
-            let reply = answer.reply.ok_or(CodecError::Missing("a reply"))?;
+        Kind::ForwardReply(forward_reply) => {
+            let reply = forward_reply.reply.ok_or(CodecError::Missing("a reply"))?;
             PeerBody::ForwardReply {
-                id: answer.id,
+                id: forward_reply.id,
                 reply: reply.try_into()?,
             }
         }
@@ -100,7 +100,7 @@ pub fn decode_message(bytes: Bytes) -> Result<PeerMessage, CodecError> {
             data: chunk.data,
             crc: chunk.crc,
         },
-        Kind::YouWereRemoved(_) => PeerBody::YouWereRemoved,
+        Kind::YouWereRemoved(_) => PeerBody::RemovalNotice,
     };
     Ok(PeerMessage {
         group: envelope.group,
@@ -130,26 +130,26 @@ struct NodeHealthProto {
 }
 
 impl From<NodeHealth> for NodeHealthProto {
-    fn from(fitness: NodeHealth) -> Self {
+    fn from(health: NodeHealth) -> Self {
         let saturate = |number: u128| u64::try_from(number).unwrap_or(u64::MAX);
         Self {
-            still_ms: saturate(fitness.stalled_for.as_millis()),
-            write_us: fitness
+            still_ms: saturate(health.stalled_for.as_millis()),
+            write_us: health
                 .write_latency
                 .map(|write| saturate(write.as_micros())),
-            full: fitness.full,
+            full: health.full,
         }
     }
 }
 
 impl From<NodeHealthProto> for NodeHealth {
-    fn from(fitness: NodeHealthProto) -> Self {
+    fn from(health: NodeHealthProto) -> Self {
         Self {
-            stalled_for: Duration::from_millis(fitness.still_ms),
-            write_latency: fitness
+            stalled_for: Duration::from_millis(health.still_ms),
+            write_latency: health
                 .write_us
                 .map(|write| Duration::from_micros(write).min(MAX_WRITE_LATENCY)),
-            full: fitness.full,
+            full: health.full,
         }
     }
 }

@@ -144,9 +144,14 @@ impl From<&Message> for RaftProto {
                 result: Some((*result).into()),
             }),
             Body::TimeoutNow => BodyProto::TimeoutNow(true),
-            Body::ReadIndex { ticket } => BodyProto::ReadIndex(ReadIndex { ticket: *ticket }),
-            Body::ReadIndexReply { ticket, index } => BodyProto::ReadIndexReply(ReadIndexReply {
-                ticket: *ticket,
+            Body::ReadIndex { correlation_id } => BodyProto::ReadIndex(ReadIndex {
+                ticket: *correlation_id,
+            }),
+            Body::ReadIndexReply {
+                correlation_id,
+                index,
+            } => BodyProto::ReadIndexReply(ReadIndexReply {
+                ticket: *correlation_id,
                 index: *index,
             }),
         };
@@ -193,10 +198,16 @@ impl TryFrom<RaftProto> for Message {
                 }
             }
             BodyProto::TimeoutNow(_) => Body::TimeoutNow,
-            BodyProto::ReadIndex(ReadIndex { ticket }) => Body::ReadIndex { ticket },
-            BodyProto::ReadIndexReply(ReadIndexReply { ticket, index }) => {
-                Body::ReadIndexReply { ticket, index }
-            }
+            BodyProto::ReadIndex(ReadIndex {
+                ticket: correlation_id,
+            }) => Body::ReadIndex { correlation_id },
+            BodyProto::ReadIndexReply(ReadIndexReply {
+                ticket: correlation_id,
+                index,
+            }) => Body::ReadIndexReply {
+                correlation_id,
+                index,
+            },
         };
         Ok(Self {
             term: message.term,

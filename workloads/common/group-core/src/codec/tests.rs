@@ -59,13 +59,15 @@ fn bodies() -> Vec<PeerBody> {
             round: 1,
         },
         Body::TimeoutNow,
-        Body::ReadIndex { ticket: u64::MAX },
+        Body::ReadIndex {
+            correlation_id: u64::MAX,
+        },
         Body::ReadIndexReply {
-            ticket: 1,
+            correlation_id: 1,
             index: None,
         },
         Body::ReadIndexReply {
-            ticket: 1,
+            correlation_id: 1,
             index: Some(0),
         },
     ];
@@ -110,7 +112,7 @@ fn bodies() -> Vec<PeerBody> {
             data,
             crc: 1,
         },
-        PeerBody::YouWereRemoved,
+        PeerBody::RemovalNotice,
     ]);
     bodies.extend(
         replies()
@@ -159,14 +161,14 @@ fn messages_round_trip() {
         write_latency: Some(Duration::from_micros(1300)),
         full: true,
     };
-    for (body, fitness) in bodies()
+    for (body, health) in bodies()
         .into_iter()
         .zip([None, Some(sample_health)].into_iter().cycle())
     {
         let message = PeerMessage {
             group: 12,
             body,
-            health: fitness,
+            health,
         };
         assert_eq!(decode_message(encode_message(&message)), Ok(message));
     }

@@ -4,7 +4,7 @@
 
 use std::cmp::Reverse;
 
-use quorate_raft::{Input as CoreInput, MemberId, Role, Ticket, TransferOutcome};
+use quorate_raft::{CorrelationId, Input as CoreInput, MemberId, Role, TransferOutcome};
 
 use super::Group;
 use crate::health::Degradation;
@@ -18,7 +18,7 @@ pub(super) struct AutoTransfer {
     /// The earliest time for the next transfer.
     not_before: quorate_raft::Now,
     /// The latest transfer started.
-    ticket: Option<Ticket>,
+    correlation_id: Option<CorrelationId>,
     /// The value last passed to the Raft core.
     defers_campaign: bool,
 }
@@ -69,8 +69,8 @@ impl Group {
         if peer_degradation >= Some(degradation) {
             return;
         }
-        let (group, ticket) = (round.group, round.shared.next_request_id());
-        self.auto_transfer.ticket = Some(ticket);
+        let (group, correlation_id) = (round.group, round.shared.next_request_id());
+        self.auto_transfer.correlation_id = Some(correlation_id);
         self.auto_transfer.not_before = round.now + round.shared.config.min_transfer_interval;
         round.out.push(Effect::TransferStarted {
             group,
@@ -78,7 +78,7 @@ impl Group {
             degradation,
         });
         let to = Some(to);
-        self.step_raft(CoreInput::Transfer { ticket, to }, round);
+        self.step_raft(CoreInput::Transfer { correlation_id, to }, round);
     }
 
     /// The healthiest active voter that holds all committed entries, with its degradation.
@@ -103,11 +103,13 @@ impl Group {
     /// Handles the end of a transfer. If `TimeoutNow` was never sent, the retry comes after a tenth of the interval.
     pub(super) fn on_transfer_finished(
         &mut self,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         outcome: TransferOutcome,
         round: &Round<'_>,
     ) {
-        if self.auto_transfer.ticket == Some(ticket) && outcome == TransferOutcome::Failed {
+        if self.auto_transfer.correlation_id == Some(correlation_id)
+            && outcome == TransferOutcome::Failed
+        {
             self.auto_transfer.not_before =
                 round.now + round.shared.config.min_transfer_interval / 10;
         }

@@ -1,7 +1,7 @@
 //! Handles client and admin requests to one Raft group, and commands forwarded by followers.
 
 use bytes::Bytes;
-use quorate_raft::{Change, Index, Input as CoreInput, MemberId, Role, Ticket};
+use quorate_raft::{Change, CorrelationId, Index, Input as CoreInput, MemberId, Role};
 
 use super::Group;
 use crate::command::{Body, Command};
@@ -14,54 +14,63 @@ use crate::round::Round;
 
 impl Group {
     /// Handles a request. [`Request::Bootstrap`] and [`Request::Quarantine`] are handled earlier, for all groups.
-    pub(crate) fn request(&mut self, ticket: Ticket, request: Request, round: &mut Round<'_>) {
+    pub(crate) fn request(
+        &mut self,
+        correlation_id: CorrelationId,
+        request: Request,
+        round: &mut Round<'_>,
+    ) {
         if self.self_removed {
             let why = "this member was removed from the group".to_owned();
-            return round.reply(ticket, Reply::Refused(Refused::OutOfService(why)));
+            return round.reply(correlation_id, Reply::Refused(Refused::OutOfService(why)));
         }
         let max_sessions = round.shared.config.max_sessions;
         let taken = match request {
-            Request::Write(write) => self.command(ticket, Body::write(write, 0), round),
+            Request::Write(write) => self.command(correlation_id, Body::write(write, 0), round),
             Request::VersionedWrite { level, write } => {
-                self.command(ticket, Body::write(write, level), round)
+                self.command(correlation_id, Body::write(write, level), round)
             }
-            Request::RaiseLevel { level } => self.command(ticket, Body::RaiseLevel(level), round),
+            Request::RaiseLevel { level } => {
+                self.command(correlation_id, Body::RaiseLevel(level), round)
+            }
             Request::OpenSession { lifetime_ms } => {
                 let body = Body::Open {
                     lifetime_ms,
                     max_sessions,
                 };
-                self.command(ticket, body, round)
+                self.command(correlation_id, body, round)
             }
             Request::CloseSession { session } => {
-                self.command(ticket, Body::Close { session }, round)
+                self.command(correlation_id, Body::Close { session }, round)
             }
-            Request::Read => self.read(ticket, round),
+            Request::Read => self.read(correlation_id, round),
             Request::StaleRead => {
                 let sent = self.reads.stale(round.shared, round.now);
-                round.reply(ticket, Reply::Stale { sent });
+                round.reply(correlation_id, Reply::Stale { sent });
                 Ok(())
             }
-            Request::Change { expected, change } => self.change(ticket, expected, change, round),
+            Request::Change { expected, change } => {
+                self.change(correlation_id, expected, change, round)
+            }
             Request::Transfer { to } => self
-                .admit(Origin::Client(ticket), Kind::Transfer, 0, round)
+                .admit(Origin::Client(correlation_id), Kind::Transfer, 0, round)
                 .map(|request_id| {
                     let to = to.or_else(|| Some(self.best_transferee(round)?.1));
                     self.step_raft(
                         CoreInput::Transfer {
-                            ticket: request_id,
+                            correlation_id: request_id,
                             to,
                         },
                         round,
                     );
                 }),
             Request::Snapshot => round.shared.admit(0).map(|()| {
-                self.awaiting_flush.push(ticket);
+                self.awaiting_flush.push(correlation_id);
                 self.compaction.request(0);
             }),
             // The group already exists.
             Request::Bootstrap { .. } => {
-                round.reply(ticket, Reply::Done);
+                round.reply(correlation_id, Reply::Done);
                 Ok(())
             }
             Request::Quarantine { .. } => {
@@ -69,21 +78,21 @@ impl Group {
             }
         };
         if let Err(refused) = taken {
-            round.reply(ticket, Reply::Refused(refused));
+            round.reply(correlation_id, Reply::Refused(refused));
         }
     }
 
     /// Proposes a local client's command if this member leads, and otherwise forwards it to the leader, once.
     fn command(
         &mut self,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         body: Body,
         round: &mut Round<'_>,
     ) -> Result<(), Refused> {
         let body = self.checked(body, round)?;
         if self.raft.role() == Role::Leader {
             self.check_free_space(round)?;
-            return self.propose(Origin::Client(ticket), body, round);
+            return self.propose(Origin::Client(correlation_id), body, round);
         }
         let command = Command {
             leader_time_ms: 0,
@@ -91,7 +100,12 @@ impl Group {
         }
         .encode();
         let leader = self.raft.leader().ok_or_else(|| self.no_leader())?;
-        let request_id = self.admit(Origin::Client(ticket), Kind::Command, command.len(), round)?;
+        let request_id = self.admit(
+            Origin::Client(correlation_id),
+            Kind::Command,
+            command.len(),
+            round,
+        )?;
         self.requests.forwarded(request_id, leader);
         self.forward(leader, request_id, command, round);
         Ok(())
@@ -210,27 +224,37 @@ impl Group {
             body,
         }
         .encode();
-        let ticket = self.admit(origin, Kind::Command, command.len(), round)?;
-        self.step_raft(CoreInput::Propose { ticket, command }, round);
+        let correlation_id = self.admit(origin, Kind::Command, command.len(), round)?;
+        self.step_raft(
+            CoreInput::Propose {
+                correlation_id,
+                command,
+            },
+            round,
+        );
         Ok(())
     }
 
-    fn read(&mut self, ticket: Ticket, round: &mut Round<'_>) -> Result<(), Refused> {
+    fn read(
+        &mut self,
+        correlation_id: CorrelationId,
+        round: &mut Round<'_>,
+    ) -> Result<(), Refused> {
         round.shared.admit(0)?;
-        self.reads.enqueue(round.shared, round.now, ticket);
+        self.reads.enqueue(round.shared, round.now, correlation_id);
         Ok(())
     }
 
     pub(super) fn release_reads(&mut self, round: &mut Round<'_>) {
-        for ticket in self.reads.release(self.raft.applied()) {
+        for correlation_id in self.reads.release(self.raft.applied()) {
             round.shared.release(0);
-            round.reply(ticket, Reply::Ready);
+            round.reply(correlation_id, Reply::Ready);
         }
     }
 
     fn change(
         &mut self,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         expected: Index,
         change: Change,
         round: &mut Round<'_>,
@@ -239,13 +263,13 @@ impl Group {
             && self.removed.contains(id)
         {
             // A member removed before it learned the configuration contacts no peer, so it has not been notified yet.
-            round.send(*id, contact.clone(), PeerBody::YouWereRemoved, None);
+            round.send(*id, contact.clone(), PeerBody::RemovalNotice, None);
             return Err(Refused::Removed(*id));
         }
-        let ticket = self.admit(Origin::Client(ticket), Kind::Change, 0, round)?;
+        let correlation_id = self.admit(Origin::Client(correlation_id), Kind::Change, 0, round)?;
         self.step_raft(
             CoreInput::Change {
-                ticket,
+                correlation_id,
                 expected,
                 change,
             },

@@ -134,13 +134,13 @@ impl Group {
         self.on_state_progress(round);
         self.step_raft(CoreInput::Applied(index), round);
         for (index, term, outcome) in outcomes {
-            let answer = self
-                .requests
-                .applied(round.shared, index, term, || Reply::Outcome {
-                    index,
-                    outcome,
-                });
-            self.send_replies(answer, round);
+            let addressed_reply =
+                self.requests
+                    .applied(round.shared, index, term, || Reply::Outcome {
+                        index,
+                        outcome,
+                    });
+            self.send_replies(addressed_reply, round);
         }
         while let Some((at, configuration)) = self.upcoming.pop_front_if(|(at, _)| *at <= index) {
             self.removed
@@ -238,9 +238,9 @@ impl Group {
     }
 
     fn snapshot_written(&mut self, reply: &Reply, round: &mut Round<'_>) {
-        for ticket in std::mem::take(&mut self.awaiting_snapshot_file) {
+        for correlation_id in std::mem::take(&mut self.awaiting_snapshot_file) {
             round.shared.release(0);
-            round.reply(ticket, reply.clone());
+            round.reply(correlation_id, reply.clone());
         }
     }
 }

@@ -9,8 +9,8 @@ mod status;
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_raft::{
-    Configuration, Contact, Effect as Core, Entry, Index, Input as CoreInput, MemberId, Now,
-    Payload, Position, Raft, Role, Ticket, TransferOutcome, Write, WriteId,
+    Configuration, CorrelationId, Effect as Core, Entry, Index, Input as CoreInput, MemberAddress,
+    MemberId, Now, Payload, Position, Raft, Role, TransferOutcome, Write, WriteId,
 };
 
 use crate::compaction::Compaction;
@@ -69,8 +69,8 @@ pub(crate) struct Group {
     /// The applied state should be flushed.
     flush_wanted: bool,
     /// Snapshot requests wait here for the flush, and then in the next field for the file.
-    awaiting_flush: Vec<Ticket>,
-    awaiting_snapshot_file: Vec<Ticket>,
+    awaiting_flush: Vec<CorrelationId>,
+    awaiting_snapshot_file: Vec<CorrelationId>,
     /// Pending writes of the Raft core, each with the WAL write that contains it.
     writes: VecDeque<(WriteId, WriteId)>,
     /// Log starts that are written to the WAL but not yet durable.
@@ -121,8 +121,11 @@ impl Group {
         &self.raft
     }
 
-    pub(crate) fn latest_forwarded(&self, ticket: Ticket) -> Option<(MemberId, u64)> {
-        self.requests.latest_forwarded(ticket)
+    pub(crate) fn latest_forwarded(
+        &self,
+        correlation_id: CorrelationId,
+    ) -> Option<(MemberId, u64)> {
+        self.requests.latest_forwarded(correlation_id)
     }
 
     /// Whether this identity was removed from the group.
@@ -212,8 +215,8 @@ impl Group {
         if self.self_removed {
             return;
         }
-        if let Some(ticket) = self.reads.begin(round.shared, round.now) {
-            self.step_raft(CoreInput::Read { ticket }, round);
+        if let Some(correlation_id) = self.reads.begin(round.shared, round.now) {
+            self.step_raft(CoreInput::Read { correlation_id }, round);
         }
         let mut effects = Vec::new();
         self.raft.flush(round.now, &mut effects);
@@ -256,26 +259,38 @@ impl Group {
                 }
                 Core::Apply(entries) => self.committed(entries, round),
                 Core::Proposed {
-                    ticket,
+                    correlation_id,
                     index,
                     term,
-                } => self.requests.proposed(ticket, index, term),
-                Core::Read { ticket, index } => {
-                    self.reads.confirm(ticket, index, round.now);
+                } => self.requests.proposed(correlation_id, index, term),
+                Core::Read {
+                    correlation_id,
+                    index,
+                } => {
+                    self.reads.confirm(correlation_id, index, round.now);
                     self.release_reads(round);
                 }
-                Core::Refused { ticket, reason } => match self.reads.refuse(ticket) {
+                Core::Refused {
+                    correlation_id,
+                    reason,
+                } => match self.reads.refuse(correlation_id) {
                     Some(readers) => self.refuse_reads(readers, &to_client_refusal(reason), round),
                     None => {
-                        self.on_transfer_finished(ticket, TransferOutcome::Failed, round);
-                        let answer = self.requests.refused(round.shared, ticket, reason);
-                        self.send_replies(answer, round);
+                        self.on_transfer_finished(correlation_id, TransferOutcome::Failed, round);
+                        let addressed_reply =
+                            self.requests.refused(round.shared, correlation_id, reason);
+                        self.send_replies(addressed_reply, round);
                     }
                 },
-                Core::Transferred { ticket, outcome } => {
-                    self.on_transfer_finished(ticket, outcome, round);
-                    let answer = self.requests.transferred(round.shared, ticket, outcome);
-                    self.send_replies(answer, round);
+                Core::Transferred {
+                    correlation_id,
+                    outcome,
+                } => {
+                    self.on_transfer_finished(correlation_id, outcome, round);
+                    let addressed_reply =
+                        self.requests
+                            .transferred(round.shared, correlation_id, outcome);
+                    self.send_replies(addressed_reply, round);
                 }
                 Core::NeedSnapshot { to, at_least } => {
                     let actions = self
@@ -352,19 +367,19 @@ impl Group {
     }
 
     /// A member's contact, from the current or the last applied configuration.
-    pub(crate) fn contact(&self, id: MemberId) -> Option<&Contact> {
+    pub(crate) fn contact(&self, id: MemberId) -> Option<&MemberAddress> {
         let in_force = self.raft.configuration().contacts.get(&id);
         in_force.or_else(|| self.configuration.contacts.get(&id))
     }
 
     fn send_replies(
         &self,
-        answers: impl IntoIterator<Item = AddressedReply>,
+        replies: impl IntoIterator<Item = AddressedReply>,
         round: &mut Round<'_>,
     ) {
-        for (origin, reply) in answers {
+        for (origin, reply) in replies {
             match origin {
-                Origin::Client(ticket) => round.reply(ticket, reply),
+                Origin::Client(correlation_id) => round.reply(correlation_id, reply),
                 Origin::Member { from, id } => {
                     self.send(from, PeerBody::ForwardReply { id, reply }, None, round)
                 }
@@ -372,10 +387,15 @@ impl Group {
         }
     }
 
-    fn refuse_reads(&self, tickets: Vec<Ticket>, why: &Refused, round: &mut Round<'_>) {
-        for ticket in tickets {
+    fn refuse_reads(
+        &self,
+        correlation_ids: Vec<CorrelationId>,
+        why: &Refused,
+        round: &mut Round<'_>,
+    ) {
+        for correlation_id in correlation_ids {
             round.shared.release(0);
-            round.reply(ticket, Reply::Refused(why.clone()));
+            round.reply(correlation_id, Reply::Refused(why.clone()));
         }
     }
 

@@ -17,8 +17,8 @@ impl Group {
             return;
         }
         if self.removed.contains(&from) {
-            if body != PeerBody::YouWereRemoved {
-                self.send(from, PeerBody::YouWereRemoved, None, round);
+            if body != PeerBody::RemovalNotice {
+                self.send(from, PeerBody::RemovalNotice, None, round);
             }
             return;
         }
@@ -28,10 +28,10 @@ impl Group {
                 self.on_forward(from, term, id, command, round)
             }
             PeerBody::ForwardReply { id, reply } => {
-                let answer = self
+                let addressed_reply = self
                     .requests
                     .on_forward_reply(round.shared, from, id, reply);
-                self.send_replies(answer, round);
+                self.send_replies(addressed_reply, round);
             }
             PeerBody::SnapshotOffer { term, snapshot } => {
                 self.on_snapshot_offer(from, term, snapshot, round)
@@ -56,7 +56,7 @@ impl Group {
             }
             // Only a member of this cluster can send this, and only after a committed removal. The sender need not be in
             // the locally known configuration, because all members may have been replaced since.
-            PeerBody::YouWereRemoved => self.self_removed = true,
+            PeerBody::RemovalNotice => self.self_removed = true,
         }
     }
 

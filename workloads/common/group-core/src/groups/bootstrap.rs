@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_raft::{Configuration, Entry, MemberId, Now, Payload, Restored, Ticket, Vote, WriteId};
+use quorate_raft::{
+    Configuration, CorrelationId, Entry, MemberId, Now, Payload, Restored, Vote, WriteId,
+};
 
 use super::Groups;
 use super::pending::Pending;
@@ -15,13 +17,13 @@ use crate::types::GroupId;
 impl Groups {
     pub(super) fn bootstrap(
         &mut self,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         group: GroupId,
         incarnation: MemberId,
         out: &mut Vec<Effect>,
     ) {
         if let Some(pending) = self.bootstraps.0.get_mut(&group) {
-            return pending.tickets.push(ticket);
+            return pending.correlation_ids.push(correlation_id);
         }
         let reply = match self.may_bootstrap(group, incarnation) {
             Err(why) => Reply::Refused(Refused::Bootstrap(why)),
@@ -37,13 +39,16 @@ impl Groups {
                     group,
                     Pending {
                         write: self.shared.write,
-                        tickets: vec![ticket],
+                        correlation_ids: vec![correlation_id],
                     },
                 );
                 return;
             }
         };
-        out.push(Effect::Reply { ticket, reply });
+        out.push(Effect::Reply {
+            correlation_id,
+            reply,
+        });
     }
 
     fn may_bootstrap(&self, group: GroupId, incarnation: MemberId) -> Result<(), String> {
@@ -85,9 +90,9 @@ impl Groups {
                 ..Restored::default()
             };
             self.add(group, restored, now);
-            for ticket in pending.tickets {
+            for correlation_id in pending.correlation_ids {
                 out.push(Effect::Reply {
-                    ticket,
+                    correlation_id,
                     reply: Reply::Done,
                 });
             }

@@ -8,7 +8,7 @@ mod status;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_raft::{Body, Index, MemberId, Now, Raft, Restored, Ticket, WriteId};
+use quorate_raft::{Body, CorrelationId, Index, MemberId, Now, Raft, Restored, WriteId};
 
 use crate::compaction::Compaction;
 use crate::config::Config;
@@ -126,10 +126,10 @@ impl Groups {
             Input::Written(durable) => self.written(durable, now, out),
             Input::Done { group, result } => self.done(group, result, now, out),
             Input::Request {
-                ticket,
+                correlation_id,
                 group,
                 request,
-            } => self.request(ticket, group, request, now, out),
+            } => self.request(correlation_id, group, request, now, out),
             Input::ReadOnly(read_only) => {
                 if self.shared.health.set_full(read_only) {
                     out.push(Effect::Changed);
@@ -183,10 +183,10 @@ impl Groups {
         let PeerMessage {
             group,
             body,
-            health: fitness,
+            health,
         } = message;
-        if let Some(fitness) = fitness {
-            self.shared.health.record_peer(from, fitness);
+        if let Some(health) = health {
+            self.shared.health.record_peer(from, health);
         }
         if !self.groups.contains_key(&group) && !self.join(group, &body, now) {
             return;
@@ -200,7 +200,7 @@ impl Groups {
     fn join(&mut self, group: GroupId, body: &PeerBody, now: Now) -> bool {
         let is_or_was_member = match body {
             PeerBody::Raft(message) => matches!(message.body, Body::Append { .. }),
-            PeerBody::SnapshotOffer { .. } | PeerBody::YouWereRemoved => true,
+            PeerBody::SnapshotOffer { .. } | PeerBody::RemovalNotice => true,
             _ => false,
         };
         is_or_was_member && self.may_add(group) && self.add(group, Restored::default(), now)
@@ -237,24 +237,27 @@ impl Groups {
 
     fn request(
         &mut self,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         group: GroupId,
         request: Request,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
         if let Request::Bootstrap { incarnation } = request {
-            return self.bootstrap(ticket, group, incarnation, out);
+            return self.bootstrap(correlation_id, group, incarnation, out);
         }
         if let Request::Quarantine { incarnation } = request {
-            return self.quarantine(ticket, group, incarnation, out);
+            return self.quarantine(correlation_id, group, incarnation, out);
         }
         if !self.groups.contains_key(&group) {
             let reply = Reply::Refused(Refused::NoGroup(group));
-            return out.push(Effect::Reply { ticket, reply });
+            return out.push(Effect::Reply {
+                correlation_id,
+                reply,
+            });
         }
         self.with_group(group, now, out, |group, round| {
-            group.request(ticket, request, round)
+            group.request(correlation_id, request, round)
         });
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_raft::{Ticket, WriteId};
+use quorate_raft::{CorrelationId, WriteId};
 
 use crate::io::Effect;
 use crate::request::{Refused, Reply};
@@ -15,7 +15,7 @@ pub(super) struct Bootstraps(pub(super) BTreeMap<GroupId, Pending>);
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) write: WriteId,
-    pub(super) tickets: Vec<Ticket>,
+    pub(super) correlation_ids: Vec<CorrelationId>,
 }
 
 impl Bootstraps {
@@ -28,12 +28,12 @@ impl Bootstraps {
     }
 
     pub(super) fn retire(&mut self, why: &str, out: &mut Vec<Effect>) {
-        for ticket in std::mem::take(&mut self.0)
+        for correlation_id in std::mem::take(&mut self.0)
             .into_values()
-            .flat_map(|pending| pending.tickets)
+            .flat_map(|pending| pending.correlation_ids)
         {
             out.push(Effect::Reply {
-                ticket,
+                correlation_id,
                 reply: Reply::Refused(Refused::OutOfService(why.into())),
             });
         }
@@ -46,7 +46,7 @@ pub(super) struct QuarantineState {
     /// The removal marker was written, or is being written.
     pub(super) marked: bool,
     /// Pending quarantine requests.
-    pub(super) tickets: Vec<Ticket>,
+    pub(super) correlation_ids: Vec<CorrelationId>,
     /// Why the marker could not be written.
     pub(super) failed: Option<String>,
 }
@@ -63,12 +63,21 @@ mod tests {
 
     #[test]
     fn pending_bootstraps_are_refused_when_out_of_service() {
-        let (write, tickets) = (1, vec![7, 8]);
-        let mut bootstraps = Bootstraps([(1, Pending { write, tickets })].into());
+        let (write, correlation_ids) = (1, vec![7, 8]);
+        let mut bootstraps = Bootstraps(
+            [(
+                1,
+                Pending {
+                    write,
+                    correlation_ids,
+                },
+            )]
+            .into(),
+        );
         let mut out = Vec::new();
         bootstraps.retire("words", &mut out);
         let replied = out.iter().map(|effect| match effect {
-            Effect::Reply { ticket, .. } => *ticket,
+            Effect::Reply { correlation_id, .. } => *correlation_id,
             other => panic!("{other:?}"),
         });
         assert_eq!(replied.collect::<Vec<_>>(), [7, 8]);

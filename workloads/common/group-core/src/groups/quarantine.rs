@@ -1,7 +1,7 @@
 //! Quarantine: a member gives up its identity when all its Raft groups removed it, or when the operator replaces its damaged
 //! data. It writes a marker file, and the next start moves the data away.
 
-use quorate_raft::{MemberId, Now, Ticket};
+use quorate_raft::{CorrelationId, MemberId, Now};
 
 use super::Groups;
 use crate::group::Group;
@@ -37,7 +37,7 @@ impl Groups {
 
     pub(super) fn quarantine(
         &mut self,
-        ticket: Ticket,
+        correlation_id: CorrelationId,
         group: GroupId,
         incarnation: MemberId,
         out: &mut Vec<Effect>,
@@ -46,14 +46,17 @@ impl Groups {
             Err(why) => Reply::Refused(Refused::Quarantine(why)),
             Ok(()) if self.quarantine.marked => Reply::Done,
             Ok(()) => {
-                if self.quarantine.tickets.is_empty() {
+                if self.quarantine.correlation_ids.is_empty() {
                     let task = Task::Quarantine;
                     out.push(Effect::Task { group, task });
                 }
-                return self.quarantine.tickets.push(ticket);
+                return self.quarantine.correlation_ids.push(correlation_id);
             }
         };
-        out.push(Effect::Reply { ticket, reply });
+        out.push(Effect::Reply {
+            correlation_id,
+            reply,
+        });
     }
 
     fn check_quarantine(&self, incarnation: MemberId) -> Result<(), String> {
@@ -80,9 +83,12 @@ impl Groups {
             Ok(()) => Reply::Done,
             Err(why) => Reply::Refused(Refused::Quarantine(why.clone())),
         };
-        for ticket in std::mem::take(&mut self.quarantine.tickets) {
+        for correlation_id in std::mem::take(&mut self.quarantine.correlation_ids) {
             let reply = reply.clone();
-            out.push(Effect::Reply { ticket, reply });
+            out.push(Effect::Reply {
+                correlation_id,
+                reply,
+            });
         }
         self.quarantine.marked |= result.is_ok();
         self.quarantine.failed = result.err();
@@ -108,14 +114,17 @@ impl Groups {
     pub(super) fn refuse(&mut self, input: Input, out: &mut Vec<Effect>) {
         match input {
             Input::Request {
-                ticket,
+                correlation_id,
                 group,
                 request: Request::Quarantine { incarnation },
-            } => self.quarantine(ticket, group, incarnation, out),
-            Input::Request { ticket, .. } => {
+            } => self.quarantine(correlation_id, group, incarnation, out),
+            Input::Request { correlation_id, .. } => {
                 let why = self.out_of_service().unwrap_or_default();
                 let reply = Reply::Refused(Refused::OutOfService(why));
-                out.push(Effect::Reply { ticket, reply });
+                out.push(Effect::Reply {
+                    correlation_id,
+                    reply,
+                });
             }
             Input::Done {
                 result: TaskResult::MarkedRemoved,

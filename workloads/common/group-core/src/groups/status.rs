@@ -1,6 +1,6 @@
 //! Read-only accessors of a member's Raft groups, for status, readiness and metrics.
 
-use quorate_raft::{Contact, MemberId, Raft, Ticket};
+use quorate_raft::{CorrelationId, MemberAddress, MemberId, Raft};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
 
 use super::Groups;
@@ -72,7 +72,7 @@ impl Groups {
     }
 
     /// A member's contact, from any group's configuration or from its messages.
-    pub fn contact(&self, id: MemberId) -> Option<&Contact> {
+    pub fn contact(&self, id: MemberId) -> Option<&MemberAddress> {
         self.groups
             .values()
             .find_map(|group| group.contact(id))
@@ -107,8 +107,12 @@ impl Groups {
     }
 
     /// The target and request id if the request just stepped was forwarded. The runtime uses it to attach the trace.
-    pub fn forwarded(&self, group: GroupId, ticket: Ticket) -> Option<(MemberId, u64)> {
-        self.groups.get(&group)?.latest_forwarded(ticket)
+    pub fn forwarded(
+        &self,
+        group: GroupId,
+        correlation_id: CorrelationId,
+    ) -> Option<(MemberId, u64)> {
+        self.groups.get(&group)?.latest_forwarded(correlation_id)
     }
 
     /// A group's Raft core, for metrics and the simulator's invariants.

@@ -24,7 +24,7 @@ enum OpResult {
 
 /// A write to a unique key, so that the key's value counts how often it was applied.
 struct Op {
-    ticket: u64,
+    correlation_id: u64,
     member: String,
     session: Option<(u64, u64)>,
     result: OpResult,
@@ -32,7 +32,7 @@ struct Op {
 
 /// A pending read and the time at which it was sent.
 struct PendingRead {
-    ticket: u64,
+    correlation_id: u64,
     member: String,
     sent: Duration,
 }
@@ -216,11 +216,11 @@ impl Chaos {
             return;
         };
         let command = Bytes::from(format!("add {} 1", key(self.ops.len())));
-        let ticket = self
+        let correlation_id = self
             .net
             .send_request(&member, Request::Write(Write { session, command }));
         self.ops.push(Op {
-            ticket,
+            correlation_id,
             member,
             session,
             result: OpResult::Waiting,
@@ -240,19 +240,19 @@ impl Chaos {
             session: self.ops[at].session,
             command,
         };
-        let ticket = self.net.send_request(&member, Request::Write(write));
+        let correlation_id = self.net.send_request(&member, Request::Write(write));
         let op = &mut self.ops[at];
-        (op.ticket, op.member, op.result) = (ticket, member, OpResult::Waiting);
+        (op.correlation_id, op.member, op.result) = (correlation_id, member, OpResult::Waiting);
     }
 
     fn read(&mut self, request: Request) {
         let Some(member) = self.running() else { return };
-        let asked = self.net.now;
-        let ticket = self.net.send_request(&member, request);
+        let sent_at = self.net.now;
+        let correlation_id = self.net.send_request(&member, request);
         self.reads.push(PendingRead {
-            ticket,
+            correlation_id,
             member,
-            sent: asked,
+            sent: sent_at,
         });
     }
 
@@ -264,15 +264,15 @@ impl Chaos {
             .enumerate()
             .filter(|(_, op)| op.result == OpResult::Waiting)
         {
-            let Some(reply) = self.net.replies.get(&op.ticket) else {
+            let Some(reply) = self.net.replies.get(&op.correlation_id) else {
                 continue;
             };
             op.result = match reply {
                 Reply::Outcome {
-                    outcome: Outcome::Response(answer),
+                    outcome: Outcome::Response(response),
                     ..
                 } => {
-                    assert_eq!(answer.as_ref(), b"1", "operation {at}");
+                    assert_eq!(response.as_ref(), b"1", "operation {at}");
                     OpResult::Applied(now)
                 }
                 Reply::Refused(_) if op.session.is_none() => OpResult::Never,
@@ -284,7 +284,7 @@ impl Chaos {
             }
         }
         for reading in std::mem::take(&mut self.reads) {
-            match self.net.replies.get(&reading.ticket) {
+            match self.net.replies.get(&reading.correlation_id) {
                 Some(Reply::Ready) => self.assert_visible(&reading.member, reading.sent),
                 Some(Reply::Stale { sent: Some(sent) }) => {
                     self.assert_visible(&reading.member, *sent)
@@ -302,9 +302,9 @@ impl Chaos {
         };
         for (at, op) in self.ops.iter().enumerate() {
             if matches!(op.result, OpResult::Applied(answered) if answered < time) {
-                let place = [&machine_prefix(GROUP)[..], key(at).as_bytes()].concat();
+                let storage_key = [&machine_prefix(GROUP)[..], key(at).as_bytes()].concat();
                 assert!(
-                    view.get(&place).unwrap().is_some(),
+                    view.get(&storage_key).unwrap().is_some(),
                     "{member} does not see operation {at}"
                 );
             }

@@ -177,7 +177,7 @@ fn leadership_does_not_bounce_between_degraded_members() {
 fn degraded_member_defers_its_campaign() {
     let (mut net, leader) = busy();
     let mut others = MEMBERS.into_iter().filter(|name| *name != leader);
-    let (full, well) = (others.next().unwrap(), others.next().unwrap());
+    let (full, healthy) = (others.next().unwrap(), others.next().unwrap());
     for _ in 0..5 {
         net.step(full, Input::ReadOnly(true));
         net.run_for(Duration::from_secs(1));
@@ -190,6 +190,6 @@ fn degraded_member_defers_its_campaign() {
     }
     // If no healthy member is left, a degraded one still becomes the leader.
     net.step(&leader, Input::ReadOnly(true));
-    net.crash(well);
+    net.crash(healthy);
     net.wait_leader();
 }

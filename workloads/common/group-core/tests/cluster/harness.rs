@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_group_core::*;
-use quorate_raft::{Change, Contact, Index, MemberId, Role, WriteId};
+use quorate_raft::{Change, Index, MemberAddress, MemberId, Role, WriteId};
 use quorate_store::{Disk, MapStore, MemFs, StateError, StateStore};
 use quorate_wire::MemberState;
 
@@ -249,23 +249,23 @@ impl Net {
     /// Sends a request without waiting for the reply.
     pub fn send_request(&mut self, name: &str, request: Request) -> u64 {
         self.next += 1;
-        let ticket = self.next;
+        let correlation_id = self.next;
         self.step(
             name,
             Input::Request {
-                ticket,
+                correlation_id,
                 group: GROUP,
                 request,
             },
         );
-        ticket
+        correlation_id
     }
 
     /// Sends a request and waits for the reply.
     pub fn call(&mut self, name: &str, request: Request) -> Reply {
-        let ticket = self.send_request(name, request);
-        self.until("a reply", |net| net.replies.contains_key(&ticket));
-        self.replies[&ticket].clone()
+        let correlation_id = self.send_request(name, request);
+        self.until("a reply", |net| net.replies.contains_key(&correlation_id));
+        self.replies[&correlation_id].clone()
     }
 
     pub fn write(&mut self, name: &str, session: Option<(u64, u64)>, command: &str) -> Reply {
@@ -277,9 +277,9 @@ impl Net {
     pub fn write_ok(&mut self, name: &str, session: Option<(u64, u64)>, command: &str) -> String {
         match self.write(name, session, command) {
             Reply::Outcome {
-                outcome: Outcome::Response(answer),
+                outcome: Outcome::Response(response),
                 ..
-            } => String::from_utf8_lossy(&answer).into_owned(),
+            } => String::from_utf8_lossy(&response).into_owned(),
             other => panic!("{command} on {name}: {other:?}"),
         }
     }
@@ -492,10 +492,13 @@ impl Net {
                     None => self.send(from, to, &message),
                 },
                 Effect::Task { group, task } => running.tasks.push_back((group, task)),
-                Effect::Reply { ticket, reply } => {
+                Effect::Reply {
+                    correlation_id,
+                    reply,
+                } => {
                     assert!(
-                        self.replies.insert(ticket, reply).is_none(),
-                        "two replies to request {ticket}"
+                        self.replies.insert(correlation_id, reply).is_none(),
+                        "two replies to request {correlation_id}"
                     );
                 }
                 Effect::DropSegments { below } => {
@@ -577,8 +580,8 @@ impl Net {
 }
 
 impl Member {
-    pub fn contact(&self) -> Contact {
-        Contact {
+    pub fn contact(&self) -> MemberAddress {
+        MemberAddress {
             name: self.name.clone(),
             address: format!("{}:7071", self.name),
         }

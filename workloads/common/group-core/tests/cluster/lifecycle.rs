@@ -57,7 +57,7 @@ fn bootstrap_is_for_an_empty_disk_of_the_right_identity_and_idempotent() {
     net.step(
         "a",
         Input::Request {
-            ticket: 900,
+            correlation_id: 900,
             group: 2,
             request: Request::Bootstrap { incarnation: id },
         },
@@ -92,7 +92,7 @@ fn two_hundred_groups_share_one_write_per_round() {
         net.step(
             "a",
             Input::Request {
-                ticket: 10_000 + group,
+                correlation_id: 10_000 + group,
                 group,
                 request,
             },
@@ -115,7 +115,7 @@ fn two_hundred_groups_share_one_write_per_round() {
             command: "add x 1".into(),
         };
         let input = Input::Request {
-            ticket: 20_000 + group,
+            correlation_id: 20_000 + group,
             group,
             request: Request::Write(write),
         };
@@ -184,23 +184,23 @@ fn damaged_data_is_quarantined_on_request() {
         net.write_ok(&leader, None, "add x 5");
     }
     let old = net.id(b);
-    let ask = |id| Request::Quarantine { incarnation: id };
+    let quarantine = |id| Request::Quarantine { incarnation: id };
     let refused = |reply: Reply| match reply {
         Reply::Refused(Refused::Quarantine(why)) => why,
         reply => panic!("{reply:?}"),
     };
-    assert!(refused(net.call(b, ask(old))).contains("not damaged"));
+    assert!(refused(net.call(b, quarantine(old))).contains("not damaged"));
     net.crash(b);
     let log = Path::new("log");
     let segment = net.members[b].disk.list(log).unwrap()[0].clone();
     assert!(net.members[b].disk.flip(&log.join(&segment), 200, 3));
     net.start(b);
     assert!(net.state(b) == MemberState::Damaged && net.groups(b).can_quarantine());
-    assert!(refused(net.call(b, ask(MemberId(7)))).contains("another disk"));
+    assert!(refused(net.call(b, quarantine(MemberId(7)))).contains("another disk"));
 
     let disk = net.members[b].disk.clone();
     disk.set_available(10);
-    assert!(refused(net.call(b, ask(old))).contains("10 bytes are free"));
+    assert!(refused(net.call(b, quarantine(old))).contains("10 bytes are free"));
     assert!(net.state(b) == MemberState::Damaged && !net.groups(b).can_quarantine());
     let reason = net.groups(b).reason().unwrap();
     assert!(
@@ -208,15 +208,15 @@ fn damaged_data_is_quarantined_on_request() {
         "{reason}"
     );
     disk.set_available(1 << 30);
-    assert_eq!(net.call(b, ask(old)), Reply::Done);
+    assert_eq!(net.call(b, quarantine(old)), Reply::Done);
     assert_eq!(net.state(b), MemberState::Removed);
-    assert_eq!(net.call(b, ask(old)), Reply::Done, "once more");
+    assert_eq!(net.call(b, quarantine(old)), Reply::Done, "once more");
 
     let new = net.restart(b);
     assert_ne!(new, old);
     assert_eq!(net.state(b), MemberState::Empty);
-    let aside = Path::new(&format!("removed-{old}")).join(log);
-    assert!(disk.list(&aside).unwrap().contains(&segment));
+    let quarantined_path = Path::new(&format!("removed-{old}")).join(log);
+    assert!(disk.list(&quarantined_path).unwrap().contains(&segment));
     net.remove(old);
     net.join(b);
     assert_eq!(net.read(b, "x"), 250);
@@ -230,9 +230,9 @@ fn quarantine_requires_a_readable_identity() {
     assert!(net.members["a"].disk.flip(Path::new("identity"), 26, 0));
     net.start("a");
     assert!(net.state("a") == MemberState::Damaged && !net.groups("a").can_quarantine());
-    let ask = Request::Quarantine { incarnation: old };
+    let quarantine = Request::Quarantine { incarnation: old };
     assert!(matches!(
-        net.call("a", ask),
+        net.call("a", quarantine),
         Reply::Refused(Refused::Quarantine(_))
     ));
 }
@@ -315,11 +315,11 @@ fn missing_log_is_damage_only_if_one_was_created() {
 
     let disk = MemFs::default();
     let fs: Disk = Arc::new(disk.clone());
-    for life in 1..4 {
+    for restart in 1..4 {
         // Each time it dies before it has a log.
-        let identity = open_identity(&fs, CLUSTER, "a", MemberId(life), &[]).unwrap();
+        let identity = open_identity(&fs, CLUSTER, "a", MemberId(restart), &[]).unwrap();
         assert_eq!((identity.id, identity.log_created), (MemberId(1), false));
-        disk.crash(&mut fastrand::Rng::with_seed(life));
+        disk.crash(&mut fastrand::Rng::with_seed(restart));
     }
     let identity = open_identity(&fs, CLUSTER, "a", MemberId(9), &[]).unwrap();
     let config = Config::new(Default::default(), 9);

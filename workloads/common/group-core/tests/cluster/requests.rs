@@ -81,7 +81,7 @@ fn session_expiry_ignores_clock_skew_and_jumps() {
     let mut net = Net::group_of(3, |_| {});
     let session = open(&mut net, "a", 60_000);
     let mut number = 0;
-    let mut still_lives = |net: &mut Net| {
+    let mut assert_session_alive = |net: &mut Net| {
         number += 1;
         loop {
             net.wait_leader();
@@ -97,15 +97,15 @@ fn session_expiry_ignores_clock_skew_and_jumps() {
     for name in ["a", "b", "c"] {
         let leader = net.wait_leader();
         net.members.get_mut(&leader).unwrap().clock_offset += DAY;
-        still_lives(&mut net);
+        assert_session_alive(&mut net);
         let other = follower(&mut net);
         net.members.get_mut(&other).unwrap().clock_offset += 3 * DAY;
         let to = Some(net.id(name));
         let leader = net.wait_leader();
         net.call(&leader, Request::Transfer { to });
-        still_lives(&mut net);
+        assert_session_alive(&mut net);
         net.run_for(Duration::from_secs(50));
-        still_lives(&mut net);
+        assert_session_alive(&mut net);
     }
     net.run_for(Duration::from_secs(62));
     assert_eq!(
@@ -119,7 +119,7 @@ fn session_expiry_ignores_clock_skew_and_jumps() {
 fn session_expires_on_time_across_leader_changes() {
     let mut net = Net::group_of(3, |_| {});
     let session = open(&mut net, "a", 60_000);
-    let hand_over = |net: &mut Net| {
+    let transfer_leadership = |net: &mut Net| {
         let leader = net.wait_leader();
         let other = follower(net);
         let to = Some(net.id(&other));
@@ -127,13 +127,13 @@ fn session_expires_on_time_across_leader_changes() {
         net.wait_leader();
         net.run_for(Duration::from_secs(5));
     };
-    (0..10).for_each(|_| hand_over(&mut net));
+    (0..10).for_each(|_| transfer_leadership(&mut net));
     let leader = net.wait_leader();
     assert_eq!(net.write_ok(&leader, Some((session, 1)), "add x 1"), "1");
-    (0..10).for_each(|_| hand_over(&mut net));
+    (0..10).for_each(|_| transfer_leadership(&mut net));
     let leader = net.wait_leader();
     assert_eq!(net.write_ok(&leader, Some((session, 2)), "add x 1"), "2");
-    (0..13).for_each(|_| hand_over(&mut net));
+    (0..13).for_each(|_| transfer_leadership(&mut net));
     let leader = net.wait_leader();
     assert_eq!(
         outcome(net.write(&leader, Some((session, 3)), "add x 1")),
@@ -187,23 +187,23 @@ fn forward_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>
         session: None,
         command: "add x 1".into(),
     };
-    let ticket = net.send_request(&follower, Request::Write(write));
+    let correlation_id = net.send_request(&follower, Request::Write(write));
     let copies = net.copies();
     net.advance();
     let taken = net.groups(&leader).raft(GROUP).unwrap().last_index();
     assert_eq!(taken, before + 1);
-    (leader, ticket, copies)
+    (leader, correlation_id, copies)
 }
 
 /// A refusal means never applied, so a duplicate must not be refused when the first copy may be in the log.
 #[test]
 fn restarted_leader_does_not_refuse_a_forward_it_may_have_appended() {
     let mut net = Net::group_of(3, |_| {});
-    let (leader, ticket, copies) = forward_once(&mut net);
+    let (leader, correlation_id, copies) = forward_once(&mut net);
     net.restart(&leader);
     net.deliver_late(copies);
-    net.until("a reply", |net| net.replies.contains_key(&ticket));
-    assert_eq!(net.replies[&ticket], Reply::Unknown);
+    net.until("a reply", |net| net.replies.contains_key(&correlation_id));
+    assert_eq!(net.replies[&correlation_id], Reply::Unknown);
     let other = follower(&mut net);
     assert_eq!(net.read(&other, "x"), 1, "it was applied");
 }
@@ -211,7 +211,7 @@ fn restarted_leader_does_not_refuse_a_forward_it_may_have_appended() {
 #[test]
 fn deposed_leader_does_not_refuse_a_forward_it_appended() {
     let mut net = Net::group_of(3, |_| {});
-    let (leader, ticket, copies) = forward_once(&mut net);
+    let (leader, correlation_id, copies) = forward_once(&mut net);
     net.advance();
     net.cut(&leader);
     let term = net.groups(&leader).raft(GROUP).unwrap().term();
@@ -220,11 +220,11 @@ fn deposed_leader_does_not_refuse_a_forward_it_appended() {
     net.until("the old leader to learn of the new one", |net| {
         net.groups(&leader).raft(GROUP).unwrap().term() > term
     });
-    assert!(!net.replies.contains_key(&ticket));
+    assert!(!net.replies.contains_key(&correlation_id));
     net.deliver_late(copies);
-    net.until("a reply", |net| net.replies.contains_key(&ticket));
+    net.until("a reply", |net| net.replies.contains_key(&correlation_id));
     assert_eq!(
-        outcome(net.replies[&ticket].clone()),
+        outcome(net.replies[&correlation_id].clone()),
         Outcome::Response("1".into())
     );
 }
@@ -413,7 +413,7 @@ fn tables_are_bounded() {
     let follower = follower(&mut net);
     let leader = net.wait_leader();
     net.cut(&leader);
-    let tickets: Vec<u64> = (0..8)
+    let correlation_ids: Vec<u64> = (0..8)
         .map(|_| {
             net.send_request(
                 &follower,
@@ -424,9 +424,9 @@ fn tables_are_bounded() {
             )
         })
         .collect();
-    let busy = tickets.iter().filter(|ticket| {
+    let busy = correlation_ids.iter().filter(|correlation_id| {
         matches!(
-            net.replies.get(ticket),
+            net.replies.get(correlation_id),
             Some(Reply::Refused(Refused::Busy(_)))
         )
     });

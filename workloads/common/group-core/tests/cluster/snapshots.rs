@@ -150,7 +150,7 @@ fn idle_group_does_not_pin_wal_segments() {
     net.step(
         "a",
         Input::Request {
-            ticket: 9000,
+            correlation_id: 9000,
             group: 2,
             request,
         },

@@ -35,7 +35,7 @@ impl<B> Guarded<B> {
 
     fn check(&mut self, data: &[u8]) -> Result<(), String> {
         let rest = self.prefix.iter_mut().skip(self.read);
-        rest.zip(data).for_each(|(place, byte)| *place = *byte);
+        rest.zip(data).for_each(|(slot, byte)| *slot = *byte);
         self.read = self.read.saturating_add(data.len());
         let [_, length @ ..] = self.prefix;
         // Until the prefix is complete, its missing bytes count as 0.

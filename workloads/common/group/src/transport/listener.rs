@@ -14,7 +14,7 @@ use hyper_util::service::TowerToHyperService;
 use quorate_group_core::{PeerMessage, decode_message};
 use quorate_node::conn::{ClientAuth, Conn};
 use quorate_node::trace::TraceContext;
-use quorate_raft::{Contact, MemberId};
+use quorate_raft::{MemberAddress, MemberId};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -41,7 +41,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub(crate) from: MemberId,
-    pub(crate) contact: Contact,
+    pub(crate) contact: MemberAddress,
     pub(crate) messages: Vec<(PeerMessage, Option<TraceContext>)>,
 }
 
@@ -144,11 +144,11 @@ impl PeerListener {
     async fn admit(&self, hello: &proto::Hello) -> Result<(), proto::Refusal> {
         let sender = MemberId(hello.sender);
         if hello.protocol != proto::PROTOCOL {
-            let spoken = proto::PROTOCOL;
+            let supported = proto::PROTOCOL;
             return Err(refuse(
                 Reason::Protocol,
                 format!(
-                    "this member speaks version {spoken} of the peer protocol, not {}",
+                    "this member speaks version {supported} of the peer protocol, not {}",
                     hello.protocol
                 ),
             ));
@@ -184,13 +184,13 @@ impl PeerListener {
                 format!("name and address may have {MAX_NAME_BYTES} bytes"),
             ));
         }
-        let (answer, asked) = oneshot::channel();
+        let (response_sender, response_receiver) = oneshot::channel();
         self.events.send(Event::Hello {
             from: sender,
             name: hello.name.clone(),
-            response: answer,
+            response: response_sender,
         });
-        match asked.await {
+        match response_receiver.await {
             Ok(Admission::Welcome) => Ok(()),
             Ok(Admission::NameMismatch(known)) => {
                 let detail = format!(
@@ -248,7 +248,7 @@ impl PeerListener {
     async fn receive(
         &self,
         from: MemberId,
-        contact: Contact,
+        contact: MemberAddress,
         mut stream: Streaming<FromSender>,
     ) -> Result<(), Status> {
         while let Some(item) = stream.message().await? {
@@ -344,7 +344,7 @@ impl Peer for PeerService {
         request: Request<Streaming<FromSender>>,
     ) -> Result<Response<ResponseStream>, Status> {
         let mut stream = request.into_inner();
-        let (answer, answers) = mpsc::channel(1);
+        let (response_sender, responses) = mpsc::channel(1);
         let entered = self.handshake(&mut stream).await;
         let kind = match &entered {
             Ok(_) => from_receiver::Kind::Welcome(proto::Welcome {
@@ -353,13 +353,13 @@ impl Peer for PeerService {
             }),
             Err(refusal) => from_receiver::Kind::Refusal(refusal.clone()),
         };
-        let _ = answer.try_send(Ok(FromReceiver { kind: Some(kind) }));
+        let _ = response_sender.try_send(Ok(FromReceiver { kind: Some(kind) }));
         if let Ok((hello, number, end)) = entered {
             self.greeted.store(true, Ordering::Relaxed);
             let listener = Arc::clone(&self.listener);
             tokio::spawn(async move {
                 let from = MemberId(hello.sender);
-                let contact = Contact {
+                let contact = MemberAddress {
                     name: hello.name,
                     address: hello.address,
                 };
@@ -368,12 +368,12 @@ impl Peer for PeerService {
                     () = end.cancelled() => tracing::debug!(%from, name, "a newer connection replaced this one"),
                     received = listener.receive(from, contact, stream) => if let Err(status) = received {
                         tracing::info!(%from, name, "a peer's message stream failed: {}", status.message());
-                        let _ = answer.try_send(Err(status));
+                        let _ = response_sender.try_send(Err(status));
                     },
                 }
                 listener.unregister(from, number);
             });
         }
-        Ok(Response::new(ReceiverStream::new(answers)))
+        Ok(Response::new(ReceiverStream::new(responses)))
     }
 }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use quorate_group_core::{Input, PeerBody, PeerMessage, Refused, Reply};
 use quorate_node::trace::TraceContext;
-use quorate_raft::{Body, Contact, MemberId, Payload};
+use quorate_raft::{Body, MemberAddress, MemberId, Payload};
 
 use crate::events::{Event, Events};
 use crate::options::TransportLimits;
@@ -139,7 +139,7 @@ pub(crate) fn approximate_size(message: &PeerMessage) -> usize {
         PeerBody::SnapshotOffer { snapshot, .. } | PeerBody::SnapshotWant { snapshot, .. } => {
             configuration_size(snapshot)
         }
-        PeerBody::ForwardReply { .. } | PeerBody::YouWereRemoved => 0,
+        PeerBody::ForwardReply { .. } | PeerBody::RemovalNotice => 0,
     };
     REST + payload
 }
@@ -157,7 +157,7 @@ fn configuration_size(snapshot: &quorate_group_core::SnapshotFile) -> usize {
 }
 
 fn contacts_size(
-    contacts: &std::collections::BTreeMap<quorate_raft::MemberId, quorate_raft::Contact>,
+    contacts: &std::collections::BTreeMap<quorate_raft::MemberId, quorate_raft::MemberAddress>,
 ) -> usize {
     contacts
         .values()
@@ -167,7 +167,12 @@ fn contacts_size(
 
 /// Refuses an unsent forwarded command on behalf of its target, so that the client gets a definite refusal instead of
 /// an unknown outcome.
-pub(crate) fn refuse_unsent(to: MemberId, contact: &Contact, unsent: Outgoing, events: &Events) {
+pub(crate) fn refuse_unsent(
+    to: MemberId,
+    contact: &MemberAddress,
+    unsent: Outgoing,
+    events: &Events,
+) {
     let PeerMessage { group, body, .. } = unsent.message;
     let PeerBody::Forward { id, .. } = body else {
         return;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_group_core::Input;
-use quorate_raft::{Contact, MemberId};
+use quorate_raft::{MemberAddress, MemberId};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
@@ -29,8 +29,8 @@ pub(crate) struct Peers {
 }
 
 struct Peer {
-    contact: Contact,
-    contact_updates: watch::Sender<Contact>,
+    contact: MemberAddress,
+    contact_updates: watch::Sender<MemberAddress>,
     outbox: Arc<Outbox>,
     reconnect: Arc<Notify>,
     sender: tokio::task::AbortHandle,
@@ -58,7 +58,7 @@ impl Peers {
     }
 
     /// Queues a message for the peer, or drops it and notifies the groups. Never blocks.
-    pub(crate) fn send(&mut self, to: MemberId, contact: Contact, message: Outgoing) {
+    pub(crate) fn send(&mut self, to: MemberId, contact: MemberAddress, message: Outgoing) {
         if !self.known.contains_key(&to) {
             let peer = self.spawn_sender(to, contact.clone());
             self.known.insert(to, peer);
@@ -105,7 +105,7 @@ impl Peers {
         while self.senders.try_join_next().is_some() {}
     }
 
-    fn spawn_sender(&mut self, to: MemberId, contact: Contact) -> Peer {
+    fn spawn_sender(&mut self, to: MemberId, contact: MemberAddress) -> Peer {
         let outbox = Arc::new(Outbox::new(self.options.transport));
         let nudge = Arc::new(Notify::new());
         let metrics = self.metrics.peer(&contact.name);

@@ -9,7 +9,7 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use quorate_group_core::{Input, PeerBody, PeerMessage, encode_message};
 use quorate_node::dial::DialError;
-use quorate_raft::{Contact, MemberId};
+use quorate_raft::{MemberAddress, MemberId};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
 use tokio_stream::Stream;
@@ -52,7 +52,7 @@ pub(crate) struct PeerSender {
     pub(crate) options: Arc<Options>,
     pub(crate) me: MemberId,
     pub(crate) peer: MemberId,
-    pub(crate) contact: watch::Receiver<Contact>,
+    pub(crate) contact: watch::Receiver<MemberAddress>,
     pub(crate) outbox: Arc<Outbox>,
     /// Signalled when the peer is known to be up, to skip the backoff.
     pub(crate) reconnect: Arc<Notify>,
@@ -170,7 +170,7 @@ impl PeerSender {
         &self,
         mut client: PeerClient<S>,
         number: u64,
-        contact: &Contact,
+        contact: &MemberAddress,
         welcomed: &mut bool,
     ) -> Result<std::convert::Infallible, Disconnect>
     where
@@ -250,7 +250,7 @@ impl PeerSender {
                 contact: self.contact.borrow().clone(),
                 message: PeerMessage {
                     group: *group,
-                    body: PeerBody::YouWereRemoved,
+                    body: PeerBody::RemovalNotice,
                     health: None,
                 },
             }));

@@ -15,7 +15,7 @@ use quorate_group_core::{Config, Input, PeerBody, PeerMessage, Refused, Reply};
 use quorate_node::resolve::Resolver;
 use quorate_node::tls::Tls;
 use quorate_node::trace::TraceContext;
-use quorate_raft::{Contact, MemberId};
+use quorate_raft::{MemberAddress, MemberId};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -38,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// One member's transport.
 struct Endpoint {
     me: MemberId,
-    contact: Contact,
+    contact: MemberAddress,
     options: Arc<Options>,
     peers: Peers,
     inputs: mpsc::UnboundedReceiver<Input>,
@@ -80,7 +80,7 @@ impl Endpoint {
         let listener = TcpListener::bind(setup.at.unwrap_or(SocketAddr::new(ip, 0)))
             .await
             .unwrap();
-        let contact = Contact {
+        let contact = MemberAddress {
             name: format!("m-{id}"),
             address: listener.local_addr().unwrap().to_string(),
         };
@@ -95,7 +95,7 @@ impl Endpoint {
         let options = Arc::new(options);
         let registry = Registry::new();
         let metrics = Arc::new(Metrics::new(&registry).unwrap());
-        let (events, mut told) = mpsc::unbounded_channel();
+        let (events, mut incoming) = mpsc::unbounded_channel();
         let (events, me) = (Events(events), MemberId(id));
         let (delivered, deliveries) = mpsc::channel(8);
         let (inputs_sender, inputs) = mpsc::unbounded_channel();
@@ -111,18 +111,12 @@ impl Endpoint {
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(peer_listener.serve(listener, stop.clone()));
         tasks.spawn(async move {
-            while let Some(event) = told.recv().await {
+            while let Some(event) = incoming.recv().await {
                 match event {
-                    Event::Hello {
-                        from,
-                        response: answer,
-                        ..
-                    } if setup.removed == Some(from) => {
-                        answer.send(Admission::Removed(vec![3, 4])).unwrap();
+                    Event::Hello { from, response, .. } if setup.removed == Some(from) => {
+                        response.send(Admission::Removed(vec![3, 4])).unwrap();
                     }
-                    Event::Hello {
-                        response: answer, ..
-                    } => answer.send(Admission::Welcome).unwrap(),
+                    Event::Hello { response, .. } => response.send(Admission::Welcome).unwrap(),
                     Event::Input(input) => drop(inputs_sender.send(input)),
                     other => panic!("{other:?}"),
                 }
@@ -146,7 +140,13 @@ impl Endpoint {
         self.send_as(to.me, to.contact.clone(), text, None);
     }
 
-    fn send_as(&mut self, to: MemberId, contact: Contact, text: &str, trace: Option<TraceContext>) {
+    fn send_as(
+        &mut self,
+        to: MemberId,
+        contact: MemberAddress,
+        text: &str,
+        trace: Option<TraceContext>,
+    ) {
         let body = PeerBody::Forward {
             term: 1,
             id: 1,
@@ -296,12 +296,12 @@ async fn receiver_enforces_its_own_frame_limit() {
 #[tokio::test]
 async fn a_hello_that_is_too_large_is_not_read() {
     // Both belong to the same cluster, so only the size is wrong.
-    let wordy = Setup {
+    let oversized = Setup {
         cluster: "x".repeat(8 << 10).leak(),
         ..Setup::default()
     };
-    let mut a = Endpoint::open(1, wordy.clone()).await;
-    let mut b = Endpoint::open(2, wordy).await;
+    let mut a = Endpoint::open(1, oversized.clone()).await;
+    let mut b = Endpoint::open(2, oversized).await;
     a.send(&b, "never");
     a.unreachable(b.me).await;
     b.assert_nothing_received().await;
@@ -334,7 +334,7 @@ async fn a_silent_peer_is_noticed() {
     let mut a = Endpoint::open(1, Setup::default()).await;
     // It accepts, and then says nothing, as a stopped process does.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let contact = Contact {
+    let contact = MemberAddress {
         name: "m-2".into(),
         address: silent.local_addr().unwrap().to_string(),
     };
@@ -352,7 +352,7 @@ async fn a_silent_peer_is_noticed() {
 async fn a_command_that_never_left_is_refused_and_not_unknown() {
     let mut a = Endpoint::open(1, Setup::default()).await;
     let gone = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let contact = Contact {
+    let contact = MemberAddress {
         name: "m-2".into(),
         address: gone.local_addr().unwrap().to_string(),
     };
@@ -396,17 +396,17 @@ impl Peer for Lenient {
             cluster: self.cluster.into(),
             receiver: self.receiver,
         };
-        let (answer, answers) = mpsc::channel(1);
+        let (response, responses) = mpsc::channel(1);
         let kind = Some(from_receiver::Kind::Welcome(welcome));
-        answer.try_send(Ok(FromReceiver { kind })).unwrap();
+        response.try_send(Ok(FromReceiver { kind })).unwrap();
         let (got, mut stream) = (self.got.clone(), request.into_inner());
         tokio::spawn(async move {
             while let Ok(Some(item)) = stream.message().await {
                 let _ = got.send(item);
             }
-            drop(answer);
+            drop(response);
         });
-        Ok(Response::new(ReceiverStream::new(answers)))
+        Ok(Response::new(ReceiverStream::new(responses)))
     }
 }
 
@@ -414,7 +414,7 @@ impl Peer for Lenient {
 async fn the_sender_too_refuses_another_cluster_and_another_identity() {
     for (cluster, receiver, right) in [("c-1", 2, true), ("c-2", 2, false), ("c-1", 3, false)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let contact = Contact {
+        let contact = MemberAddress {
             name: "m-2".into(),
             address: listener.local_addr().unwrap().to_string(),
         };
@@ -493,8 +493,8 @@ async fn removed_sender_is_notified_for_each_group() {
     .await;
     a.send(&b, "x");
     for wanted in [3, 4] {
-        let told = |input: &Input| matches!(input, Input::Peer { message, .. } if message.body == PeerBody::YouWereRemoved);
-        let input = a.input(told).await;
+        let incoming = |input: &Input| matches!(input, Input::Peer { message, .. } if message.body == PeerBody::RemovalNotice);
+        let input = a.input(incoming).await;
         let Input::Peer { from, message, .. } = input else {
             panic!("{input:?}")
         };
@@ -504,7 +504,7 @@ async fn removed_sender_is_notified_for_each_group() {
                 b.me,
                 PeerMessage {
                     group: wanted,
-                    body: PeerBody::YouWereRemoved,
+                    body: PeerBody::RemovalNotice,
                     health: None,
                 }
             )
@@ -530,15 +530,15 @@ async fn newer_call_replaces_older_call_of_the_same_sender() {
 async fn non_grpc_clients_are_disconnected() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut b = Endpoint::open(2, Setup::default()).await;
-    let mut stranger = tokio::net::TcpStream::connect(&b.contact.address)
+    let mut unknown_client = tokio::net::TcpStream::connect(&b.contact.address)
         .await
         .unwrap();
-    stranger
+    unknown_client
         .write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
         .await
         .unwrap();
-    let mut answer = Vec::new();
-    let _ = timeout(TIMEOUT, stranger.read_to_end(&mut answer))
+    let mut response = Vec::new();
+    let _ = timeout(TIMEOUT, unknown_client.read_to_end(&mut response))
         .await
         .unwrap();
     b.assert_nothing_received().await;
@@ -547,7 +547,7 @@ async fn non_grpc_clients_are_disconnected() {
 #[tokio::test]
 async fn connections_leave_from_the_bind_address() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let contact = Contact {
+    let contact = MemberAddress {
         name: "m-2".into(),
         address: listener.local_addr().unwrap().to_string(),
     };

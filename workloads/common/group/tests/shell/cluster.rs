@@ -14,7 +14,7 @@ use quorate_group_core::{
     open_identity, read_state, undecodable,
 };
 use quorate_node::resolve::Resolver;
-use quorate_raft::{Change, Contact, MemberId};
+use quorate_raft::{Change, MemberAddress, MemberId};
 use quorate_store::{Disk, MapStore, RealFs, StateError, StateStore};
 use quorate_wire::GroupStatus;
 use tempfile::TempDir;
@@ -68,7 +68,7 @@ pub struct Cluster {
 /// A member's disk and address; `live` while it runs.
 pub struct Member {
     pub at: SocketAddr,
-    pub contact: Contact,
+    pub contact: MemberAddress,
     /// The member name that its identity file records.
     pub owner: String,
     pub dir: PathBuf,
@@ -122,7 +122,7 @@ impl Cluster {
         hosts.push_str(&format!("{ip} {host}\n"));
         std::fs::write(self.hosts(), hosts).unwrap();
         let dir = self.dir.path().join(&name);
-        let contact = Contact {
+        let contact = MemberAddress {
             name,
             address: format!("{host}:{}", at.port()),
         };
@@ -358,8 +358,8 @@ impl Live {
 pub async fn eventually<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let until = Instant::now() + TIMEOUT;
     loop {
-        if let Some(answer) = poll() {
-            return answer;
+        if let Some(value) = poll() {
+            return value;
         }
         assert!(Instant::now() < until, "{what}: not within {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;

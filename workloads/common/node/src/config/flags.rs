@@ -173,10 +173,10 @@ fn one_line_message(error: &clap::Error) -> String {
     let lines = text.lines().take_while(|line| {
         !line.starts_with("Usage:") && !line.starts_with("For more information")
     });
-    let words: Vec<&str> = lines
+    let parts: Vec<&str> = lines
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
-    let words = words.join("; ");
-    words.strip_prefix("error: ").unwrap_or(&words).to_owned()
+    let parts = parts.join("; ");
+    parts.strip_prefix("error: ").unwrap_or(&parts).to_owned()
 }

@@ -260,13 +260,13 @@ mod tests {
     #[tokio::test]
     async fn large_response_counts_until_it_is_sent() {
         let admission = Admission::new(1, 300_000);
-        let answer = |bytes| admission.response_body(&ConnectionUsage::default(), bytes);
+        let response = |bytes| admission.response_body(&ConnectionUsage::default(), bytes);
         let large = Bytes::from((0..200_000u32).map(|at| at as u8).collect::<Vec<_>>());
-        let body = answer(large.clone()).unwrap();
-        assert_eq!(answer(large.clone()).unwrap_err().problem.status, 429);
-        assert!(answer(Bytes::from_static(b"small")).is_ok());
+        let body = response(large.clone()).unwrap();
+        assert_eq!(response(large.clone()).unwrap_err().problem.status, 429);
+        assert!(response(Bytes::from_static(b"small")).is_ok());
         assert_eq!(axum::body::to_bytes(body, usize::MAX).await.unwrap(), large);
-        assert!(answer(large).is_ok());
+        assert!(response(large).is_ok());
     }
 
     #[test]
@@ -305,7 +305,7 @@ mod tests {
         drop((large, second, third));
         assert!(admit(&one, "1048576").is_ok() && admit(&other, "1048576").is_ok());
         // Unread responses do not block requests.
-        let answers: Vec<_> = (0..8)
+        let responses: Vec<_> = (0..8)
             .map(|_| {
                 admission
                     .response_body(&ConnectionUsage::default(), vec![0; 1 << 20].into())
@@ -318,6 +318,6 @@ mod tests {
                 .is_err()
         );
         assert!(admit(&other, "8388608").is_ok());
-        drop(answers);
+        drop(responses);
     }
 }

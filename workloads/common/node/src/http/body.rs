@@ -79,7 +79,7 @@ pub fn object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
 fn field_path(path: &str, message: &str) -> String {
     let name = ["missing field `", "duplicate field `"]
         .iter()
-        .find_map(|words| Some(message.strip_prefix(words)?.split_once('`')?.0));
+        .find_map(|prefix| Some(message.strip_prefix(prefix)?.split_once('`')?.0));
     // `?` is a field whose name could not be read, and `.` the whole.
     let path = path.trim_end_matches('?').trim_end_matches('.');
     match (path, name) {

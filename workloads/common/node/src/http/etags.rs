@@ -166,24 +166,24 @@ mod tests {
 
     #[test]
     fn conditions_of_reads() {
-        let judge = |pairs: &[(&'static str, &'static str)]| {
+        let check = |pairs: &[(&'static str, &'static str)]| {
             let conditions = Conditions::of(&headers(pairs)).unwrap();
             conditions.check_read("\"7\"")
         };
-        assert_eq!(judge(&[]), ReadOutcome::Send);
+        assert_eq!(check(&[]), ReadOutcome::Send);
         assert_eq!(
-            judge(&[("if-none-match", "\"7\"")]),
+            check(&[("if-none-match", "\"7\"")]),
             ReadOutcome::NotModified
         );
-        assert_eq!(judge(&[("if-none-match", "\"6\"")]), ReadOutcome::Send);
-        assert_eq!(judge(&[("if-none-match", "*")]), ReadOutcome::NotModified);
+        assert_eq!(check(&[("if-none-match", "\"6\"")]), ReadOutcome::Send);
+        assert_eq!(check(&[("if-none-match", "*")]), ReadOutcome::NotModified);
         assert_eq!(
-            judge(&[("if-match", "\"6\"")]),
+            check(&[("if-match", "\"6\"")]),
             ReadOutcome::PreconditionFailed
         );
-        assert_eq!(judge(&[("if-match", "\"7\"")]), ReadOutcome::Send);
+        assert_eq!(check(&[("if-match", "\"7\"")]), ReadOutcome::Send);
         assert_eq!(
-            judge(&[("if-match", "\"6\""), ("if-none-match", "\"7\"")]),
+            check(&[("if-match", "\"6\""), ("if-none-match", "\"7\"")]),
             ReadOutcome::PreconditionFailed
         );
         for (tags, expected) in [
@@ -196,17 +196,17 @@ mod tests {
             ("\"07\"", ReadOutcome::Send),
             ("\"\"", ReadOutcome::Send),
         ] {
-            assert_eq!(judge(&[("if-none-match", tags)]), expected, "{tags}");
+            assert_eq!(check(&[("if-none-match", tags)]), expected, "{tags}");
         }
         let two = &[("if-none-match", "\"6\""), ("if-none-match", "W/\"7\"")];
-        assert_eq!(judge(two), ReadOutcome::NotModified, "two lines are a list");
+        assert_eq!(check(two), ReadOutcome::NotModified, "two lines are a list");
         for (tags, expected) in [
             ("W/\"7\"", ReadOutcome::PreconditionFailed),
             ("\"6\", \"7\"", ReadOutcome::Send),
             ("\"abc\"", ReadOutcome::PreconditionFailed),
             ("*", ReadOutcome::Send),
         ] {
-            assert_eq!(judge(&[("if-match", tags)]), expected, "{tags}");
+            assert_eq!(check(&[("if-match", tags)]), expected, "{tags}");
         }
         for wrong in [
             "7",
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn conditions_of_writes() {
-        for (name, tags, where_it_is, where_nothing_is) in [
+        for (name, tags, if_present, if_absent) in [
             ("if-match", "\"7\"", true, false),
             ("if-match", "\"6\", \"7\"", true, false),
             ("if-match", "W/\"7\"", false, false),
@@ -240,7 +240,7 @@ mod tests {
                 conditions.check_write(Some("\"7\"")).is_none(),
                 conditions.check_write(None).is_none(),
             );
-            assert_eq!(allowed, (where_it_is, where_nothing_is), "{name}: {tags}");
+            assert_eq!(allowed, (if_present, if_absent), "{name}: {tags}");
         }
         assert_eq!(Conditions::default().check_write(None), None);
     }

@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_bad_key_is_refused() {
-        for (path, status, words) in [
+        for (path, status, fragment) in [
             ("/kv/", 400, "empty"),
             ("/kv/%", 400, "%25"),
             ("/kv/%4", 400, "%25"),
@@ -94,7 +94,7 @@ mod tests {
             let refusal = key(&uri(path), "/kv/", 3).unwrap_err();
             assert_eq!(refusal.problem.status, status, "{path}");
             assert!(
-                refusal.problem.detail.contains(words),
+                refusal.problem.detail.contains(fragment),
                 "{path}: {}",
                 refusal.problem.detail
             );

@@ -36,8 +36,8 @@ pub async fn linger(request: Request, next: Next) -> Response {
     }
     let (head, body) = request.into_parts();
     let mut rest = Shared(Arc::new(Mutex::new(body)));
-    let lent = Body::new(Shared(Arc::clone(&rest.0)));
-    let response = next.run(Request::from_parts(head, lent)).await;
+    let shared_body = Body::new(Shared(Arc::clone(&rest.0)));
+    let response = next.run(Request::from_parts(head, shared_body)).await;
     // A handler that still holds the body is streaming in both directions, as gRPC reflection does.
     if Arc::strong_count(&rest.0) == 1 && !rest.is_end_stream() {
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard(&mut rest)).await;
@@ -139,8 +139,8 @@ mod tests {
         if expect {
             request = request.header(EXPECT, "100-continue");
         }
-        let answer = routes.oneshot(request.body(body).unwrap()).await.unwrap();
-        assert_eq!(answer.status(), StatusCode::PAYLOAD_TOO_LARGE);
+        let response = routes.oneshot(request.body(body).unwrap()).await.unwrap();
+        assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE);
         read.load(Ordering::Relaxed)
     }
 
@@ -156,8 +156,8 @@ mod tests {
         let echo = put(|body: Body| async { body });
         let routes = Router::new().route("/", echo).layer(from_fn(linger));
         let request = Request::put("/").body(Body::from("value")).unwrap();
-        let answer = routes.oneshot(request).await.unwrap().into_body();
-        assert_eq!(answer.collect().await.unwrap().to_bytes(), "value");
+        let response = routes.oneshot(request).await.unwrap().into_body();
+        assert_eq!(response.collect().await.unwrap().to_bytes(), "value");
     }
 
     #[tokio::test]
@@ -165,7 +165,7 @@ mod tests {
         let echo = put(|body: Bytes| async { body });
         let routes = Router::new().route("/", echo).layer(from_fn(linger));
         let request = Request::put("/").body(Body::from("value")).unwrap();
-        let answer = routes.oneshot(request).await.unwrap().into_body();
-        assert_eq!(answer.collect().await.unwrap().to_bytes(), "value");
+        let response = routes.oneshot(request).await.unwrap().into_body();
+        assert_eq!(response.collect().await.unwrap().to_bytes(), "value");
     }
 }

@@ -51,7 +51,7 @@ impl Parameters {
     }
 
     /// The decoded value of a parameter, borrowed.
-    pub fn word(&self, name: &str) -> Option<&[u8]> {
+    pub fn value(&self, name: &str) -> Option<&[u8]> {
         self.0.get(name).map(|value| &value[..])
     }
 
@@ -62,7 +62,7 @@ impl Parameters {
                 .ok()
                 .and_then(|text| text.parse().ok())
         };
-        match self.word(name) {
+        match self.value(name) {
             None => Ok(None),
             Some(value) => match read(value) {
                 Some(number) => Ok(Some(number)),

@@ -234,8 +234,8 @@ mod tests {
         type Headers = &'static [(&'static str, &'static str)];
         let one: Headers = &[("host", "a:7070")];
         let host = Some("host".to_owned());
-        type Told = Result<Option<&'static str>, u16>;
-        let table: [(V, &str, Headers, Told); 17] = [
+        type Expected = Result<Option<&'static str>, u16>;
+        let table: [(V, &str, Headers, Expected); 17] = [
             (V::HTTP_11, "/", one, Ok(Some("a:7070"))),
             (
                 V::HTTP_11,

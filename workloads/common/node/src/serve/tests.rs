@@ -40,9 +40,9 @@ async fn send_get(stream: &mut TcpStream) -> String {
         .write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n")
         .await
         .unwrap();
-    let mut answer = [0; 1024];
-    let read = stream.read(&mut answer).await.unwrap();
-    String::from_utf8(answer[..read].to_vec()).unwrap()
+    let mut response = [0; 1024];
+    let read = stream.read(&mut response).await.unwrap();
+    String::from_utf8(response[..read].to_vec()).unwrap()
 }
 
 #[tokio::test]
@@ -55,10 +55,10 @@ async fn connection_over_the_limit_gets_503() {
     let mut first = TcpStream::connect(address).await.unwrap();
     assert!(send_get(&mut first).await.ends_with("hello"));
     let mut second = TcpStream::connect(address).await.unwrap();
-    let answer = send_get(&mut second).await;
+    let response = send_get(&mut second).await;
     assert!(
-        answer.starts_with("HTTP/1.1 503") && answer.contains("max-connections"),
-        "{answer}"
+        response.starts_with("HTTP/1.1 503") && response.contains("max-connections"),
+        "{response}"
     );
     drop((first, second));
     for _ in 0..100 {
@@ -118,40 +118,46 @@ async fn unparsable_request_gets_problem_details() {
             "400 KiB",
         ),
     ] {
-        for asked_before in [false, true] {
+        for calls_before in [false, true] {
             let mut stream = TcpStream::connect(address).await.unwrap();
-            if asked_before {
+            if calls_before {
                 assert!(send_get(&mut stream).await.ends_with("hello"));
             }
             stream.write_all(head.as_bytes()).await.unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await.unwrap();
-            let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-            assert!(head.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.unwrap();
+            let (head, body) = response.split_once("\r\n\r\n").unwrap();
+            assert!(
+                head.starts_with(&format!("HTTP/1.1 {status} ")),
+                "{response}"
+            );
             for header in [
                 "content-type: application/problem+json".to_owned(),
                 format!("content-length: {}", body.len()),
             ] {
-                assert_eq!(head.matches(&header).count(), 1, "{header} in {answer}");
+                assert_eq!(head.matches(&header).count(), 1, "{header} in {response}");
             }
             let problem: quorate_wire::Problem = serde_json::from_str(body).unwrap();
             assert_eq!(problem.status, status);
             assert!(problem.detail.contains(word), "{problem:?}");
         }
     }
-    for asked_before in [false, true] {
+    for calls_before in [false, true] {
         let mut stream = TcpStream::connect(address).await.unwrap();
-        if asked_before {
+        if calls_before {
             assert!(send_get(&mut stream).await.ends_with("hello"));
         }
         for part in ["HE", "AD / HTTP/1.1\r\n: no name\r\n\r\n"] {
             stream.write_all(part.as_bytes()).await.unwrap();
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
-        assert!(answer.ends_with("\r\n\r\n"), "HEAD has no body: {answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 400 "), "{response}");
+        assert!(
+            response.ends_with("\r\n\r\n"),
+            "HEAD has no body: {response}"
+        );
     }
 }
 
@@ -163,11 +169,11 @@ async fn not_modified_has_no_content_length() {
         let mut stream = TcpStream::connect(address).await.unwrap();
         let head = format!("{method} / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
         stream.write_all(head.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
         assert!(
-            answer.starts_with("HTTP/1.1 304") && !answer.contains("content-length"),
-            "{answer}"
+            response.starts_with("HTTP/1.1 304") && !response.contains("content-length"),
+            "{response}"
         );
     }
 }
@@ -195,11 +201,11 @@ async fn service_response_resembling_a_parse_error_is_unchanged() {
         let mut stream = TcpStream::connect(address).await.unwrap();
         let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
         stream.write_all(head.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
         assert!(
-            answer.ends_with(&end) && !answer.contains("problem"),
-            "{answer}"
+            response.ends_with(&end) && !response.contains("problem"),
+            "{response}"
         );
     }
 }
@@ -242,9 +248,9 @@ async fn in_flight_request_completes_during_shutdown() {
         .unwrap();
     tokio::time::sleep(Duration::from_millis(30)).await;
     stop.cancel();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.ends_with("hello"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.ends_with("hello"), "{response}");
     assert_eq!(
         idle.read(&mut [0]).await.unwrap(),
         0,
@@ -261,27 +267,27 @@ async fn in_flight_request_completes_during_shutdown() {
 async fn exchange(address: SocketAddr, request: &str) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.unwrap();
-    String::from_utf8(answer).unwrap()
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.unwrap();
+    String::from_utf8(response).unwrap()
 }
 
 /// Routes that count handler calls.
 fn counted() -> (Router, Arc<AtomicUsize>) {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let counting = Arc::clone(&asked);
+    let calls = Arc::new(AtomicUsize::new(0));
+    let counting = Arc::clone(&calls);
     let handler = move |body: hyper::body::Bytes| async move {
         counting.fetch_add(1, Ordering::SeqCst);
         body
     };
-    (Router::new().fallback(handler), asked)
+    (Router::new().fallback(handler), calls)
 }
 
 /// The rules of RFC 9110 and 9112 on targets, Host, framing and ranges, as raw bytes. Each row is a MUST, or is rejected so
 /// that no MUST is violated.
 #[tokio::test]
 async fn ambiguous_requests_are_rejected() {
-    let (routes, asked) = counted();
+    let (routes, calls) = counted();
     let (address, _stop, _server) = start(8, routes).await;
     const SERVED: u16 = 200;
     let table: &[(&str, &str, u16)] = &[
@@ -392,22 +398,26 @@ async fn ambiguous_requests_are_rejected() {
         ),
     ];
     for (section, head, status) in table {
-        let before = asked.load(Ordering::SeqCst);
+        let before = calls.load(Ordering::SeqCst);
         // A body in chunks, for those who read one.
         let body = match head.contains("chunked") {
             true => "1\r\nx\r\n0\r\n\r\n",
             false => "",
         };
         let request = format!("{head}Connection: close\r\n\r\n{body}");
-        let answer = exchange(address, &request).await;
-        let told = answer.split(' ').nth(1).unwrap_or_default();
-        assert_eq!(told, status.to_string(), "RFC {section}: {head}\n{answer}");
-        let served = asked.load(Ordering::SeqCst) - before;
+        let response = exchange(address, &request).await;
+        let actual_status = response.split(' ').nth(1).unwrap_or_default();
+        assert_eq!(
+            actual_status,
+            status.to_string(),
+            "RFC {section}: {head}\n{response}"
+        );
+        let served = calls.load(Ordering::SeqCst) - before;
         assert_eq!(served, usize::from(*status == SERVED), "{head}");
         if *status != SERVED {
             assert!(
-                answer.contains("application/problem+json"),
-                "{head}\n{answer}"
+                response.contains("application/problem+json"),
+                "{head}\n{response}"
             );
         }
     }
@@ -416,22 +426,22 @@ async fn ambiguous_requests_are_rejected() {
 /// After conflicting framing headers or a rejected coding, the connection is not reused (RFC 9112, 6.1).
 #[tokio::test]
 async fn ambiguous_framing_closes_the_connection() {
-    let (routes, asked) = counted();
+    let (routes, calls) = counted();
     let (address, _stop, _server) = start(8, routes).await;
     for (framing, served) in [
         ("Content-Length: 5\r\nTransfer-Encoding: chunked", 1),
         ("Transfer-Encoding: gzip, chunked", 0),
         ("Transfer-Encoding: chunked, chunked", 0),
     ] {
-        let before = asked.load(Ordering::SeqCst);
+        let before = calls.load(Ordering::SeqCst);
         let next = "PUT /next HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
         let request = format!("PUT / HTTP/1.1\r\nHost: a\r\n{framing}\r\n\r\n0\r\n\r\n{next}");
-        let answer = exchange(address, &request).await;
+        let response = exchange(address, &request).await;
         assert_eq!(
-            answer.matches("HTTP/1.1 ").count(),
+            response.matches("HTTP/1.1 ").count(),
             1,
-            "{framing}: {answer}"
+            "{framing}: {response}"
         );
-        assert_eq!(asked.load(Ordering::SeqCst) - before, served, "{framing}");
+        assert_eq!(calls.load(Ordering::SeqCst) - before, served, "{framing}");
     }
 }

@@ -46,18 +46,18 @@ fn member(host: &str, issuer: &Authority) -> (TempDir, Arc<Tls>) {
 }
 
 /// Connects and exchanges a byte each way: in TLS 1.3 the client learns only then that it was refused.
-async fn talk(
+async fn round_trip(
     server: &Arc<Tls>,
     client: Option<&Arc<Tls>>,
     dialled: &str,
-    demand: ClientAuth,
+    client_auth: ClientAuth,
 ) -> io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     let server = Arc::clone(server);
     let serve = tokio::spawn(async move {
         let (tcp, _) = listener.accept().await?;
-        let mut conn = Conn::accept(tcp, Some(&server), demand).await?;
+        let mut conn = Conn::accept(tcp, Some(&server), client_auth).await?;
         let byte = conn.read_u8().await?;
         conn.write_u8(byte).await?;
         conn.flush().await
@@ -66,9 +66,9 @@ async fn talk(
     let mut conn = Conn::connect(tcp, client, dialled).await?;
     conn.write_u8(7).await?;
     conn.flush().await?;
-    let answered = conn.read_u8().await;
+    let received = conn.read_u8().await;
     serve.await.unwrap()?;
-    assert_eq!(answered?, 7);
+    assert_eq!(received?, 7);
     Ok(())
 }
 
@@ -77,7 +77,7 @@ async fn members_of_one_authority_talk() {
     let ca = authority("one");
     let (_a, server) = member("a.peers.test", &ca);
     let (_b, client) = member("b.peers.test", &ca);
-    talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
+    round_trip(&server, Some(&client), "a.peers.test", ClientAuth::Required)
         .await
         .unwrap();
 }
@@ -88,7 +88,7 @@ async fn a_server_under_another_name_is_refused() {
     let (_a, server) = member("a.peers.test", &ca);
     let (_b, client) = member("b.peers.test", &ca);
     assert!(
-        talk(&server, Some(&client), "c.peers.test", ClientAuth::Required)
+        round_trip(&server, Some(&client), "c.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
@@ -103,11 +103,11 @@ async fn a_client_of_another_authority_is_refused() {
     write(dir.path(), "b.peers.test", &other, &[&ca, &other]);
     let client = Arc::new(Tls::load(dir.path()).unwrap());
     assert!(
-        talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
+        round_trip(&server, Some(&client), "a.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
-    talk(&server, Some(&client), "a.peers.test", ClientAuth::Disabled)
+    round_trip(&server, Some(&client), "a.peers.test", ClientAuth::Disabled)
         .await
         .unwrap();
 }
@@ -116,7 +116,7 @@ async fn a_client_of_another_authority_is_refused() {
 async fn a_connection_without_tls_is_refused() {
     let (_a, server) = member("a.peers.test", &authority("one"));
     assert!(
-        talk(&server, None, "a.peers.test", ClientAuth::Required)
+        round_trip(&server, None, "a.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
@@ -132,14 +132,14 @@ async fn a_new_authority_is_used_without_restart() {
     write(dir_a.path(), "a.peers.test", &new, &[&new]);
     assert!(server.reload_if_changed().unwrap());
     assert!(
-        talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
+        round_trip(&server, Some(&client), "a.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
 
     write(dir_b.path(), "b.peers.test", &new, &[&new]);
     assert!(client.reload_if_changed().unwrap());
-    talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
+    round_trip(&server, Some(&client), "a.peers.test", ClientAuth::Required)
         .await
         .unwrap();
 }
@@ -163,7 +163,7 @@ async fn a_half_written_rotation_keeps_the_old_certificates() {
         }
     );
     assert!(is_key, "{error}");
-    talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
+    round_trip(&server, Some(&client), "a.peers.test", ClientAuth::Required)
         .await
         .unwrap();
     write(dir.path(), "a.peers.test", &ca, &[&ca]);
@@ -176,35 +176,35 @@ async fn a_half_written_rotation_keeps_the_old_certificates() {
 #[test]
 fn errors_name_the_file_and_the_fix() {
     let dir = tempfile::tempdir().unwrap();
-    let say = |dir: &Path| Tls::load(dir).unwrap_err().to_string();
+    let load_error = |dir: &Path| Tls::load(dir).unwrap_err().to_string();
     assert!(
-        say(dir.path()).contains("tls.crt cannot be read"),
+        load_error(dir.path()).contains("tls.crt cannot be read"),
         "{}",
-        say(dir.path())
+        load_error(dir.path())
     );
 
     let (ca, other) = (authority("one"), authority("other"));
     write(dir.path(), "a.peers.test", &ca, &[&other]);
     assert!(
-        say(dir.path()).contains("would be refused by peers"),
+        load_error(dir.path()).contains("would be refused by peers"),
         "{}",
-        say(dir.path())
+        load_error(dir.path())
     );
 
     write(dir.path(), "a.peers.test", &ca, &[&ca]);
     fs::write(dir.path().join(AUTHORITY), "nothing").unwrap();
     assert!(
-        say(dir.path()).contains("ca.crt holds no certificate"),
+        load_error(dir.path()).contains("ca.crt holds no certificate"),
         "{}",
-        say(dir.path())
+        load_error(dir.path())
     );
 
     fs::write(dir.path().join(AUTHORITY), ca.pem()).unwrap();
     fs::write(dir.path().join(KEY), "nothing").unwrap();
     assert!(
-        say(dir.path()).contains("tls.key holds no private key"),
+        load_error(dir.path()).contains("tls.key holds no private key"),
         "{}",
-        say(dir.path())
+        load_error(dir.path())
     );
 }
 

@@ -76,10 +76,10 @@ pub struct World {
     network: Vec<(MemberId, MemberId, Message)>,
     cut: Option<MemberId>,
     /// The highest index committed anywhere when each read began.
-    reads: BTreeMap<(MemberId, Ticket), Index>,
+    reads: BTreeMap<(MemberId, CorrelationId), Index>,
     checker: SafetyChecker,
     pub reached: Reached,
-    tickets: Ticket,
+    last_correlation_id: CorrelationId,
     /// From one entry per append to all there are.
     max_append_bytes: usize,
     /// The maximum time step.
@@ -114,7 +114,7 @@ impl World {
             reads: BTreeMap::new(),
             checker: SafetyChecker::default(),
             reached: Reached::default(),
-            tickets: 0,
+            last_correlation_id: 0,
             max_append_bytes,
             pass_ms,
         };
@@ -199,10 +199,13 @@ impl World {
                     self.reached.commits += entries.len() as u64;
                     entries.iter().for_each(|entry| self.checker.apply(entry));
                 }
-                Effect::Read { ticket, index } => {
+                Effect::Read {
+                    correlation_id,
+                    index,
+                } => {
                     let least = self
                         .reads
-                        .remove(&(id, ticket))
+                        .remove(&(id, correlation_id))
                         .expect("a read completed twice");
                     assert!(
                         index >= least,
@@ -218,7 +221,9 @@ impl World {
                         self.checker.lead(&member.raft);
                     }
                 }
-                Effect::Refused { ticket, .. } => drop(self.reads.remove(&(id, ticket))),
+                Effect::Refused { correlation_id, .. } => {
+                    self.reads.remove(&(id, correlation_id));
+                }
                 Effect::Transferred {
                     outcome: handover, ..
                 } => {
@@ -262,7 +267,7 @@ impl World {
         let Some(member) = self.member(id) else {
             return;
         };
-        let needy: Vec<MemberId> = member
+        let needs_snapshot: Vec<MemberId> = member
             .raft
             .progress()
             .iter()
@@ -270,7 +275,7 @@ impl World {
             .map(|p| p.id)
             .collect();
         let state = member.disk.state.clone();
-        for to in needy {
+        for to in needs_snapshot {
             let is_cut = self.cut.is_some_and(|cut| cut == id || cut == to);
             let installed = match self.members.get_mut(&to) {
                 Some(Some(other)) if !is_cut => {
@@ -304,17 +309,17 @@ impl World {
             .map(|m| m.raft.id())
     }
 
-    fn ticket(&mut self) -> Ticket {
-        self.tickets += 1;
-        self.tickets
+    fn new_correlation_id(&mut self) -> CorrelationId {
+        self.last_correlation_id += 1;
+        self.last_correlation_id
     }
 
     fn propose(&mut self, id: MemberId) {
         let inputs = (0..self.rng.usize(1..4)).map(|_| {
-            self.tickets += 1;
+            self.last_correlation_id += 1;
             Input::Propose {
-                ticket: self.tickets,
-                command: Bytes::from(self.tickets.to_string()),
+                correlation_id: self.last_correlation_id,
+                command: Bytes::from(self.last_correlation_id.to_string()),
             }
         });
         let inputs = inputs.collect();
@@ -322,16 +327,19 @@ impl World {
     }
 
     fn read(&mut self, id: MemberId) {
-        let ticket = self.ticket();
+        let correlation_id = self.new_correlation_id();
         if self.member(id).is_some() {
             self.reads
-                .insert((id, ticket), self.checker.last_committed());
-            self.round(id, vec![Input::Read { ticket }]);
+                .insert((id, correlation_id), self.checker.last_committed());
+            self.round(id, vec![Input::Read { correlation_id }]);
         }
     }
 
     fn change(&mut self, id: MemberId) {
-        let (ticket, new) = (self.ticket(), MemberId(self.members.len() as u64 + 1));
+        let (correlation_id, new) = (
+            self.new_correlation_id(),
+            MemberId(self.members.len() as u64 + 1),
+        );
         let Some(member) = self.members.get(&id).and_then(Option::as_ref) else {
             return;
         };
@@ -341,7 +349,7 @@ impl World {
         );
         let members: Vec<MemberId> = configuration.members().into_iter().collect();
         let change = if self.rng.bool() && members.len() < 6 && self.members.len() < 9 {
-            Change::AddLearner(new, Contact::default())
+            Change::AddLearner(new, MemberAddress::default())
         } else {
             let promote = configuration
                 .learners
@@ -358,7 +366,7 @@ impl World {
         self.round(
             id,
             vec![Input::Change {
-                ticket,
+                correlation_id,
                 expected,
                 change,
             }],
@@ -406,10 +414,13 @@ impl World {
             Act::Read => self.read(id),
             Act::Change => self.change(leader.unwrap_or(id)),
             Act::Transfer => {
-                let ticket = self.ticket();
+                let correlation_id = self.new_correlation_id();
                 self.round(
                     leader.unwrap_or(id),
-                    vec![Input::Transfer { ticket, to: None }],
+                    vec![Input::Transfer {
+                        correlation_id,
+                        to: None,
+                    }],
                 );
             }
             Act::ReportApplied => self.report_applied(id),

@@ -34,7 +34,7 @@ pub struct Script {
     slow: BTreeSet<MemberId>,
     stalled: BTreeSet<MemberId>,
     seen: BTreeMap<MemberId, (Role, Term, Option<MemberId>, Index, bool)>,
-    tickets: Ticket,
+    last_correlation_id: CorrelationId,
     limits: Limits,
     /// The trace since it was last taken.
     pub trace: String,
@@ -51,7 +51,7 @@ impl Script {
             slow: BTreeSet::new(),
             stalled: BTreeSet::new(),
             seen: BTreeMap::new(),
-            tickets: 100,
+            last_correlation_id: 100,
             limits: Limits {
                 append_bytes: 1 << 20,
                 inflight_appends: 256,
@@ -63,7 +63,7 @@ impl Script {
         }
     }
 
-    fn say(&mut self, line: &str) {
+    fn print_line(&mut self, line: &str) {
         writeln!(self.trace, "  {line}").unwrap();
     }
 
@@ -90,7 +90,7 @@ impl Script {
                 let raft = &self.members[&member(id)].raft;
                 assert!(raft.is_ready(), "{id} was not elected");
                 let line = format!("{id} leads in t{}", raft.term());
-                self.say(&line);
+                self.print_line(&line);
             }
             ["forge", from, to, term, index, last_term] => {
                 let (last_index, last_term) = (number(index), number(last_term));
@@ -133,21 +133,21 @@ impl Script {
             }
             ["sync", id] => self.sync(member(id)),
             ["propose", id, ref commands @ ..] => self.propose(member(id), commands),
-            ["read", id, ticket] => self.round(
+            ["read", id, correlation_id] => self.round(
                 member(id),
                 vec![Input::Read {
-                    ticket: number(ticket),
+                    correlation_id: number(correlation_id),
                 }],
             ),
             ["learner", id, new, ref at @ ..] => {
-                let change = Change::AddLearner(member(new), Contact::default());
+                let change = Change::AddLearner(member(new), MemberAddress::default());
                 self.change(member(id), change, at);
             }
             ["reconfigure", id, ref rest @ ..] => self.reconfigure(member(id), rest),
             ["transfer", id, to] => {
-                let ticket = self.ticket();
+                let correlation_id = self.new_correlation_id();
                 let to = (to != "-").then(|| member(to));
-                self.round(member(id), vec![Input::Transfer { ticket, to }]);
+                self.round(member(id), vec![Input::Transfer { correlation_id, to }]);
             }
             ["crash", id] => self.crash(member(id)),
             ["forget", id, index] => {
@@ -214,9 +214,9 @@ impl Script {
                 term: number(term),
                 voted_for: None,
             },
-            ["vote", term, "for", whom] => Vote {
+            ["vote", term, "for", candidate] => Vote {
                 term: number(term),
-                voted_for: Some(member(whom)),
+                voted_for: Some(member(candidate)),
             },
             _ => Vote {
                 term: terms.last().map_or(0, |term| number(term)),
@@ -258,7 +258,7 @@ impl Script {
     fn crash(&mut self, id: MemberId) {
         let member = self.members.remove(&id).unwrap();
         for write in &member.writes {
-            self.say(&format!("{} loses {}", id.0, show_write(write)));
+            self.print_line(&format!("{} loses {}", id.0, show_write(write)));
         }
         self.clocks.insert(id, member.now);
         self.disks.insert(id, member.disk);
@@ -278,16 +278,16 @@ impl Script {
         }
     }
 
-    fn ticket(&mut self) -> Ticket {
-        self.tickets += 1;
-        self.tickets
+    fn new_correlation_id(&mut self) -> CorrelationId {
+        self.last_correlation_id += 1;
+        self.last_correlation_id
     }
 
     fn propose(&mut self, id: MemberId, commands: &[&str]) {
         let inputs = commands
             .iter()
             .map(|command| Input::Propose {
-                ticket: self.ticket(),
+                correlation_id: self.new_correlation_id(),
                 command: Bytes::from(command.to_string()),
             })
             .collect();
@@ -320,11 +320,11 @@ impl Script {
         } else {
             in_force
         };
-        let ticket = self.ticket();
+        let correlation_id = self.new_correlation_id();
         self.round(
             id,
             vec![Input::Change {
-                ticket,
+                correlation_id,
                 expected,
                 change,
             }],
@@ -354,10 +354,10 @@ impl Script {
 
     fn sync(&mut self, id: MemberId) {
         let Some((write, messages)) = self.members.get_mut(&id).unwrap().sync() else {
-            return self.say(&format!("{} has nothing to write", id.0));
+            return self.print_line(&format!("{} has nothing to write", id.0));
         };
         if self.slow.contains(&id) {
-            self.say(&format!("{}: write {write} is durable", id.0));
+            self.print_line(&format!("{}: write {write} is durable", id.0));
         }
         for (to, message) in messages {
             self.post(id, to, message);
@@ -370,7 +370,7 @@ impl Script {
         for effect in effects {
             match effect {
                 Effect::Write(write) if slow => {
-                    self.say(&format!("{me} begins {}", show_write(&write)))
+                    self.print_line(&format!("{me} begins {}", show_write(&write)))
                 }
                 Effect::Write(_) => {}
                 Effect::Send {
@@ -383,7 +383,7 @@ impl Script {
                     message,
                     after: Some(after),
                 } if slow => {
-                    self.say(&format!(
+                    self.print_line(&format!(
                         "{me} holds until write {after}, for {}: {}",
                         to.0,
                         show(&message)
@@ -391,34 +391,40 @@ impl Script {
                 }
                 Effect::Send { .. } => {}
                 Effect::Apply(entries) => {
-                    self.say(&format!("{me} applies {}", show_entries(&entries)))
+                    self.print_line(&format!("{me} applies {}", show_entries(&entries)))
                 }
                 Effect::Proposed { index, term, .. } => {
-                    self.say(&format!("{me} appends {index}@{term}"))
+                    self.print_line(&format!("{me} appends {index}@{term}"))
                 }
-                Effect::Read { ticket, index } => {
-                    self.say(&format!("{me} serves read {ticket} at {index}"))
+                Effect::Read {
+                    correlation_id,
+                    index,
+                } => self.print_line(&format!("{me} serves read {correlation_id} at {index}")),
+                Effect::Refused {
+                    correlation_id,
+                    reason,
+                } if correlation_id < 100 => {
+                    self.print_line(&format!("{me} refuses read {correlation_id}: {reason}"));
                 }
-                Effect::Refused { ticket, reason } if ticket < 100 => {
-                    self.say(&format!("{me} refuses read {ticket}: {reason}"));
+                Effect::Refused { reason, .. } => {
+                    self.print_line(&format!("{me} refuses: {reason}"))
                 }
-                Effect::Refused { reason, .. } => self.say(&format!("{me} refuses: {reason}")),
                 Effect::Transferred { outcome, .. } => {
                     let outcome = match outcome {
                         TransferOutcome::Done => "done",
                         TransferOutcome::Failed => "failed",
                         TransferOutcome::Unknown => "unknown",
                     };
-                    self.say(&format!("{me}: transfer {outcome}"));
+                    self.print_line(&format!("{me}: transfer {outcome}"));
                 }
                 Effect::NeedSnapshot { to, at_least } => {
-                    self.say(&format!(
+                    self.print_line(&format!(
                         "{me} asks for a snapshot for {} at {at_least} or beyond",
                         to.0
                     ));
                 }
                 Effect::LostAckedEntry { index } => {
-                    self.say(&format!("{me} has lost {index}, which it had acknowledged"));
+                    self.print_line(&format!("{me} has lost {index}, which it had acknowledged"));
                 }
                 Effect::Changed => self.changed(id),
             }
@@ -440,15 +446,15 @@ impl Script {
                 (Role::Candidate, Some(leader)) => format!("campaigns and follows {}", leader.0),
                 (Role::Leader, _) => "leads".to_string(),
             };
-            self.say(&format!("{} {what} in t{term}", id.0));
+            self.print_line(&format!("{} {what} in t{term}", id.0));
         }
         if was.3 != index {
-            self.say(&format!(
+            self.print_line(&format!(
                 "{} is in configuration {configuration} of {index}",
                 id.0
             ));
         } else if was.4 != committed {
-            self.say(&format!(
+            self.print_line(&format!(
                 "{} knows {configuration} of {index} committed",
                 id.0
             ));
@@ -477,7 +483,7 @@ impl Script {
             } else {
                 " (down)"
             };
-            self.say(&format!("{} -> {}{fate}: {}", from.0, to.0, show(&message)));
+            self.print_line(&format!("{} -> {}{fate}: {}", from.0, to.0, show(&message)));
             self.round(to, vec![Input::Receive { from, message }]);
         }
         assert!(most < 10_000, "the group never falls silent");
@@ -490,7 +496,7 @@ impl Script {
             .position(|packet| is_of(packet, from, to))
         {
             let Packet { from, to, message } = self.network.remove(at).unwrap();
-            self.say(&format!("{} -> {} lost: {}", from.0, to.0, show(&message)));
+            self.print_line(&format!("{} -> {} lost: {}", from.0, to.0, show(&message)));
         }
     }
 
@@ -512,7 +518,7 @@ impl Script {
             .get_mut(&to)
             .is_some_and(|member| member.install(&state));
         let (index, term) = (state.meta.index, state.meta.term);
-        self.say(&format!(
+        self.print_line(&format!(
             "{} {} {index}@{term}",
             to.0,
             if taken {

@@ -49,8 +49,8 @@ pub fn show_entries(entries: &[Entry]) -> String {
 pub fn show_write(write: &Write) -> String {
     let mut text = format!("write {}:", write.id);
     if let Some(Vote { term, voted_for }) = write.vote {
-        let whom = voted_for.map_or("nobody".to_string(), |id| id.0.to_string());
-        write!(text, " vote for {whom} in t{term};").unwrap();
+        let candidate = voted_for.map_or("nobody".to_string(), |id| id.0.to_string());
+        write!(text, " vote for {candidate} in t{term};").unwrap();
     }
     if let Some(reset) = write.reset {
         let kept = if reset.drop_suffix { "" } else { ", rest kept" };

@@ -191,7 +191,7 @@ pub fn configuration(voters: &[u64], learners: &[u64]) -> Configuration {
         ..Configuration::default()
     };
     for id in configuration.members() {
-        configuration.contacts.insert(id, Contact::default());
+        configuration.contacts.insert(id, MemberAddress::default());
     }
     configuration
 }

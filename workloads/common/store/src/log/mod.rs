@@ -146,8 +146,8 @@ pub struct SegmentLog {
     /// Up to here the current segment is durable.
     durable: u64,
     /// The durable offset recorded in the last frame written. It becomes `confirmed_durable` when that frame is synced.
-    claimed: u64,
-    proven: u64,
+    recorded_durable: u64,
+    confirmed_durable: u64,
     /// Bytes in each segment.
     sizes: BTreeMap<u64, u64>,
     recovery_point: recovery_point::RecoveryPointFile,
@@ -198,9 +198,9 @@ impl SegmentLog {
         let synced = self.file.sync();
         self.check(synced)?;
         self.durable = self.end;
-        self.proven = self.claimed;
-        let noted = self.recovery_point.record(self.position());
-        self.check_log(noted)
+        self.confirmed_durable = self.recorded_durable;
+        let recorded = self.recovery_point.record(self.position());
+        self.check_log(recorded)
     }
 
     /// Syncs the current segment and begins a new one, durably, with these records.
@@ -272,10 +272,10 @@ impl SegmentLog {
 
     /// The position up to which the disk itself records that the log was synced. Damage before it is always detected. After a
     /// power loss, later damage may be mistaken for a torn tail.
-    pub fn proven(&self) -> Position {
+    pub fn confirmed_durable(&self) -> Position {
         Position {
             segment: self.current,
-            offset: self.proven,
+            offset: self.confirmed_durable,
         }
     }
 
@@ -290,8 +290,8 @@ impl SegmentLog {
         self.allocated = new.allocated;
         self.end = new.end;
         self.durable = new.end;
-        self.claimed = new.claimed;
-        self.proven = new.claimed;
+        self.recorded_durable = new.recorded_durable;
+        self.confirmed_durable = new.recorded_durable;
         self.sizes.insert(self.current, new.end);
     }
 
@@ -311,7 +311,7 @@ impl SegmentLog {
         let len = buffer.len() as u64;
         self.buffer = buffer;
         self.check_log(written)?;
-        self.claimed = self.durable;
+        self.recorded_durable = self.durable;
         self.end += len;
         self.sizes.insert(self.current, self.end);
         Ok(())

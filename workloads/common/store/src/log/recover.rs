@@ -77,8 +77,8 @@ pub(super) fn open(
         first: open.first,
         allocated: open.allocated,
         durable: open.end,
-        claimed: open.claimed,
-        proven: open.claimed,
+        recorded_durable: open.recorded_durable,
+        confirmed_durable: open.recorded_durable,
         sizes,
         recovery_point: synced,
         poisoned: false,
@@ -150,7 +150,7 @@ struct Segment {
     bytes: Vec<u8>,
     first: u64,
     /// The highest durable offset that an intact frame records.
-    claimed: u64,
+    recorded_durable: u64,
     /// The number of intact frames after the first damaged one.
     intact_frames: u64,
 }
@@ -175,7 +175,7 @@ impl Segment {
             header,
             bytes,
             first: 0,
-            claimed: 0,
+            recorded_durable: 0,
             intact_frames: 0,
         };
         if len < header.allocated || read as u64 != len {
@@ -252,9 +252,9 @@ impl Segment {
             }
             if at == segment::HEADER {
                 self.first = next;
-                self.claimed = next;
+                self.recorded_durable = next;
             }
-            self.claimed = self.claimed.max(durable);
+            self.recorded_durable = self.recorded_durable.max(durable);
             at = next;
         }
         Ok(at)
@@ -312,8 +312,8 @@ impl Segment {
         // cache but absent from the disk (fsyncgate).
         self.file
             .write_at(
-                self.claimed,
-                &self.bytes[self.claimed as usize..end as usize],
+                self.recorded_durable,
+                &self.bytes[self.recorded_durable as usize..end as usize],
             )
             .map_err(io)?;
         // Leftover frames would become valid again behind a new frame of the same length as the torn one.
@@ -336,7 +336,7 @@ impl Segment {
             first: self.first,
             end,
             allocated: self.header.allocated,
-            claimed: self.claimed,
+            recorded_durable: self.recorded_durable,
         })
     }
 

@@ -41,7 +41,7 @@ pub(super) struct Open {
     pub end: u64,
     pub allocated: u64,
     /// The durable offset recorded in an intact, durable frame.
-    pub claimed: u64,
+    pub recorded_durable: u64,
 }
 
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
@@ -135,7 +135,7 @@ pub(super) fn create(
                     first,
                     end: first,
                     allocated,
-                    claimed: first,
+                    recorded_durable: first,
                 });
             }
             // A member that is low on space refuses client writes, but must still vote and replicate.

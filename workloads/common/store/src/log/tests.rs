@@ -206,7 +206,7 @@ fn damage_before_a_later_synced_batch_is_corruption() {
     append(&mut log, &[b"second"]);
     log.sync().unwrap();
     let path = segment::path(Path::new(DIR), 1);
-    let place = log.proven().offset - 10;
+    let place = log.confirmed_durable().offset - 10;
     assert!(disk.flip(&path, place, 3));
     disk.kill();
     let Err(LogError::Corrupt { file, offset, .. }) = open(&disk) else {
@@ -424,7 +424,7 @@ fn truncated_segment_file_is_detected() {
 }
 
 #[test]
-fn what_the_visitor_refuses_is_corruption() {
+fn record_rejected_by_the_visitor_is_corruption() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"one"]);

@@ -70,7 +70,7 @@ fn content(disk: &MemFs, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_crash_keeps_what_was_synced_and_tears_the_rest_by_sectors() {
+fn crash_keeps_synced_data_and_tears_the_rest_by_sector() {
     let (mut lost, mut kept, mut torn) = (0, 0, 0);
     for seed in 0..300 {
         let disk = MemFs::default();
@@ -157,7 +157,7 @@ fn a_rename_that_was_synced_leaves_no_second_name() {
 }
 
 #[test]
-fn faults_come_when_asked_for() {
+fn injected_faults_fire() {
     let disk = MemFs::default();
     let mut file = disk.create(Path::new("f")).unwrap();
     disk.sync_dir(Path::new("")).unwrap();

@@ -47,8 +47,8 @@ fn resident() -> Option<usize> {
 }
 
 async fn fail_one_in_five(request: Request, next: Next) -> Response {
-    static ASKED: AtomicU32 = AtomicU32::new(0);
-    match ASKED.fetch_add(1, Ordering::Relaxed) % 5 {
+    static REQUEST_COUNT: AtomicU32 = AtomicU32::new(0);
+    match REQUEST_COUNT.fetch_add(1, Ordering::Relaxed) % 5 {
         0 => StatusCode::SERVICE_UNAVAILABLE.into_response(),
         _ => next.run(request).await,
     }

@@ -31,7 +31,7 @@ pub enum Consistency {
 impl Consistency {
     /// Parses the `consistency` parameter.
     pub fn of(parameters: &Parameters) -> Result<Self, ApiError> {
-        match parameters.word(CONSISTENCY) {
+        match parameters.value(CONSISTENCY) {
             None | Some(b"linearizable") => Ok(Self::Linearizable),
             Some(b"stale") => Ok(Self::Stale),
             Some(_) => Err(bad_request(CONSISTENCY, "It is `linearizable` or `stale`.")),

@@ -127,13 +127,13 @@ fn applied(previous: &[u64]) -> Reply {
             previous: *previous,
         })
         .collect();
-    let answer = CommandResponse {
+    let response = CommandResponse {
         revision: 7,
         verdict: Some(Verdict::Applied(Applied { results })),
     };
     Reply::Outcome {
         index: 1,
-        outcome: Outcome::Response(answer.to_bytes()),
+        outcome: Outcome::Response(response.to_bytes()),
     }
 }
 
@@ -153,16 +153,16 @@ async fn a_put_is_a_command() {
         ("quorate-session", "5"),
         ("quorate-seq", "2"),
     ];
-    let (answer, body, requests) = send(
+    let (response, body, requests) = send(
         request("PUT", "/kv/a%2Fb/%FF", &headers, "value"),
         vec![applied(&[3])],
     )
     .await;
-    assert_eq!((answer.status().as_u16(), body.as_str()), (200, ""));
+    assert_eq!((response.status().as_u16(), body.as_str()), (200, ""));
     assert_eq!(
         (
-            &answer.headers()["etag"],
-            &answer.headers()["quorate-revision"]
+            &response.headers()["etag"],
+            &response.headers()["quorate-revision"]
         ),
         (&"\"7\"".parse().unwrap(), &"7".parse().unwrap())
     );
@@ -182,15 +182,15 @@ async fn a_put_is_a_command() {
 
 #[tokio::test]
 async fn a_delete_is_a_command() {
-    let (answer, _, requests) = send(
+    let (response, _, requests) = send(
         request("DELETE", "/kv/a", &[("if-none-match", "*")], ""),
         vec![applied(&[3])],
     )
     .await;
     assert_eq!(
         (
-            answer.status().as_u16(),
-            &answer.headers()["quorate-revision"]
+            response.status().as_u16(),
+            &response.headers()["quorate-revision"]
         ),
         (204, &"7".parse().unwrap())
     );
@@ -212,14 +212,14 @@ async fn a_delete_is_a_command() {
 async fn a_batch_is_a_command() {
     let body = r#"{"conditions": [{"key": "YQ==", "exists": false}, {"key": "Yg==", "revision": 4}],
                    "operations": [{"put": {"key": "YQ==", "value": "/w=="}}, {"delete": {"key": "Yg=="}}]}"#;
-    let (answer, answered, requests) = send(
+    let (response, response_body, requests) = send(
         request("POST", "/kv:batch", &[], body),
         vec![applied(&[0, 4])],
     )
     .await;
-    assert_eq!(answer.status(), 200);
+    assert_eq!(response.status(), 200);
     assert_eq!(
-        answered,
+        response_body,
         r#"{"revision":7,"results":[{"existed":false},{"existed":true,"previousRevision":4}]}"#
     );
     let (a, b) = (Bytes::from_static(b"a"), Bytes::from_static(b"b"));
@@ -429,20 +429,21 @@ async fn invalid_requests_never_reach_the_group() {
     ];
     for (method, path, headers, body, status, field) in table {
         let name = format!("{method} {path} {headers:?} {body}");
-        let (answer, told, requests) = send(request(method, path, headers, &body), vec![]).await;
+        let (response, response_body, requests) =
+            send(request(method, path, headers, &body), vec![]).await;
         assert_eq!(
-            answer.headers()["content-type"],
+            response.headers()["content-type"],
             "application/problem+json",
-            "{name}: {told}"
+            "{name}: {response_body}"
         );
-        let problem: quorate_wire::Problem = serde_json::from_str(&told).unwrap();
+        let problem: quorate_wire::Problem = serde_json::from_str(&response_body).unwrap();
         assert_eq!(
             (problem.status, problem.field.as_deref()),
             (status, Some(field)),
-            "{name}: {told}"
+            "{name}: {response_body}"
         );
         assert_eq!(
-            (answer.status().as_u16(), requests),
+            (response.status().as_u16(), requests),
             (status, vec![]),
             "{name}"
         );
@@ -502,51 +503,51 @@ proptest! {
 async fn a_value_too_large_in_a_batch_is_named() {
     let value = "A".repeat(24);
     let body = format!(r#"{{"operations": [{{"put": {{"key": "YQ==", "value": "{value}"}}}}]}}"#);
-    let (answer, told, _) = send(request("POST", "/kv:batch", &[], &body), vec![]).await;
+    let (response, response_body, _) = send(request("POST", "/kv:batch", &[], &body), vec![]).await;
     assert!(
-        answer.status() == 413
-            && told.contains("operations[0].put.value")
-            && told.contains("max-value-bytes"),
-        "{told}"
+        response.status() == 413
+            && response_body.contains("operations[0].put.value")
+            && response_body.contains("max-value-bytes"),
+        "{response_body}"
     );
 }
 
 #[tokio::test]
 async fn reads_wait_for_read_index() {
-    let (answer, _, requests) = send(request("GET", "/kv/a", &[], ""), vec![Reply::Ready]).await;
+    let (response, _, requests) = send(request("GET", "/kv/a", &[], ""), vec![Reply::Ready]).await;
     assert_eq!(
-        (answer.status().as_u16(), requests),
+        (response.status().as_u16(), requests),
         (404, vec![Request::Read])
     );
-    let (answer, body, requests) =
+    let (response, body, requests) =
         send(request("GET", "/kv?prefix=a", &[], ""), vec![Reply::Ready]).await;
     assert_eq!(
-        (answer.status().as_u16(), body.as_str(), requests),
+        (response.status().as_u16(), body.as_str(), requests),
         (200, r#"{"revision":0,"entries":[]}"#, vec![Request::Read])
     );
-    assert_eq!(answer.headers()["quorate-revision"], "0");
-    assert!(!answer.headers().contains_key(MAX_AGE));
+    assert_eq!(response.headers()["quorate-revision"], "0");
+    assert!(!response.headers().contains_key(MAX_AGE));
 }
 
 #[tokio::test]
 async fn a_stale_read_states_its_age() {
     let sent = Some(Duration::from_millis(1000));
-    let (answer, _, requests) = send(
+    let (response, _, requests) = send(
         request("GET", "/kv?consistency=stale", &[], ""),
         vec![Reply::Stale { sent }],
     )
     .await;
     assert_eq!(
-        (&answer.headers()[MAX_AGE], requests),
+        (&response.headers()[MAX_AGE], requests),
         (&"501".parse().unwrap(), vec![Request::StaleRead])
     );
-    let (answer, ..) = send(
+    let (response, ..) = send(
         request("GET", "/kv?consistency=stale", &[], ""),
         vec![Reply::Stale { sent: None }],
     )
     .await;
     assert!(
-        answer.status() == 200 && !answer.headers().contains_key(MAX_AGE),
+        response.status() == 200 && !response.headers().contains_key(MAX_AGE),
         "no bound, no header"
     );
 }
@@ -554,16 +555,16 @@ async fn a_stale_read_states_its_age() {
 #[tokio::test]
 async fn a_refusal_of_a_stale_read_states_its_age_too() {
     let sent = Some(Duration::from_millis(1000));
-    let (answer, told, _) = send(
+    let (response, response_body, _) = send(
         request("GET", "/kv/a?consistency=stale", &[], ""),
         vec![Reply::Stale { sent }],
     )
     .await;
     assert_eq!(
-        (answer.status().as_u16(), &answer.headers()[MAX_AGE]),
+        (response.status().as_u16(), &response.headers()[MAX_AGE]),
         (404, &"501".parse().unwrap())
     );
-    assert!(told.contains("no-such-key"), "{told}");
+    assert!(response_body.contains("no-such-key"), "{response_body}");
 }
 
 #[tokio::test]
@@ -575,13 +576,14 @@ async fn sessions_are_opened_and_closed() {
             lifetime_ms: 60_000,
         },
     };
-    let (answer, body, requests) = send(request("POST", "/sessions", &[], ""), vec![opened]).await;
+    let (response, body, requests) =
+        send(request("POST", "/sessions", &[], ""), vec![opened]).await;
     assert_eq!(
-        (answer.status().as_u16(), body.as_str()),
+        (response.status().as_u16(), body.as_str()),
         (201, r#"{"id":"9","lifetimeMs":60000}"#)
     );
     assert_eq!(
-        (&answer.headers()["location"], requests),
+        (&response.headers()["location"], requests),
         (
             &"/sessions/9".parse().unwrap(),
             vec![Request::OpenSession {
@@ -593,22 +595,25 @@ async fn sessions_are_opened_and_closed() {
         index: 1,
         outcome: Outcome::Closed,
     };
-    let (answer, _, requests) = send(request("DELETE", "/sessions/9", &[], ""), vec![closed]).await;
+    let (response, _, requests) =
+        send(request("DELETE", "/sessions/9", &[], ""), vec![closed]).await;
     assert_eq!(
-        (answer.status().as_u16(), requests),
+        (response.status().as_u16(), requests),
         (204, vec![Request::CloseSession { session: 9 }])
     );
 }
 
 #[tokio::test]
 async fn an_unknown_outcome_is_504_of_a_write_and_503_of_a_read() {
-    let (answer, told, _) = send(request("PUT", "/kv/a", &[], ""), vec![Reply::Unknown]).await;
+    let (response, response_body, _) =
+        send(request("PUT", "/kv/a", &[], ""), vec![Reply::Unknown]).await;
     assert!(
-        answer.status() == 504 && told.contains("https://quorate.dev/problems/outcome-unknown"),
-        "{told}"
+        response.status() == 504
+            && response_body.contains("https://quorate.dev/problems/outcome-unknown"),
+        "{response_body}"
     );
-    let (answer, ..) = send(request("GET", "/kv/a", &[], ""), vec![Reply::Unknown]).await;
-    assert!(answer.status() == 503 && answer.headers().contains_key("retry-after"));
+    let (response, ..) = send(request("GET", "/kv/a", &[], ""), vec![Reply::Unknown]).await;
+    assert!(response.status() == 503 && response.headers().contains_key("retry-after"));
 }
 
 #[tokio::test]
@@ -619,8 +624,15 @@ async fn other_paths_and_methods_are_problems_too() {
         ("PUT", "/kv", 405),
         ("GET", "/sessions", 405),
     ] {
-        let (answer, told, _) = send(request(method, path, &[], ""), vec![]).await;
-        assert_eq!(answer.status().as_u16(), status, "{method} {path}: {told}");
-        assert_eq!(answer.headers()["content-type"], "application/problem+json");
+        let (response, response_body, _) = send(request(method, path, &[], ""), vec![]).await;
+        assert_eq!(
+            response.status().as_u16(),
+            status,
+            "{method} {path}: {response_body}"
+        );
+        assert_eq!(
+            response.headers()["content-type"],
+            "application/problem+json"
+        );
     }
 }

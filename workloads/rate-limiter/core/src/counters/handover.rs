@@ -128,12 +128,12 @@ impl Counters {
         let (now, mut chunks) = (self.now, Chunks::default());
         let indexes = indexes.start..indexes.end.min(self.entries.len());
         let marked = self.unreplicated.take(indexes.clone());
-        let told = if is_full_sync {
+        let sent = if is_full_sync {
             indexes.collect()
         } else {
             marked
         };
-        for at in told {
+        for at in sent {
             let entry = &self.entries[at];
             let is_long = is_replicated_key(entry.key) && entry.shard_key != 0;
             if is_long
@@ -171,11 +171,11 @@ impl Counters {
     ///
     /// # Errors
     /// The chunk is malformed. Counters read before the error are kept.
-    pub fn restore(&mut self, chunk: &[u8], told: Micros, now: Micros) -> Result<(), Malformed> {
+    pub fn restore(&mut self, chunk: &[u8], sent: Micros, now: Micros) -> Result<(), Malformed> {
         self.advance(now);
         let (now, mut reader) = (self.now, Reader(chunk));
         // A clock that was set back must not extend any window.
-        let told = told.min(now);
+        let sent = sent.min(now);
         while !reader.0.is_empty() {
             let (key, root) = (u128::from_be_bytes(reader.bytes()?), reader.u64()?);
             let number = reader.u64()?;
@@ -193,8 +193,8 @@ impl Counters {
                 );
                 continue;
             }
-            let fresh_at = told.saturating_add(number);
-            let mut state = State::read(&mut reader, told, &mut self.log_budget)?;
+            let fresh_at = sent.saturating_add(number);
+            let mut state = State::read(&mut reader, sent, &mut self.log_budget)?;
             let fresh_in = fresh_at.saturating_sub(now);
             if fresh_in == 0 {
                 state.release(&mut self.log_budget);
@@ -348,10 +348,10 @@ mod tests {
             next.restore(&kept, NOW, NOW + HOUR).unwrap();
             assert_eq!(next.len(), 2, "one of the keys is of a short window");
             for later in [HOUR, 2 * HOUR, 25 * HOUR, 50 * HOUR] {
-                let ask = |counters: &mut Counters| {
+                let decide = |counters: &mut Counters| {
                     counters.decide(&claim(2, 1), DecisionMode::Explain, NOW + later)
                 };
-                assert_eq!(ask(&mut next), ask(&mut first), "{algorithm:?}");
+                assert_eq!(decide(&mut next), decide(&mut first), "{algorithm:?}");
             }
             let mut late = Counters::new(9);
             late.restore(&kept, NOW, NOW + 50 * HOUR).unwrap();
@@ -440,16 +440,16 @@ mod tests {
             for (_, chunk) in first.hand_over(0..9, &ring_change(), NOW) {
                 next.take_over(&chunk, NOW).unwrap();
             }
-            let mut ask = |claims: &[Claim], seconds: Micros| {
+            let mut decide = |claims: &[Claim], seconds: Micros| {
                 let later = NOW + seconds * 1_000_000;
-                let said = next.decide(claims, DecisionMode::Explain, later);
-                (said.is_allowed, said.results[0].is_out_of_capacity)
+                let decision = next.decide(claims, DecisionMode::Explain, later);
+                (decision.is_allowed, decision.results[0].is_out_of_capacity)
             };
-            assert_eq!(ask(&moved, 0), (false, true), "{algorithm:?}");
+            assert_eq!(decide(&moved, 0), (false, true), "{algorithm:?}");
             // There is room now.
-            assert_eq!(ask(&own, 3), (true, false), "{algorithm:?}");
-            assert_eq!(ask(&moved, 59), (false, true), "{algorithm:?}");
-            assert_eq!(ask(&moved, 120), (true, false), "{algorithm:?}");
+            assert_eq!(decide(&own, 3), (true, false), "{algorithm:?}");
+            assert_eq!(decide(&moved, 59), (false, true), "{algorithm:?}");
+            assert_eq!(decide(&moved, 120), (true, false), "{algorithm:?}");
         }
     }
 

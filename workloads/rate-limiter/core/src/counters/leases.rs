@@ -150,8 +150,8 @@ impl Counters {
         if planted!(LeasesNotHandedOver) {
             return;
         }
-        let loans = self.leases.by_number.iter();
-        let ending = loans.filter(|(_, amount)| is_one(amount));
+        let leases = self.leases.by_number.iter();
+        let ending = leases.filter(|(_, amount)| is_one(amount));
         let mut ending: Vec<_> = ending.map(|(number, lease)| (*number, *lease)).collect();
         ending.sort_unstable_by_key(|(number, _)| *number);
         for (number, _) in &ending {

@@ -114,25 +114,26 @@ fn shadow_mode_counts_and_never_refuses() {
 #[test]
 fn zero_cost_and_refund_consume_nothing() {
     let mut counters = Counters::new(9);
-    let (take, mut ask) = (claim(1, 1), claim(1, 1));
-    ask.cost = 0;
-    assert!(one(&mut counters, &ask));
+    let (take, mut query) = (claim(1, 1), claim(1, 1));
+    query.cost = 0;
+    assert!(one(&mut counters, &query));
     assert!(one(&mut counters, &take));
-    assert!(!one(&mut counters, &ask));
+    assert!(!one(&mut counters, &query));
     let back = Claim {
         action: Action::Refund,
         ..take
     };
     assert!(one(&mut counters, &back));
-    assert!(one(&mut counters, &ask));
+    assert!(one(&mut counters, &query));
 }
 
 #[test]
 fn a_clock_that_is_set_back_changes_nothing() {
     let mut counters = Counters::new(9);
     assert!(decide(&mut counters, &[claim(1, 1)]));
-    let told = counters.decide(&[claim(1, 1)], DecisionMode::Decide, NOW - 3600 * SECOND);
-    assert_eq!(told.results[0].retry_after, Some(SECOND));
+    let earlier_decision =
+        counters.decide(&[claim(1, 1)], DecisionMode::Decide, NOW - 3600 * SECOND);
+    assert_eq!(earlier_decision.results[0].retry_after, Some(SECOND));
 }
 
 #[test]

@@ -50,7 +50,7 @@ struct Outcome {
     admitted: usize,
 }
 
-fn run(claim: &Claim, events: &[Event], fates: Vec<Delivery>, uses_fallback: bool) -> Outcome {
+fn run(claim: &Claim, events: &[Event], deliveries: Vec<Delivery>, uses_fallback: bool) -> Outcome {
     let ring = Ring {
         version: 1,
         members: (0..MEMBERS)
@@ -65,7 +65,8 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Delivery>, uses_fallback: boo
             (gossip, Counters::new(1000))
         })
         .collect();
-    let (mut network, mut time, mut cut) = (Network::new(fates), NOW, [[false; MEMBERS]; MEMBERS]);
+    let (mut network, mut time, mut cut) =
+        (Network::new(deliveries), NOW, [[false; MEMBERS]; MEMBERS]);
     let local = |member: usize, time: Micros| time + member as Micros * HOUR;
     let mut taken = vec![Vec::<Micros>::new(); MEMBERS];
     let mut outcome = Outcome {
@@ -87,15 +88,15 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Delivery>, uses_fallback: boo
                         if !is_its_turn || time / (INTERVAL / 10) == before {
                             continue;
                         }
-                        for (to, news) in members[member].0.next_messages(local(member, time)) {
+                        for (to, message) in members[member].0.next_messages(local(member, time)) {
                             if !cut[member][number(&to)] {
-                                network.send(time, number(&to), news);
+                                network.send(time, number(&to), message);
                             }
                         }
                     }
-                    for (to, news) in network.due(time) {
+                    for (to, message) in network.due(time) {
                         let (gossip, counters) = &mut members[to];
-                        for amount in gossip.receive(news) {
+                        for amount in gossip.receive(message) {
                             counters.add_usage(&amount, local(to, time));
                         }
                     }
@@ -127,9 +128,9 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Delivery>, uses_fallback: boo
                     of_member.retain(|at| at + claim.quota.length() > time);
                 }
                 let others = (0..MEMBERS).filter(|it| *it != member);
-                let unheard: usize = others.map(|it| peak_within_max_lag(&taken[it])).sum();
+                let unreported: usize = others.map(|it| peak_within_max_lag(&taken[it])).sum();
                 let all: usize = taken.iter().map(Vec::len).sum();
-                let bound = claim.quota.limit as usize + unheard;
+                let bound = claim.quota.limit as usize + unreported;
                 outcome.over = outcome.over.max(all.saturating_sub(bound));
             }
         }
@@ -158,9 +159,9 @@ fn test_detects_a_missing_fallback() {
     let (mut found, mut admitted) = (0, 0);
     for _ in 0..200 {
         let drawn = (claims(), events(), lossy()).new_tree(&mut runner).unwrap();
-        let (claim, events, fates) = drawn.current();
-        found += usize::from(run(&claim, &events, fates.clone(), false).over > 0);
-        admitted += run(&claim, &events, fates, true).admitted;
+        let (claim, events, deliveries) = drawn.current();
+        found += usize::from(run(&claim, &events, deliveries.clone(), false).over > 0);
+        admitted += run(&claim, &events, deliveries, true).admitted;
     }
     assert!(found > 0 && admitted > 1000, "{found}, {admitted}");
 }

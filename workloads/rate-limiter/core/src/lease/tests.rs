@@ -65,15 +65,15 @@ fn claims() -> impl Strategy<Value = Claim> {
 }
 
 /// The holders' clocks run at `clock_rate` percent of the owner's, with an offset of an hour.
-fn run(claim: &Claim, steps: &[Step], fates: Vec<Delivery>, pace: u64) -> Outcome {
+fn run(claim: &Claim, steps: &[Step], deliveries: Vec<Delivery>, clock_rate: u64) -> Outcome {
     let (mut owner, mut truth) = (Counters::new(1000), Counters::new(1000));
     let mut caches: Vec<_> = (0..MEMBERS)
         .map(|it| LeaseCache::new(1000 * it as u64))
         .collect();
-    let (mut network, mut time, mut outcome) = (Network::new(fates), NOW, Outcome::default());
+    let (mut network, mut time, mut outcome) = (Network::new(deliveries), NOW, Outcome::default());
     let local = |member: usize, time: Micros| match member {
-        1 => NOW + (time - NOW) * pace / 100 + HOUR,
-        _ => NOW + (time - NOW) * pace / 100 - HOUR,
+        1 => NOW + (time - NOW) * clock_rate / 100 + HOUR,
+        _ => NOW + (time - NOW) * clock_rate / 100 - HOUR,
     };
     for step in steps {
         let until = time + step.after;
@@ -82,16 +82,17 @@ fn run(claim: &Claim, steps: &[Step], fates: Vec<Delivery>, pace: u64) -> Outcom
             for (to, message) in network.due(time) {
                 match message {
                     Message::Request(from, LeaseRequest::Acquire { number, wanted, .. }) => {
-                        if let Some(lent) = owner.grant_lease(number, &wanted, MEMBERS as u32, time)
+                        if let Some(grant) =
+                            owner.grant_lease(number, &wanted, MEMBERS as u32, time)
                         {
-                            network.send(time, from, Message::Grant(number, wanted.key, lent));
+                            network.send(time, from, Message::Grant(number, wanted.key, grant));
                         }
                     }
                     Message::Request(_, LeaseRequest::Return { number, spent, .. }) => {
                         owner.return_lease(number, spent, time);
                     }
-                    Message::Grant(number, key, lent) => {
-                        caches[to].on_grant(number, key, lent, local(to, time));
+                    Message::Grant(number, key, grant) => {
+                        caches[to].on_grant(number, key, grant, local(to, time));
                     }
                 }
             }
@@ -162,9 +163,9 @@ fn test_detects_spending_after_expiry() {
     let (mut found, mut alone) = (0, 0);
     for _ in 0..500 {
         let drawn = (claims(), steps(), lossy()).new_tree(&mut runner).unwrap();
-        let (claim, steps, fates) = drawn.current();
-        found += usize::from(run(&claim, &steps, fates.clone(), 20).is_over);
-        alone += run(&claim, &steps, fates, 100).from_lease;
+        let (claim, steps, deliveries) = drawn.current();
+        found += usize::from(run(&claim, &steps, deliveries.clone(), 20).is_over);
+        alone += run(&claim, &steps, deliveries, 100).from_lease;
     }
     assert!(found > 0 && alone > 10_000, "{found}, {alone}");
 }

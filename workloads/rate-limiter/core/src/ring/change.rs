@@ -126,12 +126,12 @@ mod tests {
 
     /// From each member that was there, who gets the counter.
     fn recipients(before: &Ring, after: &Ring, key: u128, shard_key: u64) -> Vec<String> {
-        let heirs = before.ids().flat_map(|id| {
+        let new_owners = before.ids().flat_map(|id| {
             let change = RingChange::new(&id, before, after);
-            let heirs = change.recipients(key, shard_key).into_iter();
-            heirs.map(str::to_owned).collect::<Vec<_>>()
+            let new_owners = change.recipients(key, shard_key).into_iter();
+            new_owners.map(str::to_owned).collect::<Vec<_>>()
         });
-        heirs.collect()
+        new_owners.collect()
     }
 
     #[test]

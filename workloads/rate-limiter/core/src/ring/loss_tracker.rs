@@ -59,10 +59,10 @@ fn assumed_lost_until(now: Duration) -> Duration {
 
 /// Whether no member both joined and left between the two rings. If so, a slot owned in both was owned throughout.
 fn has_no_hidden_changes(before: &Ring, after: &Ring) -> bool {
-    let came = after.ids().filter(|id| !before.has(id)).count();
+    let joined = after.ids().filter(|id| !before.has(id)).count();
     let names = before.members.keys();
-    let went = names.filter(|it| !after.members.contains_key(*it)).count();
-    after.version - before.version == (came + went) as u64
+    let departed = names.filter(|it| !after.members.contains_key(*it)).count();
+    after.version - before.version == (joined + departed) as u64
 }
 
 impl LossTracker {
@@ -215,11 +215,11 @@ impl LossTracker {
         if claims.iter().all(|claim| doubt(claim).is_none()) {
             return decide(claims);
         }
-        let careful = claims.iter().map(|claim| {
-            let (most, members) = (claim.quota.capacity(), members.max(1));
+        let conservative = claims.iter().map(|claim| {
+            let (capacity, members) = (claim.quota.capacity(), members.max(1));
             let reserved = match doubt(claim).map(|_| claim.on_partition) {
                 None | Some(OnPartition::Allow) => 0,
-                Some(OnPartition::Local) => most / members * (members - 1),
+                Some(OnPartition::Local) => capacity / members * (members - 1),
                 Some(OnPartition::Deny) => u32::MAX,
             };
             Claim {
@@ -227,7 +227,7 @@ impl LossTracker {
                 ..claim.clone()
             }
         });
-        let mut decision = decide(&careful.collect::<Vec<_>>());
+        let mut decision = decide(&conservative.collect::<Vec<_>>());
         for (claim, result) in claims.iter().zip(&mut decision.results) {
             let Some(rest) = doubt(claim) else { continue };
             result.source = Source::InDoubt(rest);

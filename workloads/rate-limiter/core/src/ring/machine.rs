@@ -50,14 +50,14 @@ impl StateMachine for Machine {
 }
 
 fn decode(bytes: &[u8]) -> Result<Command, StateError> {
-    serde_json::from_slice(bytes).map_err(|why| undecodable("the command", why))
+    serde_json::from_slice(bytes).map_err(|reason| undecodable("the command", reason))
 }
 
 fn ring_in(bytes: Option<Bytes>) -> Result<Ring, StateError> {
     let Some(bytes) = bytes else {
         return Ok(Ring::default());
     };
-    serde_json::from_slice(&bytes).map_err(|why| undecodable("the stored ring", why))
+    serde_json::from_slice(&bytes).map_err(|reason| undecodable("the stored ring", reason))
 }
 
 fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {

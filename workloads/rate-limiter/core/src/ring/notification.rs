@@ -74,14 +74,14 @@ impl Notification {
             Self::LeaseGrant {
                 number,
                 key,
-                grant: lent,
+                grant: lease_grant,
             } => {
                 out.push(GRANT);
                 out.extend(number.to_be_bytes());
                 out.extend(key.to_be_bytes());
-                out.extend(lent.count.to_be_bytes());
-                out.extend(lent.remaining.to_be_bytes());
-                out.extend(lent.reset_after.to_be_bytes());
+                out.extend(lease_grant.count.to_be_bytes());
+                out.extend(lease_grant.remaining.to_be_bytes());
+                out.extend(lease_grant.reset_after.to_be_bytes());
             }
             Self::Gossip(gossip) => put_gossip(&mut out, gossip),
             Self::Handover(chunk) => {
@@ -183,15 +183,15 @@ fn put_gossip(out: &mut Vec<u8>, gossip: &GossipMessage) {
 
 fn read_gossip(reader: &mut Reader<'_>) -> Result<GossipMessage, Malformed> {
     let from = id(reader)?;
-    let (number, heard) = (reader.u64()?, (reader.u64()?, reader.u64()?));
+    let (number, acked) = (reader.u64()?, (reader.u64()?, reader.u64()?));
     let is_whole = reader.one_of(&[false, true])?;
-    let told = (0..reader.u32()?).map(|_| read_batch(reader));
+    let decoded_batches = (0..reader.u32()?).map(|_| read_batch(reader));
     Ok(GossipMessage {
         from,
         sequence: number,
-        ack: heard,
+        ack: acked,
         is_complete: is_whole,
-        batches: told.collect::<Result<_, _>>()?,
+        batches: decoded_batches.collect::<Result<_, _>>()?,
     })
 }
 
@@ -227,12 +227,12 @@ fn put_receipt(out: &mut Vec<u8>, receipt: &HandoverReceipt) {
 }
 
 fn read_receipt(reader: &mut Reader<'_>) -> Result<HandoverReceipt, Malformed> {
-    let everybodys = Some(reader.u64()?).filter(|rest| *rest != u64::MAX);
+    let gossip_remainder = Some(reader.u64()?).filter(|rest| *rest != u64::MAX);
     let slots = (0..reader.u16()?).map(|_| Ok((reader.u16()? as u16, reader.u64()?)));
     let slots = slots.collect::<Result<_, _>>()?;
     Ok(HandoverReceipt {
         slots,
-        gossip: everybodys,
+        gossip: gossip_remainder,
     })
 }
 
@@ -273,7 +273,7 @@ mod tests {
             shard_key: root,
             spent: count,
         };
-        let lent = LeaseGrant {
+        let lease_grant = LeaseGrant {
             count,
             remaining: count / 2,
             reset_after: root,
@@ -292,7 +292,7 @@ mod tests {
             Notification::LeaseGrant {
                 number,
                 key,
-                grant: lent,
+                grant: lease_grant,
             },
             Notification::RingAck(from.clone(), number, receipt),
             Notification::Ring(Ring {

@@ -163,8 +163,8 @@ impl OwnershipLease {
     /// ours does not count: those counters went to that ring's owners.
     fn has_acked(&self, id: &ProcessId, version: u64) -> bool {
         let newest = self.ring().map_or(0, |ring| ring.version);
-        let heard = self.acked_versions.get(id);
-        *id == self.id || heard.is_some_and(|heard| (version..=newest).contains(heard))
+        let acked = self.acked_versions.get(id);
+        *id == self.id || acked.is_some_and(|acked| (version..=newest).contains(acked))
     }
 
     fn all_acked(&self, ring: &Ring, version: u64) -> bool {

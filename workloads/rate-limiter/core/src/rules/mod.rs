@@ -163,7 +163,7 @@ impl Rules {
     #[must_use]
     pub fn new(rules: Vec<Rule>, secret: (u64, u64)) -> Self {
         let blank = SipHasher13::new_with_keys(secret.0, secret.1);
-        let (replaced, (of_all, of_domains)) = (replaced(&rules), indexes(&rules));
+        let (replaced, (wildcard_index, domain_indexes)) = (replaced(&rules), indexes(&rules));
         let compiled = rules.into_iter().zip(replaced).map(|(rule, replaces)| {
             let mut hasher = blank;
             text(&mut hasher, &rule.name);
@@ -186,8 +186,8 @@ impl Rules {
         text(&mut own, "");
         Self {
             rules: compiled.collect(),
-            by_domain: of_domains,
-            any_domain: of_all,
+            by_domain: domain_indexes,
+            any_domain: wildcard_index,
             override_hasher: own,
             shard_hasher: blank,
         }
@@ -337,11 +337,11 @@ fn indexes(rules: &[Rule]) -> (Index, Map<String, Index>) {
         let of_domain = domains.entry(rule.domain.as_deref()).or_default();
         of_domain.push((at, rule));
     }
-    let of_all = domains.remove(&None::<&str>).unwrap_or_default();
+    let wildcard_index = domains.remove(&None::<&str>).unwrap_or_default();
     let others = domains
         .into_iter()
         .filter_map(|(domain, rules)| Some((domain?.to_owned(), Index::new(&rules))));
-    (Index::new(&of_all), others.collect())
+    (Index::new(&wildcard_index), others.collect())
 }
 
 fn claim(

@@ -49,14 +49,14 @@ fn within(text: &str) -> Matcher {
 
 fn claims(rules: &Rules, domain: &str, entries: &[(&str, &str)]) -> Vec<Claim> {
     let mut claims = Vec::new();
-    let ask = Descriptor {
+    let descriptor = Descriptor {
         domain,
         entries,
         cost: 1,
         action: Action::Consume,
         limit_override: None,
     };
-    rules.claim(0, &ask, &mut claims);
+    rules.claim(0, &descriptor, &mut claims);
     claims
 }
 
@@ -153,14 +153,14 @@ fn limit_override_bypasses_the_rules() {
     let own = Quota::new(Algorithm::FixedWindow, 7, Unit::Hour);
     let claim = |value| {
         let mut claims = Vec::new();
-        let ask = Descriptor {
+        let descriptor = Descriptor {
             domain: "d",
             entries: &[("a", value)],
             cost: 2,
             action: Action::Consume,
             limit_override: Some(own),
         };
-        rules.claim(3, &ask, &mut claims);
+        rules.claim(3, &descriptor, &mut claims);
         claims.remove(0)
     };
     let one = claim("x");
@@ -311,7 +311,7 @@ fn a_counter_that_several_descriptors_match_is_claimed_once() {
         rule("group", &[], &["group"]),
         rule("special", &[], &["group", "special"]),
     ];
-    let ask = |entries, cost, act| Descriptor {
+    let descriptor = |entries, cost, act| Descriptor {
         domain: "d",
         entries,
         cost,
@@ -319,10 +319,10 @@ fn a_counter_that_several_descriptors_match_is_claimed_once() {
         limit_override: None,
     };
     let request = Rules::new(rules, (1, 2)).claims(&[
-        ask(&[("group", "a")], 1, Action::Consume),
-        ask(&[("group", "a"), ("special", "x")], 3, Action::Consume),
-        ask(&[("group", "b")], 1, Action::Consume),
-        ask(&[("group", "a")], 2, Action::Refund),
+        descriptor(&[("group", "a")], 1, Action::Consume),
+        descriptor(&[("group", "a"), ("special", "x")], 3, Action::Consume),
+        descriptor(&[("group", "b")], 1, Action::Consume),
+        descriptor(&[("group", "a")], 2, Action::Refund),
     ]);
     let claims = request.claims.iter();
     let claims: Vec<_> = claims

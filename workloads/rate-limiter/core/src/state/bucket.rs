@@ -90,9 +90,9 @@ impl CounterState for Bucket {
     }
 
     fn remaining(&self, quota: &Quota, now: Micros) -> u32 {
-        let most = u128::from(quota.capacity()) * emission_interval(quota);
+        let max = u128::from(quota.capacity()) * emission_interval(quota);
         // At most the capacity, which is a `u32`.
-        (most.saturating_sub(self.usage(now)) / emission_interval(quota)) as u32
+        (max.saturating_sub(self.usage(now)) / emission_interval(quota)) as u32
     }
 
     fn retry_after(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros> {
@@ -169,12 +169,12 @@ mod tests {
     fn leaky_bucket_delays_space_requests_evenly() {
         let quota = Quota::new(Algorithm::LeakyBucket, 4, crate::Unit::Second);
         let (mut bucket, mut room) = (Bucket::default(), LogBudget::new(0));
-        let mut told = Vec::new();
+        let mut release_times = Vec::new();
         for after in [0, 0, 0, 100_000, 2_000_000] {
-            told.push(after + bucket.delay(&quota, NOW + after));
+            release_times.push(after + bucket.delay(&quota, NOW + after));
             bucket.consume(&quota, NOW + after, 1, &mut room);
         }
-        assert_eq!(told, [0, 250_000, 500_000, 750_000, 2_000_000]);
+        assert_eq!(release_times, [0, 250_000, 500_000, 750_000, 2_000_000]);
     }
 
     #[test]

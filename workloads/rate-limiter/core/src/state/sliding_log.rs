@@ -14,10 +14,10 @@ pub(crate) struct LogBudget {
 }
 
 impl LogBudget {
-    pub fn new(most: usize) -> Self {
+    pub fn new(max: usize) -> Self {
         Self {
             used: 0,
-            capacity: most,
+            capacity: max,
         }
     }
 
@@ -128,10 +128,10 @@ impl CounterState for SlidingLog {
     }
 
     fn retry_after(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros> {
-        let most = quota.limit.checked_sub(cost)?;
+        let max = quota.limit.checked_sub(cost)?;
         let (mut left, mut wait) = (self.used, 0);
         for (at, cost) in &self.entries {
-            if left <= most {
+            if left <= max {
                 break;
             }
             left -= cost;

@@ -67,18 +67,18 @@ impl PeerConnection {
         claims: Vec<Claim>,
         mode: DecisionMode,
     ) -> ForwardResult {
-        let (answer, answered) = oneshot::channel();
+        let (reply, response_receiver) = oneshot::channel();
         let pending = PendingRequest {
             version,
             claims,
             mode,
-            response: answer,
+            response: reply,
         };
         if self.queue.try_send(Outbound::Request(pending)).is_err() {
             return Err(None);
         }
-        match timeout(REQUEST_TIMEOUT, answered).await {
-            Ok(Ok(answer)) => answer.map_err(Some),
+        match timeout(REQUEST_TIMEOUT, response_receiver).await {
+            Ok(Ok(reply)) => reply.map_err(Some),
             _ => Err(None),
         }
     }

@@ -160,10 +160,12 @@ impl Peers {
                 }),
             None => Decider::Unassigned,
         };
-        let groups = indexes.into_iter().map(|(whose, indexes)| ClaimGroup {
-            decider: by(whose),
-            indexes,
-        });
+        let groups = indexes
+            .into_iter()
+            .map(|(group_decider, indexes)| ClaimGroup {
+                decider: by(group_decider),
+                indexes,
+            });
         groups.collect()
     }
 
@@ -176,7 +178,7 @@ impl Peers {
         begun: Duration,
     ) {
         let mode = reservation.mode();
-        let asked = groups.iter().map(|group| async {
+        let pending = groups.iter().map(|group| async {
             let claims = group.indexes.iter().map(|index| claims[*index].clone());
             let claims: Vec<_> = claims.collect();
             let found = self.decide_group(&group.decider, &claims, mode).await;
@@ -186,7 +188,7 @@ impl Peers {
                 _ => Some(self.fall_back(&claims, mode)),
             }
         });
-        for (group, found) in groups.iter().zip(join_all(asked).await) {
+        for (group, found) in groups.iter().zip(join_all(pending).await) {
             reservation.record(&group.indexes, found.into_iter().flatten());
         }
     }

@@ -12,7 +12,7 @@ use quorate_node::bus::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::tls::Tls;
-use quorate_raft::Contact;
+use quorate_raft::MemberAddress;
 use quorate_rate_limiter_core::Checkpoint;
 use quorate_rate_limiter_core::ring::{Machine, ProcessId};
 use quorate_rocks::{RocksOptions, RocksStore};
@@ -63,7 +63,7 @@ pub async fn start(
     let kept = Arc::clone(&checkpointer);
     let has_checkpoint = tokio::task::spawn_blocking(move || kept.restore()).await?;
     let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
-    let contact = Contact {
+    let member_address = MemberAddress {
         name: settings.name.clone(),
         address: settings.peer_address.clone(),
     };
@@ -71,7 +71,7 @@ pub async fn start(
         election_timeout: ELECTION_TIMEOUT,
         heartbeat_interval: HEARTBEAT_INTERVAL,
         feature_level: FEATURE_LEVEL,
-        ..Config::new(contact, fastrand::u64(..))
+        ..Config::new(member_address, fastrand::u64(..))
     };
     let options = Options {
         resolver: Arc::clone(&resolver),

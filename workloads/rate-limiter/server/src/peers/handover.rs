@@ -72,8 +72,8 @@ impl Peers {
         let connections: Vec<_> = lines.values().map(PeerConnection::generation).collect();
         self.store.close_leases(change);
         let (mut next, mut unreached) = (Some(0), BTreeSet::new());
-        while let Some((chunks, place)) = next.and_then(|at| self.store.hand_over(at, change)) {
-            next = Some(place);
+        while let Some((chunks, cursor)) = next.and_then(|at| self.store.hand_over(at, change)) {
+            next = Some(cursor);
             self.send_chunks(chunks, &mut unreached).await;
         }
         self.store.drop_handed_over(change, &unreached);
@@ -86,14 +86,14 @@ impl Peers {
         let mut receipts = lock(&self.losses).issue_receipts(change, self.now());
         let has_all = self.store.is_complete();
         receipts.retain(|recipient, _| has_all && !unreached.contains(recipient));
-        let told = lines.iter().zip(connections).map(|((name, line), first)| {
+        let sends = lines.iter().zip(connections).map(|((name, line), first)| {
             // If the connection was replaced, chunks may have been lost, so no receipt is sent.
             let connection = line.generation();
             let receipt = receipts.remove(name).filter(|_| connection == first);
             let notice = Notification::RingAck(id.clone(), version, receipt.unwrap_or_default());
             async move { line.deliver(connection, &notice).await }
         });
-        join_all(told).await;
+        join_all(sends).await;
         self.handed_over_version.store(version, Ordering::Relaxed);
         if self.leaving.is_cancelled() || !change.after().has(&id) {
             self.must_read.notify_one();

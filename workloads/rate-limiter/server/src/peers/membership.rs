@@ -58,9 +58,9 @@ pub async fn run_voter(peers: Arc<Peers>, rule_store: Arc<RuleStore>, group: Gro
             let status = group.status();
             let out = status.as_ref().filter(|_| peers.is_stable());
             let out = out.and_then(|status| removed_voter(&ring, status));
-            let heard = lock(&peers.last_contact).clone();
-            let gone =
-                status.map(|it| expired_members(&ring, (&it, &heard), &mut missing, peers.now()));
+            let last_contact = lock(&peers.last_contact).clone();
+            let gone = status
+                .map(|it| expired_members(&ring, (&it, &last_contact), &mut missing, peers.now()));
             let gone = gone.into_iter().flatten();
             for command in own.into_iter().chain(rules).chain(gone).chain(out) {
                 propose(&group, &command).await;
@@ -161,14 +161,14 @@ fn removed_voter(ring: &Ring, group: &GroupStatus) -> Option<Command> {
 /// On the leader, `Leave` for each member that has been missing for `EVICTION_DELAY`.
 fn expired_members(
     ring: &Ring,
-    (group, heard): (&GroupStatus, &BTreeMap<ProcessId, Duration>),
+    (group, last_contact): (&GroupStatus, &BTreeMap<ProcessId, Duration>),
     missing: &mut Missing,
     now: Duration,
 ) -> Vec<Command> {
     let is_there = |id: &ProcessId| {
         let mut members = group.configuration.members.iter();
         members.any(|member| member.name == id.name && member.caught_up != Some(false))
-            || heard
+            || last_contact
                 .get(id)
                 .is_some_and(|then| now < *then + NON_VOTER_TIMEOUT)
     };
@@ -230,15 +230,15 @@ mod tests {
             },
         };
         let mut missing = Missing::new();
-        let (second, mut heard) = (Duration::from_secs(1), BTreeMap::new());
+        let (second, mut last_contact) = (Duration::from_secs(1), BTreeMap::new());
         assert_eq!(
-            expired_members(&ring, (&group, &heard), &mut missing, second),
+            expired_members(&ring, (&group, &last_contact), &mut missing, second),
             []
         );
         // One is back in time.
         group.configuration.members[1].caught_up = Some(true);
         assert_eq!(
-            expired_members(&ring, (&group, &heard), &mut missing, second * 2),
+            expired_members(&ring, (&group, &last_contact), &mut missing, second * 2),
             []
         );
         group.configuration.members[1].caught_up = Some(false);
@@ -248,7 +248,7 @@ mod tests {
         };
         let left = expired_members(
             &ring,
-            (&group, &heard),
+            (&group, &last_contact),
             &mut missing,
             second + EVICTION_DELAY,
         );
@@ -264,17 +264,17 @@ mod tests {
         };
         let id = ring.id("a-5").unwrap();
         assert_eq!(removed_voter(&ring, &group), None);
-        heard.insert(id.clone(), second * 10);
+        last_contact.insert(id.clone(), second * 10);
         for (seconds, left) in [(10, vec![]), (13, vec![]), (16, vec![Command::Leave(id)])] {
             let now = second * seconds;
             assert_eq!(
-                expired_members(&ring, (&group, &heard), &mut missing, now),
+                expired_members(&ring, (&group, &last_contact), &mut missing, now),
                 left
             );
         }
         group.role = Role::Follower;
         assert_eq!(
-            expired_members(&ring, (&group, &heard), &mut missing, second * 60),
+            expired_members(&ring, (&group, &last_contact), &mut missing, second * 60),
             []
         );
     }

@@ -81,9 +81,9 @@ pub async fn run_non_voter(peers: Arc<Peers>, rule_store: Arc<RuleStore>) {
         };
         let (read_started, name) = (peers.now(), format!("{pool}-{voter}"));
         let response = timeout(REQUEST_TIMEOUT, peers.forward(&request, &name, &mut frames)).await;
-        let mut is_heard = false;
+        let mut has_response = false;
         if let Ok(Ok(Some(response))) = response {
-            (is_heard, last_read, agreed) =
+            (has_response, last_read, agreed) =
                 (response.is_leader, read_started, response.rules.or(agreed));
             let rules = agreed.as_ref().map(|(it, text)| (*it, text.as_bytes()));
             commands.extend(block_in_place(|| {
@@ -94,10 +94,10 @@ pub async fn run_non_voter(peers: Arc<Peers>, rule_store: Arc<RuleStore>) {
         } else {
             peers.check_leave_timeout(last_read);
         }
-        if !is_heard {
+        if !has_response {
             (voter, frames) = ((voter + 1) % VOTERS, None);
         }
-        let rest = match is_heard && commands.is_empty() {
+        let rest = match has_response && commands.is_empty() {
             true => RENEW_INTERVAL,
             false => RETRY_INTERVAL,
         };
@@ -160,9 +160,9 @@ impl Peers {
         self.on_ring(ring.clone(), Some(read_started));
         drop(turn);
         if ring.has(&request.from) {
-            let mut heard = lock(&self.last_contact);
-            heard.retain(|id, _| ring.has(id));
-            heard.insert(request.from, self.now());
+            let mut last_contact = lock(&self.last_contact);
+            last_contact.retain(|id, _| ring.has(id));
+            last_contact.insert(request.from, self.now());
         }
         let rules = rules.filter(|(version, _)| Some(*version) != request.rules);
         let rules = rules.map(|(version, text)| (version, String::from_utf8_lossy(&text).into()));

@@ -33,7 +33,9 @@ impl Peers {
     /// Handles a notification from a peer.
     pub(super) fn on_notification(&self, notification: Notification) {
         match notification {
-            Notification::LeaseRequest(from, plea) => self.on_lease_request(&from, plea),
+            Notification::LeaseRequest(from, lease_request) => {
+                self.on_lease_request(&from, lease_request)
+            }
             Notification::LeaseGrant { number, key, grant } => {
                 lock(&self.leases).on_grant(number, key, grant, self.store.now());
             }
@@ -73,8 +75,8 @@ impl Peers {
                 let members = self.peak_members.load(Ordering::Relaxed);
                 let counter = (wanted.key, wanted.shard_key);
                 let doubt = lock(&self.losses).in_doubt_for(counter, &wanted.quota, self.now());
-                let lends = is_owner && doubt.is_none();
-                let grant = lends.then(|| self.store.grant_lease(number, &wanted, members));
+                let may_grant = is_owner && doubt.is_none();
+                let grant = may_grant.then(|| self.store.grant_lease(number, &wanted, members));
                 if let Some(grant) = grant.flatten() {
                     let key = wanted.key;
                     self.notify(from, &Notification::LeaseGrant { number, key, grant });

@@ -31,10 +31,10 @@ impl Peers {
     /// Sends the changed counters, or all in a full sync. Returns whether every successor was reachable.
     async fn replicate_once(&self, ring: &Ring, is_full_sync: bool) -> bool {
         let (own, mut next, mut unreached) = (self.id().name, Some(0), BTreeSet::new());
-        while let Some((chunks, place)) =
+        while let Some((chunks, cursor)) =
             next.and_then(|at| self.store.replicate(at, &own, ring, is_full_sync))
         {
-            next = Some(place);
+            next = Some(cursor);
             self.send_chunks(chunks, &mut unreached).await;
         }
         unreached.is_empty()

@@ -47,9 +47,9 @@ impl World {
             version: 3,
             members: BTreeMap::from(members),
         };
-        let (mut peers, mut doors) = (Vec::new(), Vec::new());
+        let (mut peers, mut shutdowns) = (Vec::new(), Vec::new());
         for (name, listener) in MEMBERS.into_iter().zip(listeners) {
-            let roads = PeerConfig {
+            let peer_config = PeerConfig {
                 dialler: Dialler {
                     from: listener.local_addr().unwrap().ip(),
                     resolver: Arc::new(quorate_node::resolve::Resolver::new(Some(file.clone()))),
@@ -67,32 +67,26 @@ impl World {
             let alone = IntCounter::new("alone", "alone").unwrap();
             let member = Arc::new(Peers::new(
                 id,
-                roads,
+                peer_config,
                 Arc::new(CounterStore::new(1000)),
                 alone,
             ));
-            let door = CancellationToken::new();
-            let (answering, stop) = (Arc::clone(&member), door.clone());
+            let shutdown = CancellationToken::new();
+            let (serving, stop) = (Arc::clone(&member), shutdown.clone());
             tokio::spawn(accept(listener, 9, stop.clone(), move |stream, _| {
-                serve_connection(
-                    Arc::clone(&answering),
-                    None,
-                    "c".into(),
-                    stream,
-                    stop.clone(),
-                )
+                serve_connection(Arc::clone(&serving), None, "c".into(), stream, stop.clone())
             }));
             tokio::spawn(run_notifier(Arc::clone(&member), || true));
             tokio::spawn(hand_over(Arc::clone(&member), || {}));
             tokio::spawn(replicate(Arc::clone(&member)));
             peers.push(member);
-            doors.push(door);
+            shutdowns.push(shutdown);
         }
         let ring = Arc::new(Mutex::new(ring));
         let world = Self {
             peers,
             ring: Arc::clone(&ring),
-            listeners: doors,
+            listeners: shutdowns,
             _hosts: hosts,
         };
         let keeping = world.peers.clone();

@@ -149,8 +149,8 @@ impl<'l> Session<'l> {
         }
     }
 
-    fn log_in(&mut self, user: &[u8], said: &[u8]) -> Result<(), ErrorReply> {
-        let is_right = self.password.is_none_or(|it| password_matches(said, it));
+    fn log_in(&mut self, user: &[u8], given: &[u8]) -> Result<(), ErrorReply> {
+        let is_right = self.password.is_none_or(|it| password_matches(given, it));
         if user != b"default" || !is_right {
             return Err("WRONGPASS invalid username-password pair or user is disabled.");
         }
@@ -253,17 +253,17 @@ impl Throttle {
             limit_override: Some(self.quota),
         };
         let verdict = limiter.evaluate(&[descriptor], DecisionMode::Decide).await;
-        let Some(said) = verdict.results().next() else {
+        let Some(given) = verdict.results().next() else {
             return Err("ERR no counter was asked");
         };
         let whole = |time: Duration| i64::try_from(seconds(time)).unwrap_or(i64::MAX);
-        let retry = said.retry_after().filter(|_| said.is_over_limit());
+        let retry = given.retry_after().filter(|_| given.is_over_limit());
         Ok([
-            i64::from(said.is_over_limit()),
+            i64::from(given.is_over_limit()),
             self.quota.burst.into(),
-            said.outcome.remaining.into(),
+            given.outcome.remaining.into(),
             retry.map_or(-1, whole),
-            whole(Duration::from_micros(said.outcome.reset_after)),
+            whole(Duration::from_micros(given.outcome.reset_after)),
         ])
     }
 }

@@ -61,11 +61,11 @@ pub(super) fn report(
         return;
     };
     let lead = LeaderView::of(observed_members, GROUP.number);
-    let there = observed_members
+    let existing = observed_members
         .members
         .values()
         .filter(|member| member.pod.is_some());
-    status.members = there
+    status.members = existing
         .map(|member| member_status(observed_members, member, lead.as_ref()))
         .collect();
     status.leader = lead

@@ -78,8 +78,8 @@ fn damaged_data_is_quarantined_once_per_disk() {
     damaged.damage(1);
     damaged.status(1).can_quarantine = true;
     let id = damaged.status(1).incarnation.clone();
-    let ask = "replicas 3 partition 0, mark data-demo-rcl-1, SetAside by demo-rcl-1";
-    assert_eq!(damaged.step(), ask);
+    let expected_step = "replicas 3 partition 0, mark data-demo-rcl-1, SetAside by demo-rcl-1";
+    assert_eq!(damaged.step(), expected_step);
     damaged.annotate(1, QUARANTINED, &id);
     // The request is repeated, because the first may have been lost.
     assert_eq!(
@@ -155,8 +155,11 @@ fn an_externally_added_learner_is_removed_and_gets_no_pod() {
         );
         let (status, reason) = drifted.condition("Ready");
         assert_eq!((status.as_str(), reason.as_str()), ("False", "Repairing"));
-        let said = &drifted.decide().events[0].message;
-        assert!(said.contains(name) && said.contains("stranger"), "{said}");
+        let message = &drifted.decide().events[0].message;
+        assert!(
+            message.contains(name) && message.contains("stranger"),
+            "{message}"
+        );
     }
 }
 

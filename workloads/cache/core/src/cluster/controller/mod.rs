@@ -53,7 +53,7 @@ pub enum Input {
     /// A proposal has completed.
     Proposed {
         /// The number from [`Effect::Propose`].
-        ticket: u64,
+        proposal_id: u64,
         /// The result.
         outcome: Outcome,
     },
@@ -90,7 +90,7 @@ pub enum Effect {
     /// Propose a command to the Raft group.
     Propose {
         /// Identifies the proposal.
-        ticket: u64,
+        proposal_id: u64,
         /// The command.
         command: Bytes,
     },
@@ -180,7 +180,10 @@ impl Controller {
             Input::Map(map) => self.update_map(map, now, out),
             Input::Request { from, request } => self.handle_request(from, request, now, out),
             Input::Read { round, map } => self.on_read(round, map, now, out),
-            Input::Proposed { ticket, outcome } => self.on_proposed(ticket, outcome),
+            Input::Proposed {
+                proposal_id,
+                outcome,
+            } => self.on_proposed(proposal_id, outcome),
             Input::SetLayout(layout) => self.layout = Some(layout),
         }
         if self.is_leader() {
@@ -414,17 +417,17 @@ impl Controller {
         }
     }
 
-    fn on_proposed(&mut self, ticket: u64, outcome: Outcome) {
+    fn on_proposed(&mut self, proposal_id: u64, outcome: Outcome) {
         if self
             .proposal
-            .take_if(|in_flight| *in_flight == ticket)
+            .take_if(|in_flight| *in_flight == proposal_id)
             .is_none()
         {
             return;
         }
         match outcome {
-            Outcome::Applied(answer) => {
-                self.applied_version = self.applied_version.max(MapStateMachine::version(&answer));
+            Outcome::Applied(reply) => {
+                self.applied_version = self.applied_version.max(MapStateMachine::version(&reply));
                 self.failover.on_proposal_done();
             }
             Outcome::Refused => self.failover.on_proposal_done(),
@@ -475,10 +478,13 @@ impl Controller {
         if commands.is_empty() {
             return;
         }
-        let ticket = self.next_number();
-        self.proposal = Some(ticket);
+        let proposal_id = self.next_number();
+        self.proposal = Some(proposal_id);
         let command = MapStateMachine::encode(commands);
-        out.push(Effect::Propose { ticket, command });
+        out.push(Effect::Propose {
+            proposal_id,
+            command,
+        });
     }
 
     /// Forgets nodes that the layout does not need, that hold no data, and that have long been silent.

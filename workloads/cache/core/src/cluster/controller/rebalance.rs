@@ -126,8 +126,11 @@ mod tests {
                 "{wanted}: {moved}"
             );
             let sizes = map.shards.iter().map(|state| state.slots.len());
-            let (min_in_sync, most) = (sizes.clone().min().unwrap(), sizes.max().unwrap());
-            assert!(most - min_in_sync <= 1, "{wanted}: {min_in_sync} to {most}");
+            let (min_in_sync, max_in_sync) = (sizes.clone().min().unwrap(), sizes.max().unwrap());
+            assert!(
+                max_in_sync - min_in_sync <= 1,
+                "{wanted}: {min_in_sync} to {max_in_sync}"
+            );
         }
         for wanted in (1..12).rev() {
             let leaving = map.shards[wanted].slots.len();

@@ -74,11 +74,17 @@ impl Fixture {
                         inputs.push(Input::Read { round, map });
                     }
                     Effect::Read { round } => self.reads.push(round),
-                    Effect::Propose { ticket, command } => {
+                    Effect::Propose {
+                        proposal_id: ticket,
+                        command,
+                    } => {
                         let outcome =
                             Outcome::Applied(MapStateMachine::run(&mut self.map, command).unwrap());
                         inputs.push(Input::Map(Arc::new(self.map.clone())));
-                        inputs.push(Input::Proposed { ticket, outcome });
+                        inputs.push(Input::Proposed {
+                            proposal_id: ticket,
+                            outcome,
+                        });
                     }
                 }
             }

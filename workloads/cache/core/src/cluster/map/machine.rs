@@ -51,12 +51,12 @@ impl StateMachine for MapStateMachine {
 }
 
 fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
-    decode(bytes).map_err(|why| undecodable("the command", why))
+    decode(bytes).map_err(|reason| undecodable("the command", reason))
 }
 
 fn stored(bytes: Option<Bytes>) -> Result<ClusterMap, StateError> {
     let map = bytes.map_or(Ok(ClusterMap::default()), decode);
-    map.map_err(|why| undecodable("the stored slot map", why))
+    map.map_err(|reason| undecodable("the stored slot map", reason))
 }
 
 /// Reads the map from a group's stored state.

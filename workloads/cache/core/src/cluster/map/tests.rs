@@ -84,9 +84,15 @@ fn only_an_in_sync_replica_is_promoted() {
         "of a dead process"
     );
     assert!(map.apply(sync(1, 1, &[("a", 1), ("b", 1)])));
-    assert!(!map.apply(sync(1, 1, &[("a", 1)])), "a stale revision was applied");
+    assert!(
+        !map.apply(sync(1, 1, &[("a", 1)])),
+        "a stale revision was applied"
+    );
     assert!(!map.apply(promote(1, id("c", 1))));
-    assert!(!map.apply(promote(0, id("b", 1))), "a stale epoch was applied");
+    assert!(
+        !map.apply(promote(0, id("b", 1))),
+        "a stale epoch was applied"
+    );
     assert!(map.apply(promote(1, id("b", 1))));
     let state = &map.shards[0];
     assert_eq!((state.epoch, state.emptied_epoch), (2, 1));

@@ -50,8 +50,8 @@ impl Migrating {
             |target: &Shard| target.epoch == to_epoch && target.primary.as_ref() == Some(from);
         let serves =
             |migrating: &Self| migrating.to.stream_id >= stream_id || migrating.may_be_committed();
-        let is_meant = migration.id == migration_id && target.is_some_and(is_importer);
-        if !is_meant || before.as_ref().is_some_and(serves) {
+        let is_expected_importer = migration.id == migration_id && target.is_some_and(is_importer);
+        if !is_expected_importer || before.as_ref().is_some_and(serves) {
             return before;
         }
         Some(Self {

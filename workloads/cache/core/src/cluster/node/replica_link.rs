@@ -105,8 +105,8 @@ impl ReplicaLink {
 
     /// Whether the replica has complete data and is responding.
     pub fn is_healthy(&self, now: Duration, timeout: Duration) -> bool {
-        let heard = self.last_heard.is_some_and(|at| now < at + timeout);
-        heard && self.acked_offset.is_some()
+        let is_link_alive = self.last_heard.is_some_and(|at| now < at + timeout);
+        is_link_alive && self.acked_offset.is_some()
     }
 
     /// The offset up to which the stream was sent.

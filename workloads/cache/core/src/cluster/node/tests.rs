@@ -166,10 +166,10 @@ impl TestNode {
         }
     }
 
-    fn execute(&mut self, words: &[&str]) -> String {
+    fn execute(&mut self, args: &[&str]) -> String {
         let (mut session, mut out) = (Session::new(1), Vec::new());
         session.readonly = true;
-        let request = Request::of(words);
+        let request = Request::of(args);
         self.engine
             .execute(&mut session, request.args(), 0, &mut out);
         String::from_utf8(out).unwrap()

@@ -26,10 +26,10 @@ fn replies_that_other_threads_have_count_until_they_are_dropped() {
     let mut server = Server::new(engine, LIMITS, ([127, 0, 0, 1], 0).into(), metrics);
     let mut lend = || {
         server.output = vec![0; 10 << 20];
-        let lent = server.take_output();
+        let pending_output = server.take_output();
         server.report_growth();
         assert!(server.engine.memory_usage().external > 10 << 20);
-        lent
+        pending_output
     };
     let first = lend().unwrap();
     assert!(lend().is_err());

@@ -193,9 +193,9 @@ fn offsets_expire_a_week_after_the_last_commit() {
 #[test]
 fn topic_configs_change_at_runtime() {
     let (mut lab, client) = Harness::with_topic();
-    let change = |name: &str, how, value: &str| AlterConfigOp {
+    let change = |name: &str, config_op, value: &str| AlterConfigOp {
         name: name.into(),
-        operation: how,
+        operation: config_op,
         value: Some(value.into()),
     };
     let mut alter = |settings: Vec<AlterConfigOp>, validate_only| {

@@ -9,9 +9,9 @@ fn browse(
     offsets: Offset,
     bytes: usize,
 ) -> (Vec<String>, Offset) {
-    let look = lab.broker.browse("t", 0, from, offsets, bytes).unwrap();
+    let page = lab.broker.browse("t", 0, from, offsets, bytes).unwrap();
     let mut found = Vec::new();
-    let looked = look.records(|record| {
+    let page_end = page.records(|record| {
         if found.len() == offsets as usize {
             return false;
         }
@@ -19,7 +19,7 @@ fn browse(
         found.push(format!("{}:{}", record.offset, value.trim()));
         true
     });
-    (found, looked.next)
+    (found, page_end.next)
 }
 
 #[test]
@@ -44,11 +44,11 @@ fn browsing_crosses_segments_and_shows_only_committed_records() {
     let all = lab.broker.browse("t", 0, Some(0), 40, 1 << 20).unwrap();
     assert_eq!(all.committed, 0..40);
     let mut left = 7;
-    let looked = all.records(|_| {
+    let page_end = all.records(|_| {
         left -= 1;
         left > 0
     });
-    assert_eq!((looked.next, looked.unreadable), (6, 0));
+    assert_eq!((page_end.next, page_end.unreadable), (6, 0));
     let unknown = lab.broker.browse("u", 0, None, 1, 1).map(drop);
     assert_eq!(unknown, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
 }

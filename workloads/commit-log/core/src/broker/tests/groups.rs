@@ -241,7 +241,7 @@ fn existing_offsets_can_be_updated_at_the_memory_limit() {
 #[test]
 fn new_members_are_rejected_at_the_memory_limit() {
     let (mut lab, _) = Harness::with_groups();
-    let comes = |lab: &mut Harness, number: usize| {
+    let join_member = |lab: &mut Harness, number: usize| {
         let protocol = JoinProtocol {
             name: "range".into(),
             metadata: vec![0; 1 << 20].into(),
@@ -257,11 +257,11 @@ fn new_members_are_rejected_at_the_memory_limit() {
         let refused = lab.next_response::<JoinGroupRequest>(client, 3);
         refused.map(|response| response.error)
     };
-    let refused = (0..40).find_map(|number| Some((number, comes(&mut lab, number)?)));
+    let refused = (0..40).find_map(|number| Some((number, join_member(&mut lab, number)?)));
     assert_eq!(refused, Some((32, ErrorCode::GROUP_MAX_SIZE_REACHED)));
     lab.advance(100);
     lab.advance(1000);
-    assert_eq!(comes(&mut lab, 0), None);
+    assert_eq!(join_member(&mut lab, 0), None);
 }
 
 #[test]

@@ -108,14 +108,14 @@ fn retention_rolls_a_slowly_filling_segment() {
 fn a_batch_that_no_consumer_could_read_is_refused() {
     let (mut lab, client) = Harness::with_topic();
     // An unknown codec, a record longer than its batch, and a wrong offset delta.
-    for (place, byte) in [(22, 7), (61, 100), (64, 2)] {
+    for (position, byte) in [(22, 7), (61, 100), (64, 2)] {
         let mut bytes = at(3);
-        bytes[place] = byte;
+        bytes[position] = byte;
         let header = quorate_kafka::BatchHeader::read(&bytes).unwrap();
         let bytes = &bytes[..];
         let sealed = Batch { header, bytes }.with_max_timestamp(3);
         let error = write(&mut lab, client, sealed).error;
-        assert_eq!(error, ErrorCode::INVALID_RECORD, "byte {place}");
+        assert_eq!(error, ErrorCode::INVALID_RECORD, "byte {position}");
     }
 }
 

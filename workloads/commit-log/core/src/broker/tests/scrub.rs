@@ -59,7 +59,7 @@ fn a_scrub_finds_a_flipped_bit_and_truncates_nothing() {
     assert!(is_damaged && verified < bytes, "{verified}");
     let faults = lab.broker.offline_replicas();
     let faults: Vec<_> = faults
-        .map(|(_, index, why)| (index, why.to_string()))
+        .map(|(_, index, reason)| (index, reason.to_string()))
         .collect();
     let file = segments[3].display().to_string();
     assert!(

@@ -85,8 +85,8 @@ impl ClusterMetadata {
         let replicas = (topic.replicas as usize).min(self.loads().len());
         let max = grow.max_partitions_per_broker;
         let Some(placed) = self.place(more, replicas, max as usize) else {
-            let why = format!("a broker can host at most {max} partitions");
-            return refuse(ErrorCode::INVALID_PARTITIONS, why);
+            let reason = format!("a broker can host at most {max} partitions");
+            return refuse(ErrorCode::INVALID_PARTITIONS, reason);
         };
         if grow.validate_only {
             return NO_CHANGE;
@@ -114,8 +114,8 @@ impl ClusterMetadata {
             );
         }
         if !partition_state.isr.contains(&first) || !live.contains(&first) {
-            let why = format!("broker {first} is fenced or not in the ISR");
-            return refuse(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why);
+            let reason = format!("broker {first} is fenced or not in the ISR");
+            return refuse(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, reason);
         }
         partition_state.revoke_leadership(partition_state.leader);
         self.elect_leaders();
@@ -130,8 +130,8 @@ impl ClusterMetadata {
             return no_topic();
         };
         if partition_state.leader != PartitionState::NO_LEADER {
-            let why = format!("broker {} leads the partition", partition_state.leader);
-            return refuse(ErrorCode::ELECTION_NOT_NEEDED, why);
+            let reason = format!("broker {} leads the partition", partition_state.leader);
+            return refuse(ErrorCode::ELECTION_NOT_NEEDED, reason);
         }
         // Reversed, so that the earlier replica wins a tie.
         let candidates = partition_state
@@ -146,8 +146,8 @@ impl ClusterMetadata {
                 .map(|one| (one.last_epoch, one.end))
         };
         let Some(leader) = candidates.max_by_key(log_end).copied() else {
-            let why = "no replica of the partition is alive".into();
-            return refuse(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
+            let reason = "no replica of the partition is alive".into();
+            return refuse(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, reason);
         };
         partition_state.isr = [leader].into();
         partition_state.elr.clear();

@@ -154,10 +154,10 @@ pub(super) const NO_CHANGE: Result<i64, Outcome> = Err(Outcome {
     number: 0,
 });
 
-pub(super) fn refuse(error: ErrorCode, why: String) -> Result<i64, Outcome> {
+pub(super) fn refuse(error: ErrorCode, reason: String) -> Result<i64, Outcome> {
     Err(Outcome {
         error,
-        message: Some(why),
+        message: Some(reason),
         number: 0,
     })
 }
@@ -168,13 +168,13 @@ impl ClusterMetadata {
         let changed = match command {
             Command::Bootstrap(state) => self.bootstrap(state),
             _ if self.version == 0 => {
-                let why =
+                let reason =
                     "the cluster metadata is not initialized yet: broker 0 has not started".into();
-                refuse(ErrorCode::REQUEST_TIMED_OUT, why)
+                refuse(ErrorCode::REQUEST_TIMED_OUT, reason)
             }
             Command::Register(register) => self.register(register),
             Command::Fence(whom) => self.fence(&whom),
-            Command::Unfence(who) => self.unfence(&who),
+            Command::Unfence(target) => self.unfence(&target),
             Command::CreateTopic(create) => self.create(create),
             Command::DeleteTopic(delete) => self.delete(&delete),
             Command::AlterIsr(sync) => self.alter_isr(sync),
@@ -249,25 +249,25 @@ impl ClusterMetadata {
         Ok(0)
     }
 
-    fn fence(&mut self, whom: &BrokerSession) -> Result<i64, Outcome> {
-        if !self.is_registered(whom.broker, whom.session) || !self.is_live(whom.broker) {
+    fn fence(&mut self, target: &BrokerSession) -> Result<i64, Outcome> {
+        if !self.is_registered(target.broker, target.session) || !self.is_live(target.broker) {
             return NO_CHANGE;
         }
-        self.set_fenced(whom.broker, true);
+        self.set_fenced(target.broker, true);
         for topic in self.topics.values_mut() {
             for partition_state in &mut topic.partitions {
-                partition_state.move_to_elr(whom.broker);
+                partition_state.move_to_elr(target.broker);
             }
         }
         self.elect_leaders();
         Ok(0)
     }
 
-    fn unfence(&mut self, who: &BrokerSession) -> Result<i64, Outcome> {
-        if !self.is_registered(who.broker, who.session) || self.is_live(who.broker) {
+    fn unfence(&mut self, target: &BrokerSession) -> Result<i64, Outcome> {
+        if !self.is_registered(target.broker, target.session) || self.is_live(target.broker) {
             return NO_CHANGE;
         }
-        self.set_fenced(who.broker, false);
+        self.set_fenced(target.broker, false);
         self.elect_leaders();
         Ok(0)
     }
@@ -294,18 +294,18 @@ impl ClusterMetadata {
             false => create.replicas,
         };
         if !(1..=brokers).contains(&replicas) {
-            let why = format!(
+            let reason = format!(
                 "replication factor {replicas} exceeds the broker count of {brokers}, or is below 1"
             );
-            return refuse(ErrorCode::INVALID_REPLICATION_FACTOR, why);
+            return refuse(ErrorCode::INVALID_REPLICATION_FACTOR, reason);
         }
         let (partitions, max) = (create.partitions.max(0), create.max_partitions_per_broker);
         let placed = self.place(partitions as usize, replicas as usize, max as usize);
         let Some(partitions) = placed.filter(|placed| !placed.is_empty()) else {
-            let why = format!(
+            let reason = format!(
                 "a topic needs at least one partition, and a broker can host at most {max}"
             );
-            return refuse(ErrorCode::INVALID_PARTITIONS, why);
+            return refuse(ErrorCode::INVALID_PARTITIONS, reason);
         };
         if create.validate_only {
             return NO_CHANGE;
@@ -337,7 +337,7 @@ impl ClusterMetadata {
         let Some((partition_state, min_isr)) = self.partition_mut(sync.topic, sync.index) else {
             return NO_CHANGE;
         };
-        let may_be = |(broker, session): (&i32, &i64)| {
+        let is_eligible = |(broker, session): (&i32, &i64)| {
             let is_back = || {
                 let member = brokers.get(broker);
                 member.is_some_and(|member| member.session == *session && !member.is_fenced)
@@ -349,7 +349,7 @@ impl ClusterMetadata {
         let is_current =
             (partition_state.epoch, partition_state.revision) == (sync.epoch, sync.revision);
         let has_leader = sync.isr.contains_key(&partition_state.leader);
-        if !is_current || !has_leader || !sync.isr.iter().all(may_be) {
+        if !is_current || !has_leader || !sync.isr.iter().all(is_eligible) {
             return NO_CHANGE;
         }
         partition_state.set_isr(sync.isr.into_keys().collect(), min_isr);
@@ -380,8 +380,8 @@ impl ClusterMetadata {
             .iter()
             .filter(|one| **one != broker);
         if !others.any(|other| partition_state.is_leader_candidate(*other)) {
-            let why = "no other replica has all acknowledged records".into();
-            return refuse(ErrorCode::NOT_ENOUGH_REPLICAS, why);
+            let reason = "no other replica has all acknowledged records".into();
+            return refuse(ErrorCode::NOT_ENOUGH_REPLICAS, reason);
         }
         partition_state.remove_candidate(broker);
         // Invalidates ISR proposals that include this replica, whether or not it was in the ISR.

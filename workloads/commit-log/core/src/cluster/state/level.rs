@@ -51,12 +51,12 @@ pub fn level_of(commands: &[Command]) -> u32 {
 impl Outcome {
     /// The outcome of a command above the cluster's feature level.
     pub fn too_new(needed: u32, level: u32) -> Self {
-        let why = format!(
+        let reason = format!(
             "this operation needs feature level {needed}, and the cluster is at {level}: finish upgrading all brokers first"
         );
         Self {
             error: ErrorCode::UNSUPPORTED_VERSION,
-            message: Some(why),
+            message: Some(reason),
             number: 0,
         }
     }

@@ -42,10 +42,10 @@ impl ClusterMetadata {
         let mut loads: Loads = all.map(|one| (*one, Load::default())).collect();
         let topics = self.topics.values();
         for partition_state in topics.flat_map(|topic| &topic.partitions) {
-            for (place, broker) in partition_state.replicas.iter().enumerate() {
+            for (replica_index, broker) in partition_state.replicas.iter().enumerate() {
                 if let Some(load) = loads.get_mut(broker) {
                     load.replicas += 1;
-                    load.leaders += usize::from(place == 0);
+                    load.leaders += usize::from(replica_index == 0);
                 }
             }
         }
@@ -61,20 +61,20 @@ impl ClusterMetadata {
         loads: &mut Loads,
     ) -> Option<Vec<i32>> {
         let zone = |broker: &i32| self.brokers.get(broker).map(|member| &member.zone);
-        for place in chosen.len()..replicas {
+        for replica_index in chosen.len()..replicas {
             let free = loads
                 .iter()
                 .filter(|(broker, load)| !chosen.contains(*broker) && load.replicas < max);
             let best = free.min_by_key(|(broker, load)| {
                 let neighbours = chosen.iter().filter(|other| zone(other) == zone(broker));
-                let leads = if place == 0 { load.leaders } else { 0 };
+                let leads = if replica_index == 0 { load.leaders } else { 0 };
                 let is_away = !self.is_live(**broker);
                 (is_away, neighbours.count(), leads, load.replicas, **broker)
             });
             let best = *best?.0;
             let load = loads.entry(best).or_default();
             load.replicas += 1;
-            load.leaders += usize::from(place == 0);
+            load.leaders += usize::from(replica_index == 0);
             chosen.push(best);
         }
         Some(chosen)

@@ -29,8 +29,8 @@ impl ClusterMetadata {
             return NO_CHANGE;
         }
         if size.brokers < 1 {
-            let why = "the broker count must be at least 1".into();
-            return refuse(ErrorCode::INVALID_REQUEST, why);
+            let reason = "the broker count must be at least 1".into();
+            return refuse(ErrorCode::INVALID_REQUEST, reason);
         }
         self.size = size;
         self.start_reassignments();
@@ -57,9 +57,9 @@ impl ClusterMetadata {
     pub fn reassigning_partitions(&self) -> usize {
         let topics = self.topics.values();
         let partition_state = topics.flat_map(|topic| &topic.partitions);
-        let goes = |broker: &i32| !self.size.includes(*broker);
+        let is_leaving = |broker: &i32| !self.size.includes(*broker);
         partition_state
-            .filter(|partition_state| partition_state.replicas.iter().any(goes))
+            .filter(|partition_state| partition_state.replicas.iter().any(is_leaving))
             .count()
     }
 

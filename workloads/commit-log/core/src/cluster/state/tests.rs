@@ -144,8 +144,8 @@ fn a_replica_in_the_elr_can_be_elected() {
     assert_eq!(first_partition(&state), (0, vec![0, 1, 2], vec![]));
     state.apply(fence(0));
     assert_eq!(first_partition(&state), (1, vec![1, 2], vec![0]));
-    let goes_on = alter_isr(&state, &[(1, 1), (2, 1)]);
-    assert!(state.apply(goes_on).number > 0);
+    let isr_change = alter_isr(&state, &[(1, 1), (2, 1)]);
+    assert!(state.apply(isr_change).number > 0);
     assert_eq!(first_partition(&state), (1, vec![1, 2], vec![]));
     state.apply(fence(1));
     assert_eq!(first_partition(&state), (2, vec![2], vec![1]));
@@ -284,8 +284,8 @@ fn an_unflushed_topic_waits_for_all_candidates_before_an_election() {
 fn a_single_unverified_replica_leads_only_without_other_candidates() {
     let mut state = state(3, 3, 2);
     state.apply(fence(1));
-    let goes_on = alter_isr(&state, &[(0, 1), (2, 1)]);
-    state.apply(goes_on);
+    let isr_change = alter_isr(&state, &[(0, 1), (2, 1)]);
+    state.apply(isr_change);
     state.apply(fence(2));
     assert_eq!(first_partition(&state), (0, vec![0], vec![2]));
     state.apply(after_outage(0, 1, 5));

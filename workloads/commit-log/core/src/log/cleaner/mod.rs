@@ -203,12 +203,12 @@ impl Log {
         self.ensure_usable()?;
         let written = clean.written.take();
         if let Some(group) = clean.groups.pop_front() {
-            let place = self.closed.iter().position(|one| one.base == group[0].base);
+            let segment_index = self.closed.iter().position(|one| one.base == group[0].base);
             // Retention may have deleted the segment in the meantime.
-            if let Some(place) = place {
+            if let Some(segment_index) = segment_index {
                 result?;
                 if let Some(written) = written {
-                    self.replace_segments(place, &group, written)?;
+                    self.replace_segments(segment_index, &group, written)?;
                 }
             }
         }
@@ -234,7 +234,7 @@ impl Log {
     /// Installs the cleaned segment durably, then deletes the merged ones. Recovery recognizes leftovers by their offsets.
     fn replace_segments(
         &mut self,
-        place: usize,
+        segment_index: usize,
         group: &[SegmentRange],
         written: CleanedSegment,
     ) -> Result<(), LogError> {
@@ -254,8 +254,9 @@ impl Log {
         let mut others = group[1..].iter();
         let removed = others.try_for_each(|part| recover::remove(&self.disk, &self.dir, part.base));
         self.poison_on_error(removed)?;
-        self.closed.drain(place..place + group.len());
-        self.closed.insert(place, written.segment);
+        self.closed
+            .drain(segment_index..segment_index + group.len());
+        self.closed.insert(segment_index, written.segment);
         Ok(())
     }
 }
@@ -388,14 +389,14 @@ impl CleanJob {
         let mut stopped = None;
         let scanned = segment::scan(&*file, 0..part.bytes, &mut |_, batch| match visit(batch) {
             ControlFlow::Continue(()) => ControlFlow::Continue(()),
-            ControlFlow::Break(why) => {
-                stopped = Some(why);
+            ControlFlow::Break(reason) => {
+                stopped = Some(reason);
                 ControlFlow::Break(String::new())
             }
         });
         match (scanned.map_err(io)?, stopped) {
-            (_, Some(why)) => why.map(|()| true).map_err(io),
-            ((at, Some(why)), None) => Err(corrupt(&path, at, why)),
+            (_, Some(reason)) => reason.map(|()| true).map_err(io),
+            ((at, Some(reason)), None) => Err(corrupt(&path, at, reason)),
             ((_, None), None) => Ok(false),
         }
     }

@@ -59,14 +59,14 @@ async fn with_certificates_only_members_of_the_authority_talk() {
     let (mut misnamed, _dm, _) = secured(4, &ca, "127.0.0.99").await;
     let mut plain = Endpoint::open(5, Setup::default()).await;
     a.send_until(&mut b, "x").await;
-    for stranger in [&mut foreign, &mut misnamed, &mut plain] {
-        a.send(stranger, "x");
-        a.unreachable(stranger.me).await;
-        stranger.assert_nothing_received().await;
+    for untrusted in [&mut foreign, &mut misnamed, &mut plain] {
+        a.send(untrusted, "x");
+        a.unreachable(untrusted.me).await;
+        untrusted.assert_nothing_received().await;
     }
-    for stranger in [&mut foreign, &mut plain] {
-        stranger.send(&b, "x");
-        stranger.unreachable(b.me).await;
+    for untrusted in [&mut foreign, &mut plain] {
+        untrusted.send(&b, "x");
+        untrusted.unreachable(b.me).await;
     }
     b.assert_nothing_received().await;
 }

@@ -22,7 +22,7 @@ const GOAWAY: u8 = 7;
 const END_STREAM_AND_HEADERS: u8 = 5;
 
 /// Sends raw header fields over HTTP/2 (RFC 7541, section 6.2.2: literal, not indexed). Returns the response's frame type.
-async fn answered_over_h2(address: SocketAddr, fields: &[(&str, &str)]) -> u8 {
+async fn response_over_h2(address: SocketAddr, fields: &[(&str, &str)]) -> u8 {
     let mut block = Vec::new();
     for (name, value) in fields {
         block.push(0);
@@ -55,7 +55,7 @@ async fn a_malformed_request_over_http2_is_refused() {
     const HTTP: (&str, &str) = (":scheme", "http");
     const A: (&str, &str) = (":authority", "a");
     const KEY: (&str, &str) = (":path", "/kv/a");
-    let (routes, asked) = counted();
+    let (routes, calls) = counted();
     let (address, _stop, _server) = start(64, routes).await;
     let table: &[(&[(&str, &str)], bool)] = &[
         (&[PUT, HTTP, A, KEY], true),
@@ -96,9 +96,9 @@ async fn a_malformed_request_over_http2_is_refused() {
         (&[PUT, HTTP, A, KEY, ("content-encoding", "gzip")], false),
     ];
     for (fields, served) in table {
-        let before = asked.load(Ordering::SeqCst);
-        let kind = answered_over_h2(address, fields).await;
-        let done = asked.load(Ordering::SeqCst) - before;
+        let before = calls.load(Ordering::SeqCst);
+        let kind = response_over_h2(address, fields).await;
+        let done = calls.load(Ordering::SeqCst) - before;
         assert_eq!(done, usize::from(*served), "{fields:?}: frame {kind}");
         assert!(!served || kind == HEADERS, "{fields:?}: frame {kind}");
     }
@@ -110,17 +110,17 @@ async fn no_content_has_no_length() {
     let (address, _stop, _server) = start(8, Router::new().route("/", nothing)).await;
     let request = http::Request::delete("http://a/").body(axum::body::Body::empty());
     let mut sender = client(address, 1 << 16).await;
-    let answer = sender.send_request(request.unwrap()).await.unwrap();
-    assert_eq!(answer.status(), StatusCode::NO_CONTENT);
-    assert_eq!(answer.headers().get(header::CONTENT_LENGTH), None);
-    let answer = exchange(
+    let response = sender.send_request(request.unwrap()).await.unwrap();
+    assert_eq!(response.status(), StatusCode::NO_CONTENT);
+    assert_eq!(response.headers().get(header::CONTENT_LENGTH), None);
+    let response = exchange(
         address,
         "DELETE / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
     )
     .await;
     assert!(
-        answer.starts_with("HTTP/1.1 204") && !answer.contains("content-length"),
-        "{answer}"
+        response.starts_with("HTTP/1.1 204") && !response.contains("content-length"),
+        "{response}"
     );
 }
 
@@ -143,8 +143,8 @@ async fn status_of(
     sender: &mut hyper::client::conn::http2::SendRequest<axum::body::Body>,
 ) -> (StatusCode, Incoming) {
     let request = http::Request::get("http://a/").body(axum::body::Body::empty());
-    let answer = sender.send_request(request.unwrap()).await.unwrap();
-    (answer.status(), answer.into_body())
+    let response = sender.send_request(request.unwrap()).await.unwrap();
+    (response.status(), response.into_body())
 }
 
 #[tokio::test]
@@ -152,15 +152,15 @@ async fn stalled_response_closes_its_connection() {
     const LENGTH: usize = 100_000;
     let admission = Arc::new(Admission::new(8, LENGTH));
     let large = move |held: ConnectionUsage| {
-        let answer = admission.response_body(&held, vec![b'x'; LENGTH].into());
-        async { answer }
+        let response = admission.response_body(&held, vec![b'x'; LENGTH].into());
+        async { response }
     };
     let routes = Router::new().route("/", axum::routing::get(large));
     let (address, _stop, _server) = start(8, routes).await;
     // The client accepts no bytes, or only a few.
     for window in [0, 10] {
         let mut sender = client(address, window).await;
-        let (status, answer) = status_of(&mut sender).await;
+        let (status, response) = status_of(&mut sender).await;
         assert_eq!(status, 200, "window {window}");
         let mut other = client(address, 1 << 20).await;
         assert_eq!(status_of(&mut other).await.0, 429, "it holds all");
@@ -171,7 +171,7 @@ async fn stalled_response_closes_its_connection() {
         };
         let closed = timeout(WRITE_TIMEOUT * 10, closed).await;
         assert!(closed.is_ok(), "window {window}: the connection stays");
-        drop(answer);
+        drop(response);
     }
     // A client that reads keeps its connection, even when idle, and the budget is free again.
     let mut sender = client(address, 1 << 16).await;

@@ -61,28 +61,28 @@ impl Model {
 /// Over random restarts, synced batches survive or are reported as corrupt. Unsynced ones survive in order or are lost.
 #[test]
 fn synced_batches_survive_random_crashes() {
-    let (mut lost, mut torn, mut told, mut rolled) = (0, 0, 0, 0);
+    let (mut lost, mut torn, mut detected, mut rolled) = (0, 0, 0, 0);
     for seed in 0..1500 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let disk = MemFs::default();
         let mut model = Model::default();
-        for life in 0..4 {
-            let context = format!("seed {seed}, life {life}");
+        for run in 0..4 {
+            let context = format!("seed {seed}, life {run}");
             let (mut log, recovered, seen) =
                 open(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
             lost += model.accept(&seen, model.synced, &context);
             torn += usize::from(recovered.torn.is_some());
             run_random_operations(&mut log, &disk, &mut model, &mut rng);
             rolled += usize::from(log.segment() > 2);
-            let proven = log.proven();
+            let confirmed = log.confirmed_durable();
             if rng.bool() {
                 disk.crash(&mut rng)
             } else {
                 disk.kill()
             }
-            if rng.u8(..4) == 0 && flip_proven(&disk, proven, &mut rng) {
+            if rng.u8(..4) == 0 && flip_confirmed_bit(&disk, confirmed, &mut rng) {
                 match open(&disk) {
-                    Err(LogError::Corrupt { .. }) => told += 1,
+                    Err(LogError::Corrupt { .. }) => detected += 1,
                     Err(other) => panic!("{context}: {other}"),
                     Ok((.., seen)) => {
                         let least = model.synced;
@@ -94,8 +94,8 @@ fn synced_batches_survive_random_crashes() {
         }
     }
     assert!(
-        lost > 100 && torn > 100 && told > 100 && rolled > 100,
-        "{lost} {torn} {told} {rolled}"
+        lost > 100 && torn > 100 && detected > 100 && rolled > 100,
+        "{lost} {torn} {detected} {rolled}"
     );
 }
 
@@ -158,7 +158,7 @@ fn append_to(log: &mut SegmentLog, model: &mut Model, rng: &mut fastrand::Rng) -
 }
 
 /// Flips a bit before the `confirmed` position, where damage must be detected.
-fn flip_proven(disk: &MemFs, proven: Position, rng: &mut fastrand::Rng) -> bool {
+fn flip_confirmed_bit(disk: &MemFs, confirmed: Position, rng: &mut fastrand::Rng) -> bool {
     let numbers: Vec<u64> = disk
         .list(Path::new(DIR))
         .unwrap()
@@ -168,12 +168,12 @@ fn flip_proven(disk: &MemFs, proven: Position, rng: &mut fastrand::Rng) -> bool 
     let Some(number) = (!numbers.is_empty()).then(|| numbers[rng.usize(..numbers.len())]) else {
         return false;
     };
-    let end = if number == proven.segment {
-        proven.offset
+    let end = if number == confirmed.segment {
+        confirmed.offset
     } else {
         4096
     };
-    number <= proven.segment
+    number <= confirmed.segment
         && disk.flip(
             &segment::path(Path::new(DIR), number),
             rng.u64(..end),

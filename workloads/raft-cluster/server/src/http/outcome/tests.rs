@@ -9,19 +9,19 @@ use super::*;
 
 const LEADER: &str = "http://a-1.a:7070";
 
-fn answer(revision: u64, verdict: Verdict) -> Reply {
-    let answer = CommandResponse {
+fn reply_with(revision: u64, verdict: Verdict) -> Reply {
+    let response = CommandResponse {
         revision,
         verdict: Some(verdict),
     };
     Reply::Outcome {
         index: 99,
-        outcome: Outcome::Response(answer.to_bytes()),
+        outcome: Outcome::Response(response.to_bytes()),
     }
 }
 
 fn applied(previous: u64) -> Reply {
-    answer(
+    reply_with(
         8,
         Verdict::Applied(Applied {
             results: vec![OperationResult { previous }],
@@ -30,7 +30,7 @@ fn applied(previous: u64) -> Reply {
 }
 
 fn failed(found: u64) -> Reply {
-    answer(
+    reply_with(
         8,
         Verdict::Failed(Failed {
             condition: 0,
@@ -99,7 +99,7 @@ fn writes() {
         ),
         (
             put(),
-            answer(8, Verdict::Rejected("no".into())),
+            reply_with(8, Verdict::Rejected("no".into())),
             500,
             "internal",
             false,
@@ -189,10 +189,10 @@ fn writes() {
         (put(), Reply::Unknown, 504, "outcome-unknown", false, false),
         (put(), Reply::Ready, 504, "outcome-unknown", false, false),
     ];
-    for (asked, reply, status, kind, retry, leader) in table {
-        let name = format!("{asked:?} {reply:?}");
+    for (write_kind, reply, status, kind, retry, leader) in table {
+        let name = format!("{write_kind:?} {reply:?}");
         assert_eq!(
-            summarize(of_write(&asked, reply, Some(LEADER.into()))),
+            summarize(of_write(&write_kind, reply, Some(LEADER.into()))),
             (status, kind.to_owned(), retry, leader),
             "{name}"
         );
@@ -200,7 +200,7 @@ fn writes() {
 }
 
 #[test]
-fn a_write_answers_its_own_revision() {
+fn write_returns_its_own_revision() {
     let done = of_write(&put(), applied(3), None).unwrap();
     assert_eq!(
         (done.revision, done.results),

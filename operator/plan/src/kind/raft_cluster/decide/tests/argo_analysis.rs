@@ -49,8 +49,8 @@ fn a_run_is_created_once_after_status_names_it() {
     let run = begins.decide().analysis.unwrap();
     assert_eq!(run.metadata.name.as_deref(), analysis_run(&begins.resource));
     golden(&run);
-    let words = begins.message("Progressing");
-    assert!(words.contains("by AnalysisRun demo-rcl-"), "{words}");
+    let message = begins.message("Progressing");
+    assert!(message.contains("by AnalysisRun demo-rcl-"), "{message}");
     begins.set_run_status(json!({ "phase": "Running" }));
     assert_eq!(begins.decide().analysis, None);
     assert_eq!(begins.phase(), "Analysing");
@@ -93,9 +93,9 @@ fn the_result_of_a_run_decides_the_rollout() {
     good.write_status();
     assert_ne!(good.progress()["analysisRun"], before);
     let run = serde_json::to_string(&good.decide().analysis).unwrap();
-    let of_everybody = r#"status=\"5xx\"}"#;
+    let unfiltered_selector = r#"status=\"5xx\"}"#;
     assert!(
-        run.contains(of_everybody) && !run.contains("revision!~"),
+        run.contains(unfiltered_selector) && !run.contains("revision!~"),
         "{run}"
     );
 }
@@ -113,18 +113,24 @@ fn a_run_without_a_controller_times_out() {
 
 #[test]
 fn without_prometheus_the_operator_analyses_and_reports_that() {
-    let mut blind = upgraded(ANALYSED);
-    blind.observed.argo = Argo::of(true, None, None);
-    blind.advance_to("Analysing");
-    blind.set_request_counts([(5000, 0); 3]);
-    blind.write_status();
-    assert_eq!(blind.progress()["counted"].as_array().unwrap().len(), 3);
-    let words = blind.message("Progressing");
-    assert!(words.contains("by the operator itself"), "{words}");
+    let mut no_prometheus = upgraded(ANALYSED);
+    no_prometheus.observed.argo = Argo::of(true, None, None);
+    no_prometheus.advance_to("Analysing");
+    no_prometheus.set_request_counts([(5000, 0); 3]);
+    no_prometheus.write_status();
+    assert_eq!(
+        no_prometheus.progress()["counted"]
+            .as_array()
+            .unwrap()
+            .len(),
+        3
+    );
+    let message = no_prometheus.message("Progressing");
+    assert!(message.contains("by the operator itself"), "{message}");
     // Once Prometheus is available, the analysis restarts as an AnalysisRun.
-    blind.observed.argo = argo();
-    blind.write_status();
-    assert!(blind.progress()["analysisRun"].is_string());
-    assert!(blind.progress()["counted"].is_null());
+    no_prometheus.observed.argo = argo();
+    no_prometheus.write_status();
+    assert!(no_prometheus.progress()["analysisRun"].is_string());
+    assert!(no_prometheus.progress()["counted"].is_null());
     assert_eq!(Argo::of(false, Some(String::new()), None), Argo::Absent);
 }

@@ -6,10 +6,10 @@ use super::canary::ANALYSED;
 use super::scenario::Scenario;
 use crate::{ErrorBudget, IGNORE_BLOCKERS, Refusal};
 
-fn budget(burns: bool) -> Option<ErrorBudget> {
+fn budget(is_burning: bool) -> Option<ErrorBudget> {
     Some(ErrorBudget {
         remaining: Some(-0.5),
-        is_burning: Some(burns),
+        is_burning: Some(is_burning),
     })
 }
 
@@ -20,30 +20,30 @@ fn a_burning_budget_blocks_disruptions_except_repair_and_rollback() {
     upgrade.set_partition(3);
     let mut leaving = Scenario::formed(5);
     leaving.resource["spec"]["members"] = json!(3);
-    for mut asked_for in [upgrade, leaving] {
-        asked_for.observed.budget = budget(false);
-        let goes = asked_for.step();
-        asked_for.observed.budget = budget(true);
-        assert_ne!(asked_for.step(), goes);
-        assert_eq!(asked_for.refusals(), [Refusal::BudgetBurns]);
-        assert_eq!(asked_for.decided_status()["budgetLeft"], "-50%");
-        assert_eq!(asked_for.decided_status()["errorBudgetRemaining"], "-50%");
-        asked_for.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
-        assert_eq!(asked_for.step(), goes);
+    for mut requested in [upgrade, leaving] {
+        requested.observed.budget = budget(false);
+        let goes = requested.step();
+        requested.observed.budget = budget(true);
+        assert_ne!(requested.step(), goes);
+        assert_eq!(requested.refusals(), [Refusal::BudgetBurns]);
+        assert_eq!(requested.decided_status()["budgetLeft"], "-50%");
+        assert_eq!(requested.decided_status()["errorBudgetRemaining"], "-50%");
+        requested.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
+        assert_eq!(requested.step(), goes);
     }
 
-    let mut way_back = Scenario::formed(3);
-    way_back.strand(2);
-    way_back.revert();
-    let mut overtaken = Scenario::formed(3);
-    overtaken.strand(2);
+    let mut rollback = Scenario::formed(3);
+    rollback.strand(2);
+    rollback.revert();
+    let mut superseded = Scenario::formed(3);
+    superseded.strand(2);
     let mut repair = Scenario::formed(3);
     repair.damage(2);
-    for mut cure in [way_back, overtaken, repair] {
-        let goes = cure.step();
+    for mut remedy in [rollback, superseded, repair] {
+        let goes = remedy.step();
         assert_ne!(goes, "replicas 3 partition 3");
-        cure.observed.budget = budget(true);
-        assert_eq!(cure.step(), goes);
+        remedy.observed.budget = budget(true);
+        assert_eq!(remedy.step(), goes);
     }
 }
 
@@ -70,12 +70,12 @@ fn a_fully_rolled_out_revision_can_be_reverted_while_the_budget_burns() {
 
 #[test]
 fn a_revert_skips_canary_steps_while_the_budget_burns() {
-    for (burns, step) in [
+    for (is_burning, step) in [
         (true, "replicas 3 partition 1"),
         (false, "replicas 3 partition 2"),
     ] {
         let mut back = reverting(ANALYSED);
-        back.observed.budget = budget(burns);
+        back.observed.budget = budget(is_burning);
         back.write_status();
         back.outdate([0, 1]);
         back.set_partition(2);
@@ -86,11 +86,11 @@ fn a_revert_skips_canary_steps_while_the_budget_burns() {
 
 #[test]
 fn the_previous_revision_is_recorded_unless_it_was_reverted() {
-    for (went_back, remembered) in [(false, json!(["bad"])), (true, json!(null))] {
+    for (rolled_back, remembered) in [(false, json!(["bad"])), (true, json!(null))] {
         let mut ready = Scenario::formed(3);
         let running = ready.write_status()["stableTemplates"].clone();
         let status = &mut ready.resource["status"];
-        status["earlierTemplates"] = if went_back {
+        status["earlierTemplates"] = if rolled_back {
             running.clone()
         } else {
             json!(["older"])
@@ -106,7 +106,7 @@ fn the_previous_revision_is_recorded_unless_it_was_reverted() {
 
 #[test]
 fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
-    for (burns, refusal) in [
+    for (is_burning, refusal) in [
         (Some(true), Refusal::BudgetBurns),
         (None, Refusal::BudgetUnknown),
     ] {
@@ -119,7 +119,7 @@ fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
             let proceeds = change.step();
             change.observed.budget = Some(ErrorBudget {
                 remaining: None,
-                is_burning: burns,
+                is_burning,
             });
             assert_ne!(change.step(), proceeds);
             assert_eq!(change.refusals(), [refusal]);
@@ -132,7 +132,7 @@ fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
         let mut rollback = reverting("{}");
         rollback.observed.budget = Some(ErrorBudget {
             remaining: None,
-            is_burning: burns,
+            is_burning,
         });
         assert_eq!(rollback.step(), "replicas 3 partition 2");
     }
@@ -141,8 +141,8 @@ fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
 #[test]
 fn scheduled_chaos_is_refused_unless_overridden() {
     let mut formed = Scenario::formed(3);
-    for calm in [None, budget(false)] {
-        formed.observed.budget = calm;
+    for not_burning in [None, budget(false)] {
+        formed.observed.budget = not_burning;
         assert!(formed.write_status()["chaosRefusedBy"].is_null());
     }
     formed.observed.budget = budget(true);

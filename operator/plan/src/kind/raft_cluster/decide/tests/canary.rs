@@ -56,9 +56,9 @@ impl Scenario {
     }
 
     /// Sets each member's counts of requests and failures.
-    pub(super) fn set_request_counts(&mut self, answers: [(u64, u64); 3]) {
+    pub(super) fn set_request_counts(&mut self, counts: [(u64, u64); 3]) {
         let slo = self.slo();
-        for (ordinal, (requests, missed)) in answers.into_iter().enumerate() {
+        for (ordinal, (requests, missed)) in counts.into_iter().enumerate() {
             let shown = slo.fake_metrics(requests, missed);
             let pod = format!("demo-rcl-{ordinal}");
             self.observed.metrics.insert(pod, shown);
@@ -67,8 +67,8 @@ impl Scenario {
 
     fn command(&mut self, word: &str) {
         let since = self.progress()["since"].as_str().unwrap();
-        let said = format!("{word} {since}");
-        self.resource["metadata"]["annotations"] = json!({ ROLLOUT: said });
+        let command = format!("{word} {since}");
+        self.resource["metadata"]["annotations"] = json!({ ROLLOUT: command });
     }
 
     pub(super) fn phase(&self) -> Value {
@@ -201,16 +201,16 @@ fn a_canary_near_its_memory_limit_is_rolled_back_without_traffic() {
         ([100, 240, 240], false, "Analysing"),
         ([100, 240, 240], true, "Paused"),
     ] {
-        let mut hungry = upgraded(ANALYSED);
-        hungry.advance_to("Analysing");
-        hungry.set_request_counts([(5000, 0); 3]);
-        hungry.write_status();
+        let mut high_memory = upgraded(ANALYSED);
+        high_memory.advance_to("Analysing");
+        high_memory.set_request_counts([(5000, 0); 3]);
+        high_memory.write_status();
         if is_over {
-            hungry.set_request_counts([(5500, 0); 3]);
-            hungry.advance_time(70);
+            high_memory.set_request_counts([(5500, 0); 3]);
+            high_memory.advance_time(70);
         }
-        set_memory_use(&mut hungry, taken);
-        assert_eq!(hungry.phase(), phase, "{taken:?}");
+        set_memory_use(&mut high_memory, taken);
+        assert_eq!(high_memory.phase(), phase, "{taken:?}");
     }
 }
 
@@ -218,11 +218,11 @@ fn a_canary_near_its_memory_limit_is_rolled_back_without_traffic() {
 fn the_feature_level_is_raised_once_the_revision_is_stable() {
     let know = |situation: &mut Scenario, levels: [u32; 3]| {
         for (ordinal, level) in levels.into_iter().enumerate() {
-            let answer = situation
+            let response = situation
                 .observed
                 .members
                 .get_mut(&format!("demo-rcl-{ordinal}"));
-            answer.unwrap().status.as_mut().unwrap().feature_level = level;
+            response.unwrap().status.as_mut().unwrap().feature_level = level;
         }
     };
     let mut stays = Scenario::formed_of(3, json!({}));
@@ -241,16 +241,16 @@ fn the_feature_level_is_raised_once_the_revision_is_stable() {
 #[test]
 fn an_inconclusive_analysis_awaits_approval() {
     let all_fail = [(5500, 50); 3];
-    let few_ask = [(5010, 0); 3];
-    for (answers, why) in [
+    let low_traffic = [(5010, 0); 3];
+    for (counts, why) in [
         (all_fail, "may not be the cause"),
-        (few_ask, "fewer than 200"),
+        (low_traffic, "fewer than 200"),
     ] {
         let mut unclear = upgraded(ANALYSED);
         unclear.advance_to("Analysing");
         unclear.set_request_counts([(5000, 0); 3]);
         unclear.write_status();
-        unclear.set_request_counts(answers);
+        unclear.set_request_counts(counts);
         unclear.advance_time(70);
         unclear.advance_to("Paused");
         let text = unclear.message("Progressing");
@@ -361,8 +361,8 @@ fn analysis_waits_until_the_canary_has_its_share_of_load() {
         let mut first = upgraded(ANALYSED);
         first.advance_to("Analysing");
         first.set_request_counts([(5000, 0); 3]);
-        let answer = first.observed.members.get_mut("demo-rcl-2").unwrap();
-        answer.status.as_mut().unwrap().leadership_deficit = Some(LeadershipDeficit {
+        let response = first.observed.members.get_mut("demo-rcl-2").unwrap();
+        response.status.as_mut().unwrap().leadership_deficit = Some(LeadershipDeficit {
             message: "it leads nothing".into(),
             held_by: held_by.map(str::to_owned),
         });

@@ -86,8 +86,8 @@ fn a_stopped_upgrade_says_what_the_member_lacks() {
         stopped.outdate([0, 1]);
         stopped.set_partition(2);
         stopped.answer_unready(2, leader, caught_up);
-        let said = stopped.message("Degraded");
-        assert!(said.contains(text), "{said}");
+        let reported = stopped.message("Degraded");
+        assert!(reported.contains(text), "{reported}");
     }
 }
 
@@ -109,8 +109,8 @@ fn an_upgrade_to_an_image_of_another_version_stops_and_says_so() {
 fn a_group_made_of_an_image_of_another_version_says_so() {
     let made = Scenario::formed_of(3, json!({ "version": "9.9.9" }));
     for (condition, status) in [("Ready", "False"), ("Degraded", "True")] {
-        let said = made.condition(condition);
-        assert_eq!(said, (status.into(), "OtherVersion".into()));
+        let reported = made.condition(condition);
+        assert_eq!(reported, (status.into(), "OtherVersion".into()));
     }
     let text = made.message("Degraded");
     assert!(
@@ -144,9 +144,9 @@ fn the_cause_of_a_stuck_pod_is_reported() {
     let mut unschedulable = forming();
     unschedulable.pod_condition(1, "PodScheduled", "Unschedulable", 994_000);
     assert_eq!(degraded(&unschedulable), "PodUnschedulable");
-    let mut a_moment_ago = forming();
-    a_moment_ago.pod_condition(1, "PodScheduled", "Unschedulable", 999_999);
-    assert_eq!(degraded(&a_moment_ago), "Healthy");
+    let mut recent = forming();
+    recent.pod_condition(1, "PodScheduled", "Unschedulable", 999_999);
+    assert_eq!(degraded(&recent), "Healthy");
 
     let mut unbound = unschedulable;
     unbound.wait_for_volume(1, 6000, None);
@@ -262,7 +262,7 @@ fn a_pod_that_cannot_start_is_reported_with_its_reason() {
             "CrashLoopBackOff after OOMKilled (exit code 137): raise its memory limit",
         ),
     ] {
-        formed.ended(1, ended);
+        formed.set_terminated(1, ended);
         assert_eq!(
             formed.message("Degraded"),
             format!("demo-rcl-1 does not start: {text}")
@@ -277,11 +277,11 @@ fn a_crash_loop_is_reported_once() {
         "demo-rcl-1 does not start: CrashLoopBackOff after Error (exit code 78): no such key";
     let mut crashing = Scenario::formed(3);
     crashing.crash_loop(1);
-    crashing.ended(1, ended.clone());
+    crashing.set_terminated(1, ended.clone());
     crashing.restart(1);
     assert_eq!(crashing.condition("Degraded").1, "MemberUnavailable");
     crashing.crash_loop(1);
-    crashing.ended(1, ended);
+    crashing.set_terminated(1, ended);
     crashing.write_status();
     crashing.restart(1);
     assert_eq!(crashing.message("Degraded"), text);
@@ -407,8 +407,8 @@ fn a_group_whose_certificates_ran_out_is_not_ready() {
     let mut expired = Scenario::formed(3);
     expired.report_problem(1, EXPIRED_CERTIFICATES);
     for (kind, status) in [("Ready", "False"), ("Degraded", "True")] {
-        let said = expired.condition(kind);
-        assert_eq!(said, (status.into(), "BadCertificates".into()));
+        let reported = expired.condition(kind);
+        assert_eq!(reported, (status.into(), "BadCertificates".into()));
     }
 }
 

@@ -168,12 +168,12 @@ impl Scenario {
                 ready: false,
                 ..healthy_member()
             };
-            let answer = StatusResponse {
+            let response = StatusResponse {
                 pod_uid: format!("pod-{ordinal}"),
                 at: now(),
                 status: Ok(status),
             };
-            self.observed.members.insert(name, answer);
+            self.observed.members.insert(name, response);
         }
     }
 
@@ -376,7 +376,7 @@ impl Scenario {
     }
 
     /// Sets the termination state of the member's container.
-    pub fn ended(&mut self, ordinal: i32, terminated: Value) {
+    pub fn set_terminated(&mut self, ordinal: i32, terminated: Value) {
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
         let status = pod.status.as_mut().unwrap();
         let ended = json!({ "terminated": terminated });
@@ -385,8 +385,8 @@ impl Scenario {
     }
 
     pub fn silence(&mut self, ordinal: i32) {
-        let answer = self.observed.members.get_mut(&pod_name(ordinal)).unwrap();
-        answer.status = Err("connection refused".into());
+        let response = self.observed.members.get_mut(&pod_name(ordinal)).unwrap();
+        response.status = Err("connection refused".into());
     }
 
     /// It responds as not ready, with this group status.
@@ -398,15 +398,15 @@ impl Scenario {
     }
 
     pub fn status(&mut self, ordinal: i32) -> &mut MemberStatus {
-        let answer = self.observed.members.get_mut(&pod_name(ordinal)).unwrap();
-        answer.status.as_mut().unwrap()
+        let response = self.observed.members.get_mut(&pod_name(ordinal)).unwrap();
+        response.status.as_mut().unwrap()
     }
 
     fn statuses(&mut self) -> impl Iterator<Item = &mut MemberStatus> {
         self.observed
             .members
             .values_mut()
-            .filter_map(|answer| answer.status.as_mut().ok())
+            .filter_map(|response| response.status.as_mut().ok())
     }
 
     fn configurations(&mut self) -> impl Iterator<Item = &mut ConfigurationStatus> {
@@ -590,11 +590,11 @@ impl Scenario {
     /// The stage and the actions, as text.
     pub fn step(&self) -> String {
         let (decision, pool) = (self.decide(), self.pool());
-        let mut words = vec![format!(
+        let mut parts = vec![format!(
             "replicas {} partition {}",
             pool.replicas, pool.partition
         )];
-        words.extend(decision.actions.iter().map(|action| match action {
+        parts.extend(decision.actions.iter().map(|action| match action {
             Action::MarkClaim { name, .. } => format!("mark {name}"),
             Action::GrowClaim { name, size, .. } => format!("grow {name} to {size}"),
             Action::OwnPod { name, owned, .. } if *owned => format!("own {name}"),
@@ -604,7 +604,7 @@ impl Scenario {
             Action::DeletePod { name, .. } => format!("delete pod {name}"),
             Action::AdminRequest { pod, request, .. } => format!("{} by {pod}", request.name),
         }));
-        words.join(", ")
+        parts.join(", ")
     }
 
     pub fn refusals(&self) -> Vec<Refusal> {

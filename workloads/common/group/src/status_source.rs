@@ -13,9 +13,9 @@ use crate::degradation::{code, describe};
 use crate::status::GroupsStatus;
 
 /// Status and readiness of a member that serves a single group.
-pub struct GroupVitals {
+pub struct GroupStatusSource {
     /// Static information about the member.
-    pub about: MemberInfo,
+    pub info: MemberInfo,
     /// The group.
     pub group: GroupId,
     /// The latest status of the groups.
@@ -24,11 +24,11 @@ pub struct GroupVitals {
     pub stop: CancellationToken,
 }
 
-impl StatusSource for GroupVitals {
+impl StatusSource for GroupStatusSource {
     fn status(&self) -> MemberStatus {
         let groups = self.groups.borrow().clone();
         let ready = self.readiness().is_ok();
-        let mut status = self.about.status(groups.id.to_string(), ready);
+        let mut status = self.info.status(groups.id.to_string(), ready);
         status.state = groups.state;
         status.reason.clone_from(&groups.reason);
         status.can_quarantine = groups.can_quarantine;
@@ -183,11 +183,11 @@ mod tests {
             (groups(MemberState::Damaged, vec![]), Some("Damaged")),
             (groups(MemberState::Removed, vec![]), Some("Removed")),
         ];
-        for (groups, words) in table {
-            match (readiness(&groups, 1), words) {
+        for (groups, expected) in table {
+            match (readiness(&groups, 1), expected) {
                 (Ok(()), None) => {}
-                (Err(why), Some(words)) => assert!(why.contains(words), "{why}"),
-                (got, wanted) => panic!("{groups:?}: {got:?}, not {wanted:?}"),
+                (Err(why), Some(expected)) => assert!(why.contains(expected), "{why}"),
+                (actual, wanted) => panic!("{groups:?}: {actual:?}, not {wanted:?}"),
             }
         }
     }
