@@ -286,8 +286,7 @@ fn a_partial_storage_block_warns_of_each_default_that_it_changes() {
     let retention = "retention: {whenDeleted: Delete, whenScaled: Retain}";
     for kind in ["Cache", "RateLimiter"] {
         let printed = warnings(kind, &format!("{{storage: {{{retention}}}}}"));
-        let expected =
-            "spec.storage.size defaults to 10Gi instead of 1Gi because spec.storage is set";
+        let expected = "spec.storage.size defaults to 10Gi instead of 1Gi for a new resource";
         assert!(
             printed.len() == 1 && printed[0].contains(expected),
             "{printed:?}"
