@@ -54,7 +54,8 @@ impl RaftFixture {
     /// share two cores with the cluster.
     pub fn load(&self) -> Result<Load> {
         let options = ClientOptions {
-            clients: 24,
+            // Two groups under the full load saturate two cores, and starve the operator.
+            clients: if is_soak() { 24 } else { 10 },
             pause: Duration::from_millis(if is_soak() { 20 } else { 100 }),
             ..ClientOptions::default()
         };
@@ -122,12 +123,17 @@ pub fn kill_operators(demo: &RaftFixture, times: usize) -> Result<()> {
     if skipped("the operator is killed") {
         return Ok(());
     }
-    for _ in 0..times {
+    let wait_not_ready = || {
         wait("the resource is not Ready", || {
             let resource = demo.resource()?;
             let ready = condition(&resource, "Ready");
             Ok(ready.is_none_or(|ready| ready.0 != "True").then_some(()))
-        })?;
+        })
+    };
+    // Even without a kill, callers rely on the operation having begun.
+    wait_not_ready()?;
+    for _ in 0..times {
+        wait_not_ready()?;
         // Look it up last: a terminating pod may have briefly restarted the same operator.
         let (pod, pid) = leading_operator(&demo.cluster)?;
         signal(pid, Signal::KILL)?;

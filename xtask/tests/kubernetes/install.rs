@@ -29,10 +29,11 @@ pub enum Tier {
 }
 
 impl Tier {
-    /// How often the operator is killed during an operation.
+    /// How often the operator is killed during an operation. Each kill stalls every parallel scenario for a lease duration, so
+    /// the fast tier kills it only during scaling and canary analysis.
     pub fn kills(self) -> usize {
         match self {
-            Self::Fast => 1,
+            Self::Fast => 0,
             Self::Soak => 3,
         }
     }

@@ -217,7 +217,7 @@ fn scale_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) ->
         let fault = format!("scaled to {members}, operators killed");
         demo.measure_fault(load, &fault, || {
             demo.scale(members)?;
-            kill_operators(demo, tier.kills())?;
+            kill_operators(demo, tier.kills().max(1))?;
             demo.wait_ready()
         })?;
         // A removed member no longer serves, but its pod may linger.

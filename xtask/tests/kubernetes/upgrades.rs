@@ -124,13 +124,17 @@ pub fn with_new_cluster(
 
 fn upgrade_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let started = Instant::now();
-    demo.measure_fault(load, "upgraded, operators killed", || {
-        demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
-        kill_operators(demo, tier.kills())?;
-        demo.wait_ready()?;
-        println!("upgraded in {:.1} s", started.elapsed().as_secs_f64());
-        Ok(())
-    })?;
+    demo.measure_fault(
+        load,
+        &format!("upgraded, {} operator kills", tier.kills()),
+        || {
+            demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
+            kill_operators(demo, tier.kills())?;
+            demo.wait_ready()?;
+            println!("upgraded in {:.1} s", started.elapsed().as_secs_f64());
+            Ok(())
+        },
+    )?;
     ensure!(demo.resource()?["status"]["currentVersion"] == "0.2.0");
     Ok(())
 }

@@ -21,30 +21,34 @@ pub fn volumes_grow(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
     let set = demo
         .cluster
         .get(&["statefulset", &demo.stateful_set_name()])?;
-    demo.measure_fault(load, "volumes grown, operators killed", || {
-        allow_expansion(demo, false)?;
-        demo.patch(&json!({ "storage": { "size": "12Gi" } }))?;
-        println!(
-            "{}",
-            demo.wait_degraded("RequestDenied", &claim_of(&first))?
-        );
-        let table = demo.cluster.kubectl(&["get", "raftcluster", demo.name])?;
-        ensure!(table.contains("RequestDenied"), "{table}");
-        allow_expansion(demo, true)?;
-        kill_operators(demo, tier.kills())?;
-        wait("the StatefulSet is recreated with the new size", || {
-            let now = demo
-                .cluster
-                .get(&["statefulset", &demo.stateful_set_name()])?;
-            let template = &now["spec"]["volumeClaimTemplates"][0]["spec"];
-            ensure!(
-                template["resources"]["requests"]["storage"] == "12Gi",
-                "{template}"
+    demo.measure_fault(
+        load,
+        &format!("volumes grown, {} operator kills", tier.kills()),
+        || {
+            allow_expansion(demo, false)?;
+            demo.patch(&json!({ "storage": { "size": "12Gi" } }))?;
+            println!(
+                "{}",
+                demo.wait_degraded("RequestDenied", &claim_of(&first))?
             );
-            Ok((now["metadata"]["uid"] != set["metadata"]["uid"]).then_some(()))
-        })?;
-        demo.wait_ready()
-    })?;
+            let table = demo.cluster.kubectl(&["get", "raftcluster", demo.name])?;
+            ensure!(table.contains("RequestDenied"), "{table}");
+            allow_expansion(demo, true)?;
+            kill_operators(demo, tier.kills())?;
+            wait("the StatefulSet is recreated with the new size", || {
+                let now = demo
+                    .cluster
+                    .get(&["statefulset", &demo.stateful_set_name()])?;
+                let template = &now["spec"]["volumeClaimTemplates"][0]["spec"];
+                ensure!(
+                    template["resources"]["requests"]["storage"] == "12Gi",
+                    "{template}"
+                );
+                Ok((now["metadata"]["uid"] != set["metadata"]["uid"]).then_some(()))
+            })?;
+            demo.wait_ready()
+        },
+    )?;
     let sizes = sizes(demo)?;
     let grown = before
         .keys()
@@ -98,7 +102,7 @@ pub fn lose_volume_while_killing_operators(
         .keys()
         .find(|name| **name != leader)
         .context("no follower")?;
-    let fault = "a follower's volume lost, operators killed";
+    let fault = &format!("a follower's volume lost, {} operator kills", tier.kills());
     demo.measure_fault(load, fault, || {
         let claim = claim_of(victim);
         demo.cluster
