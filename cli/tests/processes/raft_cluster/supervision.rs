@@ -23,8 +23,8 @@ fn members_outlive_a_killed_up_and_are_adopted() -> Result<()> {
         cluster.up.stop(Signal::KILL, DEADLINE)?;
         let refused = cluster.up.get(KIND, &cluster.name).unwrap_err().to_string();
         ensure!(
-            refused.contains("supervis"),
-            "without an up it must say that nothing supervises: {refused}"
+            refused.contains("no `quorate up` runs"),
+            "the error must say that no `quorate up` runs: {refused}"
         );
         cluster.wait_served()?;
         cluster.up.start_again()?;
