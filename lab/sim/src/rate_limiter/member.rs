@@ -6,7 +6,7 @@ use quorate_rate_limiter_core::gossip::GossipMessage;
 use quorate_rate_limiter_core::lease::LeaseRequest;
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Message, Notification, Ring};
 use quorate_rate_limiter_core::{
-    Claim, ClaimResult, DecisionMode, LEASE_EXPIRY, OnPartition, Sharing, Source,
+    Debit, DebitResult, DecisionMode, LEASE_EXPIRY, OnPartition, Sharing, Source,
     decide_local_fallback,
 };
 
@@ -30,18 +30,18 @@ impl World {
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let claims = &request.claims;
-        let Some(Claim {
+        let debits = &request.debits;
+        let Some(Debit {
             shard_key, sharing, ..
-        }) = claims.first().cloned()
+        }) = debits.first().cloned()
         else {
             return;
         };
         if sharing == Sharing::Gossip {
             return self.decide_by_gossip(at, &request);
         }
-        if claims.iter().any(|claim| claim.shard_key != shard_key) {
-            return self.start_two_phase(at, claims);
+        if debits.iter().any(|debit| debit.shard_key != shard_key) {
+            return self.start_two_phase(at, debits);
         }
         let owner = process
             .ownership
@@ -49,26 +49,26 @@ impl World {
             .and_then(|ring| ring.owner(shard_key));
         let owner = owner.map(str::to_owned);
         if owner.as_ref() == Some(&process.id().name) {
-            return match self.decide_as_owner(at, claims, DecisionMode::Decide, None) {
+            return match self.decide_as_owner(at, debits, DecisionMode::Decide, None) {
                 Ok(_) => {}
                 Err(_) => self.retry(at, generation, request),
             };
         }
         let Some(owner) = owner else {
-            self.fall_back(at, claims, DecisionMode::Decide);
+            self.fall_back(at, debits, DecisionMode::Decide);
             return;
         };
         if sharing == Sharing::Lease
             && process
                 .leases
-                .spend(claims, DecisionMode::Decide, time)
+                .spend(debits, DecisionMode::Decide, time)
                 .is_some()
         {
-            for claim in claims {
-                let number = process.lease_numbers.get(&claim.key).copied();
+            for debit in debits {
+                let number = process.lease_numbers.get(&debit.key).copied();
                 let number = number.unwrap_or_default();
                 self.counters.add("allowed from a lease");
-                self.oracle.on_lease_spent(number, claim, self.queue.now());
+                self.oracle.on_lease_spent(number, debit, self.queue.now());
             }
             return;
         }
@@ -77,7 +77,7 @@ impl World {
             number: self.next_request_number(at),
             version,
             mode: DecisionMode::Decide,
-            claims: claims.clone(),
+            debits: debits.clone(),
         };
         if let Some(process) = self.nodes[at].process.as_mut() {
             process.forwarded.insert(forwarded.number, request);
@@ -106,7 +106,7 @@ impl World {
 
     fn retry(&mut self, at: usize, generation: u64, request: Request) {
         if request.begun + REQUEST_TIMEOUT < self.now() {
-            self.fall_back(at, &request.claims, DecisionMode::Decide);
+            self.fall_back(at, &request.debits, DecisionMode::Decide);
             return;
         }
         self.counters.add("retried during a handover");
@@ -128,7 +128,7 @@ impl World {
         if let Some(part) = process.forwarded_groups.remove(&number) {
             self.fall_back_group(at, part);
         } else if let Some(request) = process.forwarded.remove(&number) {
-            self.fall_back(at, &request.claims, DecisionMode::Decide);
+            self.fall_back(at, &request.debits, DecisionMode::Decide);
         }
     }
 
@@ -136,10 +136,10 @@ impl World {
     pub(super) fn decide_as_owner(
         &mut self,
         at: usize,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
         request_version: Option<u64>,
-    ) -> Result<Vec<ClaimResult>, Ring> {
+    ) -> Result<Vec<DebitResult>, Ring> {
         let (now, clock) = (self.now(), self.nodes[at].clock(self.now()));
         let time = self.nodes[at].time(now);
         let Some(process) = self.nodes[at].process.as_mut() else {
@@ -150,9 +150,9 @@ impl World {
         let is_same_version =
             request_version.is_none_or(|version| ownership.is_at_version(version));
         if !is_same_version
-            || !claims
+            || !debits
                 .iter()
-                .all(|claim| ownership.may_decide(claim.shard_key, clock))
+                .all(|debit| ownership.may_decide(debit.shard_key, clock))
         {
             self.counters
                 .add_if("requests with another ring version", !is_same_version);
@@ -165,12 +165,12 @@ impl World {
             ring.version
         );
         let (members, counters) = (process.peak_members, &mut process.counters);
-        let decision = process.losses.decide(claims, members, clock, |claims| {
-            counters.decide(claims, mode, time)
+        let decision = process.losses.decide(debits, members, clock, |debits| {
+            counters.decide(debits, mode, time)
         });
         let (id, len) = (process.id().clone(), process.counters.len());
         assert!(len <= self.swarm.max_counters, "memory: {len} counters");
-        let details = (ring.version, mode, claims, &decision);
+        let details = (ring.version, mode, debits, &decision);
         self.oracle
             .decided((&id, members), details, &mut self.counters, now);
         self.trace
@@ -207,23 +207,23 @@ impl World {
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let (claims, members) = (&request.claims, process.peak_members);
+        let (debits, members) = (&request.debits, process.peak_members);
         let (counters, loss_state) = (&mut process.counters, &process.losses);
         let mode = DecisionMode::Decide;
-        let found = process.gossip.decide(claims, mode, members, time, |seen| {
+        let found = process.gossip.decide(debits, mode, members, time, |seen| {
             loss_state.decide(seen, members, clock, |it| counters.decide(it, mode, time))
         });
         found
             .iter()
             .for_each(|it| self.oracle.losses.check_doubt(it));
         let ring = process.ownership.ring().cloned().unwrap_or_default();
-        for (claim, finding) in claims
+        for (debit, finding) in debits
             .iter()
             .zip(found)
             .filter(|(_, it)| it.is_within_limit)
         {
             let has_heard = finding.source != Source::LocalFallback;
-            if !has_heard && claim.on_partition == OnPartition::Allow {
+            if !has_heard && debit.on_partition == OnPartition::Allow {
                 continue;
             }
             self.counters.add(match has_heard {
@@ -233,7 +233,7 @@ impl World {
             let id = process.ownership.id();
             let ring = Some(&ring).filter(|_| self.swarm.has_room());
             self.oracle
-                .on_gossip_allowed(id, ring, (claim, has_heard, members), now);
+                .on_gossip_allowed(id, ring, (debit, has_heard, members), now);
             self.trace.event(now, &[4, at as u64], || {
                 format!("{} allows a request by gossip", id.name)
             });
@@ -243,22 +243,22 @@ impl World {
     pub(super) fn fall_back(
         &mut self,
         at: usize,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
-    ) -> Vec<ClaimResult> {
+    ) -> Vec<DebitResult> {
         let (now, time) = (self.now(), self.nodes[at].time(self.now()));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return Vec::new();
         };
         let members = process.peak_members;
         let counters = &mut process.counters;
-        let found = decide_local_fallback(claims, members, |shares| {
+        let found = decide_local_fallback(debits, members, |shares| {
             counters.decide(shares, mode, time)
         });
-        let is_allowed = claims
+        let is_allowed = debits
             .iter()
             .zip(&found)
-            .all(|(claim, it)| it.is_within_limit || claim.is_shadow);
+            .all(|(debit, it)| it.is_within_limit || debit.is_shadow);
         self.last_fallback_at = now;
         self.trace
             .event(now, &[5, at as u64, is_allowed.into()], || {
@@ -271,7 +271,7 @@ impl World {
         if let Some(id) = id.filter(|_| is_allowed && mode.consumes()) {
             self.counters.add("allowed by local fallback");
             self.oracle
-                .on_fallback_allowed(&id, members, (mode, claims), now);
+                .on_fallback_allowed(&id, members, (mode, debits), now);
         }
         found
     }
@@ -387,9 +387,9 @@ impl World {
                 number,
                 version,
                 mode,
-                claims,
+                debits,
             }) => {
-                let findings = self.decide_as_owner(at, &claims, mode, Some(version));
+                let findings = self.decide_as_owner(at, &debits, mode, Some(version));
                 let response = DecideResponse {
                     number,
                     results: findings,
@@ -498,10 +498,10 @@ impl World {
         if response.results.is_err() {
             return self.retry(at, generation, request);
         }
-        let leased = request.claims.iter();
+        let leased = request.debits.iter();
         let leased = leased.filter(|it| it.sharing == Sharing::Lease);
         let lease_requests: Vec<LeaseRequest> = leased
-            .flat_map(|claim| process.leases.on_miss(claim, time))
+            .flat_map(|debit| process.leases.on_miss(debit, time))
             .collect();
         self.send_lease_requests(at, lease_requests);
     }

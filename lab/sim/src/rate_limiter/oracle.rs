@@ -9,7 +9,7 @@ use quorate_rate_limiter_core::ring::{
     ProcessId, Ring, RingChange, is_gossip_key, is_replicated_key,
 };
 use quorate_rate_limiter_core::{
-    Claim, Decision, DecisionMode, Micros, OnPartition, Source, Usage,
+    Debit, Decision, DecisionMode, Micros, OnPartition, Source, Usage,
 };
 
 use super::losses::LossChecker;
@@ -63,9 +63,9 @@ pub struct Oracle {
     pub losses: LossChecker,
 }
 
-/// The shortest and longest true length of the claim's window, given clock drift.
-fn windows(claim: &Claim) -> (Micros, Micros) {
-    let length = claim.quota.window.length();
+/// The shortest and longest true length of the debit's window, given clock drift.
+fn windows(debit: &Debit) -> (Micros, Micros) {
+    let length = debit.quota.window.length();
     let drift = length / 100 * DRIFT_PERCENT;
     (length - drift, length + drift)
 }
@@ -95,13 +95,13 @@ impl Oracle {
     pub fn decided(
         &mut self,
         (id, members): (&ProcessId, u32),
-        (version, mode, claims, decision): (u64, DecisionMode, &[Claim], &Decision),
+        (version, mode, debits, decision): (u64, DecisionMode, &[Debit], &Decision),
         counters: &mut Counters,
         now: Time,
     ) {
-        let mut claim_results = claims.iter().zip(&decision.results);
+        let mut debit_results = debits.iter().zip(&decision.results);
         let is_allowed =
-            claim_results.all(|(claim, result)| result.is_within_limit || claim.is_shadow);
+            debit_results.all(|(debit, result)| result.is_within_limit || debit.is_shadow);
         assert_eq!(
             decision.is_allowed, is_allowed,
             "shadow: a rule in shadow mode refused a request"
@@ -111,10 +111,10 @@ impl Oracle {
             true => "reserved by an owner",
             false => "refused by the owner",
         });
-        let details = (mode, claims, decision);
+        let details = (mode, debits, decision);
         self.reservations.decided(id.incarnation, details, now);
-        for (claim, result) in claims.iter().zip(&decision.results) {
-            let usage_key = (id.incarnation, claim.key);
+        for (debit, result) in debits.iter().zip(&decision.results) {
+            let usage_key = (id.incarnation, debit.key);
             let given = self.handed_over.get(&usage_key).copied();
             assert!(
                 given.is_none_or(|given| given < version),
@@ -122,14 +122,14 @@ impl Oracle {
                 id.name
             );
             let known = self.known.entry(usage_key).or_default();
-            known.shard_key = claim.shard_key;
-            let (shortest, longest) = windows(claim);
+            known.shard_key = debit.shard_key;
+            let (shortest, longest) = windows(debit);
             let oldest = longest + MAX_HANDOVER_DELAY;
             known.taken.retain(|_, (at, _)| *at + oldest > now);
             let known = &self.known[&usage_key];
             self.losses.check_doubt(result);
             let is_in_doubt = matches!(result.source, Source::InDoubt(_));
-            if claim.is_shadow {
+            if debit.is_shadow {
                 counters.add_if("over limit in shadow mode", !result.is_within_limit);
                 continue;
             }
@@ -139,9 +139,9 @@ impl Oracle {
             );
             counters.add_if("allowed in doubt", is_in_doubt && is_allowed);
             counters.add_if("refused in doubt", is_in_doubt && !result.is_within_limit);
-            let limit = claim.quota.limit;
+            let limit = debit.quota.limit;
             if is_allowed {
-                let count = self.count(known, now, shortest) + claim.cost;
+                let count = self.count(known, now, shortest) + debit.cost;
                 assert!(
                     count <= limit,
                     "bound: {} allowed {count} of {limit} in a window",
@@ -151,9 +151,9 @@ impl Oracle {
                     continue;
                 }
                 self.losses
-                    .taken(claim, Some((count, members)), shortest, now);
+                    .taken(debit, Some((count, members)), shortest, now);
                 self.number += 1;
-                let (number, taken) = (self.number, (now, claim.cost));
+                let (number, taken) = (self.number, (now, debit.cost));
                 let known = self.known.entry(usage_key).or_default();
                 known.taken.insert(number, taken);
                 known.is_replicated = false;
@@ -163,9 +163,9 @@ impl Oracle {
                 } else {
                     0
                 };
-                let held = self.reservations.reserved(id.incarnation, claim.key, now);
-                let count = self.count(known, now, longest + late) + held + claim.cost;
-                let reserved = match claim.on_partition {
+                let held = self.reservations.reserved(id.incarnation, debit.key, now);
+                let count = self.count(known, now, longest + late) + held + debit.cost;
+                let reserved = match debit.on_partition {
                     OnPartition::Local if is_in_doubt => limit / members * (members - 1),
                     OnPartition::Deny if is_in_doubt => limit,
                     _ => 0,
@@ -180,8 +180,8 @@ impl Oracle {
     }
 
     /// A two-phase request has finished.
-    pub fn ended(&mut self, request: u64, claims: &[Claim], decision: &Decision) {
-        self.reservations.ended(request, claims, decision);
+    pub fn ended(&mut self, request: u64, debits: &[Debit], decision: &Decision) {
+        self.reservations.ended(request, debits, decision);
     }
 
     /// A process released a reservation.
@@ -197,14 +197,14 @@ impl Oracle {
     }
 
     /// A holder spent from a lease. The hits count for every process that knows of the lease.
-    pub fn on_lease_spent(&mut self, number: u64, claim: &Claim, now: Time) {
+    pub fn on_lease_spent(&mut self, number: u64, debit: &Debit, now: Time) {
         let spent = self.spent.entry(number).or_default();
-        spent.push((now, claim.cost));
-        self.losses.taken(claim, None, windows(claim).0, now);
+        spent.push((now, debit.cost));
+        self.losses.taken(debit, None, windows(debit).0, now);
         let knows = |known: &&KnownUsage| known.leases.contains(&number) && !known.is_merged;
-        let limit = claim.quota.limit;
+        let limit = debit.quota.limit;
         for known in self.known.values().filter(knows) {
-            let count = self.count(known, now, windows(claim).0);
+            let count = self.count(known, now, windows(debit).0);
             assert!(
                 count <= limit,
                 "bound: with a lease {count} of {limit} were allowed in a window"
@@ -338,11 +338,11 @@ impl Oracle {
         &mut self,
         id: &ProcessId,
         ring: Option<&Arc<Ring>>,
-        (claim, has_heard, members): (&Claim, bool, u32),
+        (debit, has_heard, members): (&Debit, bool, u32),
         now: Time,
     ) {
-        let (own, length) = (id.incarnation, windows(claim).0);
-        let taken = self.gossip_usage.entry(claim.key).or_default();
+        let (own, length) = (id.incarnation, windows(debit).0);
+        let taken = self.gossip_usage.entry(debit.key).or_default();
         taken.retain(|(_, at, _)| at + length > now);
         let since = |other: u64| {
             let both = [(own, other), (other, own)].map(|met| self.peers_since.get(&met).copied());
@@ -359,17 +359,17 @@ impl Oracle {
             }
         };
         let known = taken.iter().filter(is_known);
-        let count = known.map(|(.., cost)| cost).sum::<u32>() + claim.cost;
+        let count = known.map(|(.., cost)| cost).sum::<u32>() + debit.cost;
         let most = match has_heard {
-            true => claim.quota.limit,
-            false => claim.quota.limit / members,
+            true => debit.quota.limit,
+            false => debit.quota.limit / members,
         };
         assert!(
             count <= most,
             "bound: {} knew of {count} of {most} in a window, and still allowed the request",
             id.name
         );
-        taken.push((own, now, claim.cost));
+        taken.push((own, now, debit.cost));
     }
 
     /// Checks a request that was allowed by local fallback.
@@ -377,26 +377,26 @@ impl Oracle {
         &mut self,
         id: &ProcessId,
         members: u32,
-        (mode, claims): (DecisionMode, &[Claim]),
+        (mode, debits): (DecisionMode, &[Debit]),
         now: Time,
     ) {
         if let DecisionMode::Commit(request) = mode {
-            self.reservations.counted(request, claims);
+            self.reservations.counted(request, debits);
         }
-        for claim in claims.iter().filter(|claim| !claim.is_shadow) {
-            match claim.on_partition {
+        for debit in debits.iter().filter(|debit| !debit.is_shadow) {
+            match debit.on_partition {
                 OnPartition::Allow => continue,
                 OnPartition::Deny => {
                     panic!("onPartition: {} allowed a request despite Deny", id.name)
                 }
                 OnPartition::Local => {}
             }
-            let key = (id.incarnation, claim.key, members);
+            let key = (id.incarnation, debit.key, members);
             let taken = self.fallback_usage.entry(key).or_default();
-            taken.push((now, claim.cost));
+            taken.push((now, debit.cost));
             let (count, limit) = (
-                sum(taken.iter(), now, windows(claim).0),
-                claim.quota.limit / members,
+                sum(taken.iter(), now, windows(debit).0),
+                debit.quota.limit / members,
             );
             assert!(
                 count <= limit,

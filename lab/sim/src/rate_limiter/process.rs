@@ -6,9 +6,9 @@ use std::time::Duration;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::{LossTracker, OwnershipLease, ProcessId, Ring, RingChange};
-use quorate_rate_limiter_core::{Claim, Counters, Micros};
+use quorate_rate_limiter_core::{Counters, Debit, Micros};
 
-use super::two_phase::{ClaimGroup, TwoPhaseRequest};
+use super::two_phase::{DebitGroup, TwoPhaseRequest};
 use crate::queue::Time;
 
 /// The wall clock time at the start, before each process's offset.
@@ -29,7 +29,7 @@ pub struct Node {
 /// A client request.
 #[derive(Clone, Debug)]
 pub struct Request {
-    pub claims: Vec<Claim>,
+    pub debits: Vec<Debit>,
     pub begun: Time,
 }
 
@@ -58,8 +58,8 @@ pub struct Process {
     pub is_leaving: bool,
     /// Forwarded requests that await a response, by number.
     pub forwarded: BTreeMap<u64, Request>,
-    /// The same for claim groups of two-phase requests.
-    pub forwarded_groups: BTreeMap<u64, ClaimGroup>,
+    /// The same for debit groups of two-phase requests.
+    pub forwarded_groups: BTreeMap<u64, DebitGroup>,
     /// Two-phase requests in progress, by reservation number.
     pub two_phase: BTreeMap<u64, TwoPhaseRequest>,
     /// The number of the last lease requested for each counter.

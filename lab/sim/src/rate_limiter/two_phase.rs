@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::ring::{DecideRequest, Notification};
-use quorate_rate_limiter_core::{Claim, ClaimResult, Decision, DecisionMode, TwoPhaseReservation};
+use quorate_rate_limiter_core::{Debit, DebitResult, Decision, DecisionMode, TwoPhaseReservation};
 
 use super::member::{REQUEST_TIMEOUT, RETRY_INTERVAL};
 use super::oracle::UsageInFlight;
@@ -14,26 +14,26 @@ use crate::queue::Time;
 #[derive(Clone, Debug)]
 pub struct TwoPhaseRequest {
     reservation: TwoPhaseReservation,
-    claims: Vec<Claim>,
+    debits: Vec<Debit>,
     /// When the current round started.
     round_started: Time,
-    /// Claim groups that have no result yet.
+    /// Debit groups that have no result yet.
     outstanding: usize,
 }
 
-/// The claims of a request that go to one owner.
+/// The debits of a request that go to one owner.
 #[derive(Clone, Debug)]
-pub struct ClaimGroup {
+pub struct DebitGroup {
     request: u64,
     indexes: Vec<usize>,
 }
 
 impl World {
-    pub(super) fn start_two_phase(&mut self, at: usize, claims: &[Claim]) {
+    pub(super) fn start_two_phase(&mut self, at: usize, debits: &[Debit]) {
         let (request, begun) = (self.rng.u64(1..), self.now());
         let two_phase = TwoPhaseRequest {
-            reservation: TwoPhaseReservation::new(claims.len(), DecisionMode::Reserve(request)),
-            claims: claims.to_vec(),
+            reservation: TwoPhaseReservation::new(debits.len(), DecisionMode::Reserve(request)),
+            debits: debits.to_vec(),
             round_started: begun,
             outstanding: 0,
         };
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// Sends the pending claims to their owners.
+    /// Sends the pending debits to their owners.
     pub(super) fn run_round(&mut self, at: usize, request: u64) {
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
@@ -54,29 +54,29 @@ impl World {
         };
         let ring = ring.unwrap_or_default();
         let mut groups = BTreeMap::<Option<&str>, Vec<usize>>::new();
-        for (claim_index, claim) in two_phase.claims.iter().enumerate() {
-            if two_phase.reservation.is_pending(claim_index) {
+        for (debit_index, debit) in two_phase.debits.iter().enumerate() {
+            if two_phase.reservation.is_pending(debit_index) {
                 groups
-                    .entry(ring.owner(claim.shard_key))
+                    .entry(ring.owner(debit.shard_key))
                     .or_default()
-                    .push(claim_index);
+                    .push(debit_index);
             }
         }
         two_phase.outstanding = groups.len();
-        let (mode, claims) = (two_phase.reservation.mode(), two_phase.claims.clone());
-        for (owner, claim_indexes) in groups {
-            let group_claims = claim_indexes
+        let (mode, debits) = (two_phase.reservation.mode(), two_phase.debits.clone());
+        for (owner, debit_indexes) in groups {
+            let group_debits = debit_indexes
                 .iter()
-                .map(|claim_index| claims[*claim_index].clone());
-            let group_claims: Vec<_> = group_claims.collect();
-            let group = ClaimGroup {
+                .map(|debit_index| debits[*debit_index].clone());
+            let group_debits: Vec<_> = group_debits.collect();
+            let group = DebitGroup {
                 request,
-                indexes: claim_indexes,
+                indexes: debit_indexes,
             };
             match owner {
                 None => self.fall_back_group(at, group),
                 Some(owner) if owner == own => {
-                    let found = self.decide_as_owner(at, &group_claims, mode, None);
+                    let found = self.decide_as_owner(at, &group_debits, mode, None);
                     self.on_group_result(at, group, found.ok());
                 }
                 Some(owner) => {
@@ -84,7 +84,7 @@ impl World {
                         number: self.next_request_number(at),
                         version: ring.version,
                         mode,
-                        claims: group_claims,
+                        debits: group_debits,
                     };
                     if let Some(process) = self.nodes[at].process.as_mut() {
                         process
@@ -105,8 +105,8 @@ impl World {
     pub(super) fn on_group_result(
         &mut self,
         at: usize,
-        group: ClaimGroup,
-        found: Option<Vec<ClaimResult>>,
+        group: DebitGroup,
+        found: Option<Vec<DebitResult>>,
     ) {
         let (now, generation, request) = (self.now(), self.nodes[at].generation, group.request);
         let Some(process) = self.nodes[at].process.as_mut() else {
@@ -126,7 +126,7 @@ impl World {
             return;
         }
         let mode = two_phase.reservation.mode();
-        if let Some(decision) = two_phase.reservation.decision(&two_phase.claims) {
+        if let Some(decision) = two_phase.reservation.decision(&two_phase.debits) {
             return self.finish_two_phase(at, request, &decision);
         }
         if two_phase.reservation.mode() == mode {
@@ -143,18 +143,18 @@ impl World {
     }
 
     /// Decides a group by local fallback, because its owner is unreachable.
-    pub(super) fn fall_back_group(&mut self, at: usize, group: ClaimGroup) {
+    pub(super) fn fall_back_group(&mut self, at: usize, group: DebitGroup) {
         let process = self.nodes[at].process.as_ref();
         let Some(two_phase) = process.and_then(|process| process.two_phase.get(&group.request))
         else {
             return;
         };
-        let claims = group
+        let debits = group
             .indexes
             .iter()
-            .map(|claim_index| two_phase.claims[*claim_index].clone());
-        let (claims, mode) = (claims.collect::<Vec<_>>(), two_phase.reservation.mode());
-        let found = self.fall_back(at, &claims, mode);
+            .map(|debit_index| two_phase.debits[*debit_index].clone());
+        let (debits, mode) = (debits.collect::<Vec<_>>(), two_phase.reservation.mode());
+        let found = self.fall_back(at, &debits, mode);
         self.on_group_result(at, group, Some(found));
     }
 
@@ -167,7 +167,7 @@ impl World {
             true => "allowed by several owners",
             false => "refused by one of several owners",
         });
-        self.oracle.ended(request, &two_phase.claims, decision);
+        self.oracle.ended(request, &two_phase.debits, decision);
         if two_phase.reservation.to_release(decision).is_none() {
             return;
         }
@@ -179,9 +179,9 @@ impl World {
             .and_then(|it| it.ownership.ring().cloned());
         let ring = ring.unwrap_or_default();
         let owners = two_phase
-            .claims
+            .debits
             .iter()
-            .filter_map(|claim| ring.owner(claim.shard_key));
+            .filter_map(|debit| ring.owner(debit.shard_key));
         let others: Vec<&str> = owners.filter(|owner| *owner != own.name).collect();
         for owner in others {
             let released = Notification::Release(request).encode();

@@ -319,17 +319,17 @@ impl World {
             action: Action::Consume,
             limit_override: None,
         };
-        let mut claims = Vec::new();
-        self.rules.claim(0, &descriptor, &mut claims);
+        let mut debits = Vec::new();
+        self.rules.debit(0, &descriptor, &mut debits);
         self.shard_keys
-            .extend(claims.iter().map(|claim| claim.shard_key));
+            .extend(debits.iter().map(|debit| debit.shard_key));
         self.shard_keys
             .iter()
             .for_each(|root| self.check_single_owner(*root));
         let node = &self.nodes[at];
         if node.process.as_ref().is_some_and(|it| it.has_joined) {
             let (generation, begun) = (node.generation, self.now());
-            let request = Request { claims, begun };
+            let request = Request { debits, begun };
             self.queue.at(
                 begun,
                 Event::Request {

@@ -1,4 +1,4 @@
-//! Identifies the revision of a resource's pools, and restores the stable one.
+//! Identifies the revision of a resource's StatefulSets, and restores the stable revision for a rollback.
 
 use quorate_api::Status;
 

@@ -3,7 +3,7 @@
 
 use crate::planted::planted;
 use crate::quorum::VoteResult;
-use crate::state::{Gate, Leader, Raft, RoleState, Votes};
+use crate::state::{Leader, Raft, RoleState, SendBarrier, Votes};
 use crate::status::{Ignored, Role};
 use crate::types::*;
 
@@ -82,7 +82,11 @@ impl Raft {
         let last = self.log.last();
         // A real request needs the log and vote to be durable. Otherwise, after a crash, this member could campaign in
         // the same term with a shorter log and win with votes that were granted to the longer one.
-        let gate = if pre { Gate::None } else { Gate::AllWritten };
+        let gate = if pre {
+            SendBarrier::None
+        } else {
+            SendBarrier::AllWritten
+        };
         let me = self.config.id;
         let others: Vec<MemberId> = {
             let configuration = self.configurations.current();
@@ -210,11 +214,11 @@ impl Raft {
             return self.send_message(
                 from,
                 self.vote_reply(self.vote.term, pre, false),
-                Gate::None,
+                SendBarrier::None,
             );
         }
         if pre {
-            return self.send_message(from, self.vote_reply(term, pre, true), Gate::None);
+            return self.send_message(from, self.vote_reply(term, pre, true), SendBarrier::None);
         }
         if self.vote.voted_for != Some(from) {
             self.vote.voted_for = Some(from);
@@ -224,9 +228,9 @@ impl Raft {
         self.reset_election_timer();
         let durable = self.disk.vote_is_durable() || planted!(VoteBeforeSync);
         let gate = if durable {
-            Gate::None
+            SendBarrier::None
         } else {
-            Gate::AllWritten
+            SendBarrier::AllWritten
         };
         self.send_message(from, self.vote_reply(term, pre, true), gate);
     }

@@ -2,7 +2,7 @@
 
 use crate::io::{Effect, LogStart};
 use crate::planted::planted;
-use crate::state::{Ack, Gate, MAX_INDEX_OR_TERM, Raft, RoleState};
+use crate::state::{Ack, MAX_INDEX_OR_TERM, Raft, RoleState, SendBarrier};
 use crate::status::Ignored;
 use crate::types::*;
 
@@ -201,7 +201,7 @@ impl Raft {
                     term,
                     body: reply(matched),
                 },
-                Gate::None,
+                SendBarrier::None,
             );
         }
         // A slow disk delays only the match index. Heartbeat and ReadIndex responses go out at once.
@@ -212,7 +212,7 @@ impl Raft {
                     term,
                     body: reply(durable.min(matched)),
                 },
-                Gate::None,
+                SendBarrier::None,
             );
         }
         self.send_message(
@@ -221,7 +221,7 @@ impl Raft {
                 term,
                 body: reply(matched),
             },
-            Gate::AllWritten,
+            SendBarrier::AllWritten,
         );
     }
 

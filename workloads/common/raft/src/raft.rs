@@ -9,7 +9,9 @@ use crate::io::{Effect, Input, Refusal};
 use crate::log::entry_size;
 use crate::readers::ForwardedReads;
 use crate::restore::{RestoreError, Restored, recover};
-use crate::state::{Gate, Leader, LeaderClock, MAX_INDEX_OR_TERM, Raft, Reported, RoleState};
+use crate::state::{
+    Leader, LeaderClock, MAX_INDEX_OR_TERM, Raft, Reported, RoleState, SendBarrier,
+};
 use crate::status::{Ignored, MemberProgress, Role};
 use crate::types::*;
 
@@ -107,7 +109,11 @@ impl Raft {
         self.flush_ack();
         let all = self.disk.last_pending_write();
         effects.extend(self.outbox.drain(..).map(|(to, message, gate)| {
-            let after = if gate == Gate::AllWritten { all } else { None };
+            let after = if gate == SendBarrier::AllWritten {
+                all
+            } else {
+                None
+            };
             Effect::Send { to, message, after }
         }));
         self.replicate();
@@ -331,7 +337,7 @@ impl Raft {
         );
     }
 
-    pub(crate) fn send_message(&mut self, to: MemberId, message: Message, gate: Gate) {
+    pub(crate) fn send_message(&mut self, to: MemberId, message: Message, gate: SendBarrier) {
         self.outbox.push((to, message, gate));
     }
 

@@ -5,7 +5,7 @@
 use crate::io::{Effect, Refusal};
 use crate::planted::planted;
 use crate::readers::{ForwardedBatch, LeaderReads, Reader};
-use crate::state::{Gate, Raft, RoleState};
+use crate::state::{Raft, RoleState, SendBarrier};
 use crate::status::Ignored;
 use crate::types::*;
 
@@ -152,7 +152,7 @@ impl Raft {
                         index,
                     },
                 };
-                self.send_message(from, message, Gate::None);
+                self.send_message(from, message, SendBarrier::None);
             }
         }
     }

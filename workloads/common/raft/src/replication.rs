@@ -5,7 +5,7 @@ use crate::io::Effect;
 use crate::log::Log;
 use crate::planted::planted;
 use crate::progress::{Progress, State, Window};
-use crate::state::{Gate, Raft, RoleState};
+use crate::state::{Raft, RoleState, SendBarrier};
 use crate::status::Ignored;
 use crate::types::*;
 
@@ -224,7 +224,7 @@ impl Raft {
                 term: self.vote.term,
                 body,
             },
-            Gate::None,
+            SendBarrier::None,
         );
     }
 }

@@ -50,7 +50,7 @@ pub struct Raft {
     /// The latest read round acknowledged in this term.
     pub(crate) acked_round: u64,
     /// Messages that wait for the end of the round.
-    pub(crate) outbox: Vec<(MemberId, Message, Gate)>,
+    pub(crate) outbox: Vec<(MemberId, Message, SendBarrier)>,
     /// Effects not yet handed to the caller.
     pub(crate) out: Vec<Effect>,
     pub(crate) ignored: BTreeMap<Ignored, u64>,
@@ -68,7 +68,7 @@ pub(crate) struct LeaderClock {
 
 /// What must be durable before a message is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gate {
+pub(crate) enum SendBarrier {
     /// Nothing.
     None,
     /// All writes so far, including this round's.

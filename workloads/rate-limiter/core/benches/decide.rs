@@ -35,10 +35,10 @@ fn main() {
                 action: Action::Consume,
                 limit_override: None,
             };
-            let mut claims = Vec::with_capacity(1);
-            rules.claim(0, &descriptor, &mut claims);
+            let mut debits = Vec::with_capacity(1);
+            rules.debit(0, &descriptor, &mut debits);
             let now = 1_700_000_000_000_000 + at as Micros;
-            black_box(counters.decide(&claims, DecisionMode::Decide, now));
+            black_box(counters.decide(&debits, DecisionMode::Decide, now));
         }
         let nanos = begun.elapsed().as_nanos() / DECISIONS as u128;
         println!("{count:5}  {nanos}");

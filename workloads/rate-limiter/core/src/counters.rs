@@ -36,8 +36,8 @@ const SWEEP_BATCH: usize = 4096;
 
 /// One request's demand on one counter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
-    /// The index of the descriptor. A request's claims are sorted by it.
+pub struct Debit {
+    /// The index of the descriptor. A request's debits are sorted by it.
     pub descriptor: usize,
     /// The index of the rule. `None` for a limit override.
     pub rule: Option<usize>,
@@ -51,7 +51,7 @@ pub struct Claim {
     pub cost: u32,
     /// Whether the hits are consumed, refunded or charged.
     pub action: Action,
-    /// Shadow mode: the claim is counted but never refuses the request.
+    /// Shadow mode: the debit is counted but never refuses the request.
     pub is_shadow: bool,
     /// How members share the limit.
     pub sharing: Sharing,
@@ -98,7 +98,7 @@ pub enum OnPartition {
     Allow,
 }
 
-/// What a claim does to its counter.
+/// What a debit does to its counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Action {
     /// Consumes the hits. A cost of 0 checks whether one hit would be allowed, and consumes nothing.
@@ -131,26 +131,26 @@ impl DecisionMode {
     }
 }
 
-/// The result of one claim.
+/// The result of one debit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClaimResult {
-    /// Whether the counter allows the claim.
+pub struct DebitResult {
+    /// Whether the counter allows the debit.
     pub is_within_limit: bool,
     /// The hits left after this request.
     pub remaining: u32,
     /// Time until the full quota is available again.
     pub reset_after: Micros,
-    /// Time until the counter allows the claim. `None` if the cost exceeds the counter's capacity.
+    /// Time until the counter allows the debit. `None` if the cost exceeds the counter's capacity.
     pub retry_after: Option<Micros>,
     /// Leaky bucket: how long the caller should delay the request.
     pub delay: Micros,
-    /// Whether the claim was refused because the counter table was full.
+    /// Whether the debit was refused because the counter table was full.
     pub is_out_of_capacity: bool,
     /// The state that the result is based on.
     pub source: Source,
 }
 
-/// The state that a claim was decided on.
+/// The state that a debit was decided on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Source {
     /// The authoritative counter at its owner.
@@ -166,7 +166,7 @@ pub enum Source {
     InDoubt(Micros),
 }
 
-impl ClaimResult {
+impl DebitResult {
     /// A local fallback result that no counter decided.
     #[must_use]
     pub fn without_counter(fits: bool, remaining: u32, wait: Micros) -> Self {
@@ -185,10 +185,10 @@ impl ClaimResult {
 /// The verdict on a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Whether every enforcing claim is within its limit. If not, nothing was consumed.
+    /// Whether every enforcing debit is within its limit. If not, nothing was consumed.
     pub is_allowed: bool,
-    /// The result of each claim, in order.
-    pub results: Vec<ClaimResult>,
+    /// The result of each debit, in order.
+    pub results: Vec<DebitResult>,
 }
 
 /// One counter. It occupies one CPU cache line.
@@ -259,48 +259,48 @@ impl Counters {
         self.entries.is_empty()
     }
 
-    /// Decides all claims of a request atomically.
-    pub fn decide(&mut self, claims: &[Claim], mode: DecisionMode, now: Micros) -> Decision {
+    /// Decides all debits of a request atomically.
+    pub fn decide(&mut self, debits: &[Debit], mode: DecisionMode, now: Micros) -> Decision {
         self.advance(now);
         if let DecisionMode::Commit(request) = mode {
-            let is_one = |key| claims.iter().any(|claim| claim.key == key);
+            let is_one = |key| debits.iter().any(|debit| debit.key == key);
             self.reservations.remove(request, is_one);
         }
-        let mut results = Vec::<ClaimResult>::with_capacity(claims.len());
-        let mut slots = Vec::with_capacity(claims.len());
-        for claim in claims {
-            let slot = self.find_or_insert(claim.key, claim.shard_key, &claim.quota);
-            // Claims of one descriptor never share a counter.
-            let others = claims.partition_point(|other| other.descriptor < claim.descriptor);
-            let earlier = claims[..others].iter().zip(&results).zip(&slots);
+        let mut results = Vec::<DebitResult>::with_capacity(debits.len());
+        let mut slots = Vec::with_capacity(debits.len());
+        for debit in debits {
+            let slot = self.find_or_insert(debit.key, debit.shard_key, &debit.quota);
+            // Debits of one descriptor never share a counter.
+            let others = debits.partition_point(|other| other.descriptor < debit.descriptor);
+            let earlier = debits[..others].iter().zip(&results).zip(&slots);
             let same =
                 earlier.filter(|((_, result), other)| **other == slot && result.is_within_limit);
-            let pending_cost = same.fold(0_u32, |sum, ((claim, _), _)| match claim.action {
-                Action::Consume | Action::Charge => sum.saturating_add(claim.cost),
+            let pending_cost = same.fold(0_u32, |sum, ((debit, _), _)| match debit.action {
+                Action::Consume | Action::Charge => sum.saturating_add(debit.cost),
                 Action::Refund => sum,
             });
             results.push(match slot {
-                Some(slot) => self.evaluate(slot, claim, pending_cost),
-                None => ClaimResult {
+                Some(slot) => self.evaluate(slot, debit, pending_cost),
+                None => DebitResult {
                     is_out_of_capacity: true,
                     source: Source::Counter,
-                    ..ClaimResult::without_counter(false, 0, 0)
+                    ..DebitResult::without_counter(false, 0, 0)
                 },
             });
             slots.push(slot);
         }
-        let mut pairs = claims.iter().zip(&results);
-        let is_allowed = pairs.all(|(claim, result)| {
-            result.is_within_limit || claim.is_shadow && !planted!(ShadowRefuses)
+        let mut pairs = debits.iter().zip(&results);
+        let is_allowed = pairs.all(|(debit, result)| {
+            result.is_within_limit || debit.is_shadow && !planted!(ShadowRefuses)
         });
         let takes = is_allowed || planted!(PartialConsume);
         if let DecisionMode::Reserve(request) = mode
             && is_allowed
         {
-            self.reserve(request, claims, &results);
+            self.reserve(request, debits, &results);
         } else if takes && mode.consumes() {
-            let claims = claims.iter().zip(&mut results).zip(slots);
-            claims.for_each(|((claim, result), slot)| self.apply(slot, claim, result));
+            let debits = debits.iter().zip(&mut results).zip(slots);
+            debits.for_each(|((debit, result), slot)| self.apply(slot, debit, result));
         }
         Decision {
             is_allowed,
@@ -362,22 +362,22 @@ impl Counters {
         }
     }
 
-    /// Evaluates a claim without consuming. `pending_cost` hits belong to earlier descriptors of the same request.
-    fn evaluate(&mut self, slot: usize, claim: &Claim, pending_cost: u32) -> ClaimResult {
-        let (now, others) = (self.now, self.withheld(claim.key));
-        let (entry, quota) = (&mut self.entries[slot], &claim.quota);
+    /// Evaluates a debit without consuming. `pending_cost` hits belong to earlier descriptors of the same request.
+    fn evaluate(&mut self, slot: usize, debit: &Debit, pending_cost: u32) -> DebitResult {
+        let (now, others) = (self.now, self.withheld(debit.key));
+        let (entry, quota) = (&mut self.entries[slot], &debit.quota);
         entry
             .state
             .as_dyn_mut()
             .advance(quota, now, &mut self.log_budget);
         let count = entry.state.as_dyn();
-        let others = others.saturating_add(claim.reserved);
+        let others = others.saturating_add(debit.reserved);
         let remaining = count.remaining(quota, now);
         let remaining = remaining
             .saturating_sub(pending_cost)
             .saturating_sub(others);
-        let cost = claim.cost.max(1);
-        let fits = claim.action != Action::Consume || cost <= remaining;
+        let cost = debit.cost.max(1);
+        let fits = debit.action != Action::Consume || cost <= remaining;
         let needed = cost.saturating_add(pending_cost);
         let wait = match fits {
             true => Some(0),
@@ -386,7 +386,7 @@ impl Counters {
                 // Leased and reserved hits may be back by then.
                 .or_else(|| Some(count.retry_after(quota, now, needed)?.max(LEASE_EXPIRY))),
         };
-        ClaimResult {
+        DebitResult {
             is_within_limit: fits,
             remaining,
             reset_after: count.reset_at(quota).saturating_sub(now),
@@ -397,21 +397,21 @@ impl Counters {
         }
     }
 
-    /// Applies a claim that is within its limit. A shadow counter thus counts only requests that it would have allowed.
-    fn apply(&mut self, slot: Option<usize>, claim: &Claim, result: &mut ClaimResult) {
+    /// Applies a debit that is within its limit. A shadow counter thus counts only requests that it would have allowed.
+    fn apply(&mut self, slot: Option<usize>, debit: &Debit, result: &mut DebitResult) {
         let Some(slot) = slot.filter(|_| result.is_within_limit) else {
             return;
         };
-        let others = self.withheld(claim.key).saturating_add(claim.reserved);
-        let (entry, quota, now) = (&mut self.entries[slot], &claim.quota, self.now);
+        let others = self.withheld(debit.key).saturating_add(debit.reserved);
+        let (entry, quota, now) = (&mut self.entries[slot], &debit.quota, self.now);
         let count = entry.state.as_dyn_mut();
-        match claim.action {
-            Action::Consume => count.consume(quota, now, claim.cost, &mut self.log_budget),
-            Action::Refund => count.refund(quota, claim.cost, &mut self.log_budget),
+        match debit.action {
+            Action::Consume => count.consume(quota, now, debit.cost, &mut self.log_budget),
+            Action::Refund => count.refund(quota, debit.cost, &mut self.log_budget),
             Action::Charge => {
-                count.consume(quota, now, claim.cost, &mut self.log_budget);
+                count.consume(quota, now, debit.cost, &mut self.log_budget);
                 result.retry_after =
-                    count.retry_after(quota, now, claim.cost.min(quota.capacity()).max(1));
+                    count.retry_after(quota, now, debit.cost.min(quota.capacity()).max(1));
             }
         }
         let expires_at = count.reset_at(quota);
@@ -429,7 +429,7 @@ impl Counters {
 
     /// The entry of a key, created if needed. `None` if the table is full or the key overflowed in a handover.
     fn find_or_insert(&mut self, key: u128, shard_key: u64, quota: &Quota) -> Option<usize> {
-        // Pin the entry until the request is decided, so that a later claim cannot reuse it.
+        // Pin the entry until the request is decided, so that a later debit cannot reuse it.
         let expires_at = self.now.saturating_add(1);
         if let Some(at) = self.find(key) {
             self.entries[at].expires_at = self.entries[at].expires_at.max(expires_at);

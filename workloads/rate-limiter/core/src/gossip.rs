@@ -18,7 +18,7 @@ use hashbrown::HashMap;
 use crate::planted::planted;
 use crate::ring::{ProcessId, Ring};
 use crate::{
-    Action, Claim, ClaimResult, Decision, DecisionMode, Micros, OnPartition, Source, Usage,
+    Action, Debit, DebitResult, Decision, DecisionMode, Micros, OnPartition, Source, Usage,
 };
 
 /// How often members gossip.
@@ -208,38 +208,38 @@ impl Gossip {
         (age <= MAX_LAG || planted!(IgnoresGossipLag)).then_some(age)
     }
 
-    /// Decides claims locally. `decide` runs on the local counters, which include the peers' reported usage.
+    /// Decides debits locally. `decide` runs on the local counters, which include the peers' reported usage.
     pub fn decide(
         &mut self,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
         members: u32,
         now: Micros,
-        decide: impl FnOnce(&[Claim]) -> Decision,
-    ) -> Vec<ClaimResult> {
+        decide: impl FnOnce(&[Debit]) -> Decision,
+    ) -> Vec<DebitResult> {
         let source = match self.lag(now) {
             Some(age) => Source::Gossip(age),
             None => Source::LocalFallback,
         };
-        let seen = claims
+        let seen = debits
             .iter()
-            .map(|claim| self.with_fallback(claim, members, now));
+            .map(|debit| self.with_fallback(debit, members, now));
         let seen: Vec<_> = seen.collect();
         let decision = decide(&seen);
         let is_taken = decision.is_allowed && mode.consumes();
-        let found = seen.iter().zip(claims).zip(decision.results);
-        let found = found.map(|((seen, claim), result)| {
+        let found = seen.iter().zip(debits).zip(decision.results);
+        let found = found.map(|((seen, debit), result)| {
             // Refunds are not gossiped. Peers keep counting those hits, so they refuse early, never late.
-            if is_taken && result.is_within_limit && claim.action != Action::Refund {
+            if is_taken && result.is_within_limit && debit.action != Action::Refund {
                 self.record(Usage {
-                    key: claim.key,
-                    shard_key: claim.shard_key,
-                    quota: claim.quota,
-                    count: claim.cost,
+                    key: debit.key,
+                    shard_key: debit.shard_key,
+                    quota: debit.quota,
+                    count: debit.cost,
                 });
             }
-            ClaimResult {
-                is_within_limit: result.is_within_limit || seen.is_shadow && !claim.is_shadow,
+            DebitResult {
+                is_within_limit: result.is_within_limit || seen.is_shadow && !debit.is_shadow,
                 source: match (source, result.source) {
                     (Source::Gossip(_), doubt @ Source::InDoubt(_)) => doubt,
                     _ => source,
@@ -250,16 +250,16 @@ impl Gossip {
         found.collect()
     }
 
-    /// The claim with its `onPartition` applied if a peer is partitioned.
-    fn with_fallback(&self, claim: &Claim, members: u32, now: Micros) -> Claim {
+    /// The debit with its `onPartition` applied if a peer is partitioned.
+    fn with_fallback(&self, debit: &Debit, members: u32, now: Micros) -> Debit {
         let is_in_sync = self.lag(now).is_some();
-        let (capacity, mut claim) = (claim.quota.capacity(), claim.clone());
-        match claim.on_partition {
+        let (capacity, mut debit) = (debit.quota.capacity(), debit.clone());
+        match debit.on_partition {
             _ if is_in_sync => {}
-            OnPartition::Local => claim.reserved = capacity - capacity / members.max(1),
-            OnPartition::Deny => claim.reserved = u32::MAX,
-            OnPartition::Allow => claim.is_shadow = true,
+            OnPartition::Local => debit.reserved = capacity - capacity / members.max(1),
+            OnPartition::Deny => debit.reserved = u32::MAX,
+            OnPartition::Allow => debit.is_shadow = true,
         }
-        claim
+        debit
     }
 }

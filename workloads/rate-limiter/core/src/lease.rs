@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 use crate::counters::MAX_LEASES;
 use crate::planted::planted;
 use crate::{
-    Action, Claim, ClaimResult, DecisionMode, LEASE_DURATION, LeaseGrant, Micros, Source, Usage,
+    Action, Debit, DebitResult, DecisionMode, LEASE_DURATION, LeaseGrant, Micros, Source, Usage,
 };
 
 /// A message to a counter's owner. Loss, delay or duplication can only cause early refusals.
@@ -61,15 +61,15 @@ pub struct LeaseCache {
 
 impl HeldLease {
     /// Tracks a counter that has no lease yet.
-    fn new(claim: &Claim, now: Micros) -> Self {
+    fn new(debit: &Debit, now: Micros) -> Self {
         Self {
-            shard_key: claim.shard_key,
+            shard_key: debit.shard_key,
             number: 0,
             requested_at: now,
             grant: None,
             is_pending: false,
             spent: 0,
-            used: claim.cost,
+            used: debit.cost,
         }
     }
 
@@ -77,17 +77,17 @@ impl HeldLease {
         self.requested_at + LEASE_DURATION <= now && !planted!(LeaseNeverExpires)
     }
 
-    fn spend(&mut self, claim: &Claim, now: Micros) -> Option<ClaimResult> {
+    fn spend(&mut self, debit: &Debit, now: Micros) -> Option<DebitResult> {
         let grant = self.grant.filter(|_| !self.is_expired(now))?;
         let left = grant.count - self.spent;
-        if claim.action != Action::Consume || claim.cost.max(1) > left {
+        if debit.action != Action::Consume || debit.cost.max(1) > left {
             return None;
         }
-        self.spent += claim.cost;
-        self.used = self.used.saturating_add(claim.cost);
-        Some(ClaimResult {
+        self.spent += debit.cost;
+        self.used = self.used.saturating_add(debit.cost);
+        Some(DebitResult {
             is_within_limit: true,
-            remaining: grant.remaining.saturating_add(left - claim.cost),
+            remaining: grant.remaining.saturating_add(left - debit.cost),
             reset_after: grant.reset_after,
             retry_after: Some(0),
             delay: 0,
@@ -96,9 +96,9 @@ impl HeldLease {
         })
     }
 
-    fn undo(&mut self, claim: &Claim) {
-        self.spent -= claim.cost;
-        self.used -= claim.cost.min(self.used);
+    fn undo(&mut self, debit: &Debit) {
+        self.spent -= debit.cost;
+        self.used -= debit.cost.min(self.used);
     }
 
     fn return_request(&mut self) -> Option<LeaseRequest> {
@@ -120,45 +120,45 @@ impl LeaseCache {
         }
     }
 
-    /// Decides claims from leases, all or nothing. Returns `None` unless the leases cover all of them.
+    /// Decides debits from leases, all or nothing. Returns `None` unless the leases cover all of them.
     pub fn spend(
         &mut self,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
         now: Micros,
-    ) -> Option<Vec<ClaimResult>> {
-        let mut results = Vec::with_capacity(claims.len());
-        for claim in claims {
-            let lease = self.leases.get_mut(&claim.key);
-            match lease.and_then(|lease| lease.spend(claim, now)) {
+    ) -> Option<Vec<DebitResult>> {
+        let mut results = Vec::with_capacity(debits.len());
+        for debit in debits {
+            let lease = self.leases.get_mut(&debit.key);
+            match lease.and_then(|lease| lease.spend(debit, now)) {
                 Some(result) => results.push(result),
                 None => break,
             }
         }
-        let is_whole = results.len() == claims.len();
+        let is_whole = results.len() == debits.len();
         if !is_whole || !mode.consumes() {
-            self.undo(&claims[..results.len()]);
+            self.undo(&debits[..results.len()]);
         }
         is_whole.then_some(results)
     }
 
-    fn undo(&mut self, claims: &[Claim]) {
-        for claim in claims {
-            if let Some(lease) = self.leases.get_mut(&claim.key) {
-                lease.undo(claim);
+    fn undo(&mut self, debits: &[Debit]) {
+        for debit in debits {
+            if let Some(lease) = self.leases.get_mut(&debit.key) {
+                lease.undo(debit);
             }
         }
     }
 
-    /// Records that a claim went to the owner. Returns the lease requests to send to it.
-    pub fn on_miss(&mut self, claim: &Claim, now: Micros) -> Vec<LeaseRequest> {
-        let Some(lease) = self.leases.get_mut(&claim.key) else {
+    /// Records that a debit went to the owner. Returns the lease requests to send to it.
+    pub fn on_miss(&mut self, debit: &Debit, now: Micros) -> Vec<LeaseRequest> {
+        let Some(lease) = self.leases.get_mut(&debit.key) else {
             if self.leases.len() < MAX_LEASES {
-                self.leases.insert(claim.key, HeldLease::new(claim, now));
+                self.leases.insert(debit.key, HeldLease::new(debit, now));
             }
             return Vec::new();
         };
-        lease.used = lease.used.saturating_add(claim.cost);
+        lease.used = lease.used.saturating_add(debit.cost);
         // Do not repeat a pending request: the owner may have nothing to grant.
         if lease.is_pending && !lease.is_expired(now) {
             return Vec::new();
@@ -168,12 +168,12 @@ impl LeaseCache {
         let next = HeldLease {
             number: self.last_number,
             is_pending: true,
-            ..HeldLease::new(claim, now)
+            ..HeldLease::new(debit, now)
         };
         let wanted = Usage {
-            key: claim.key,
-            shard_key: claim.shard_key,
-            quota: claim.quota,
+            key: debit.key,
+            shard_key: debit.shard_key,
+            quota: debit.quota,
             count: std::mem::replace(lease, next).used.saturating_mul(2),
         };
         let borrow = LeaseRequest::Acquire {

@@ -1,46 +1,46 @@
 //! Overdraft: records the charges that an all-or-nothing decision dropped.
 //!
 //! A cost that is reported after the response has been incurred, whatever the limiter answers. A request is decided as usual.
-//! The dropped claims of rules with `overdraft` are then sent again as [`Action::Charge`], so an allowed request needs no
+//! The dropped debits of rules with `overdraft` are then sent again as [`Action::Charge`], so an allowed request needs no
 //! second round.
 
-use crate::{Action, Claim, Decision, Rules};
+use crate::{Action, Debit, Decision, Rules};
 
 /// The charges to record after a decision.
 #[derive(Debug)]
 pub struct Overdraft {
-    /// For each charge, the index of its claim in the request.
+    /// For each charge, the index of its debit in the request.
     indexes: Vec<usize>,
-    charges: Vec<Claim>,
+    charges: Vec<Debit>,
 }
 
 impl Overdraft {
-    /// Collects the dropped claims of rules with `overdraft`. Returns `None` if there are none.
+    /// Collects the dropped debits of rules with `overdraft`. Returns `None` if there are none.
     #[must_use]
-    pub fn of(rules: &Rules, claims: &[Claim], decision: &Decision) -> Option<Self> {
+    pub fn of(rules: &Rules, debits: &[Debit], decision: &Decision) -> Option<Self> {
         let (mut indexes, mut charges) = (Vec::new(), Vec::new());
-        for (index, (claim, finding)) in claims.iter().zip(&decision.results).enumerate() {
+        for (index, (debit, finding)) in debits.iter().zip(&decision.results).enumerate() {
             let is_taken = decision.is_allowed && finding.is_within_limit;
-            if is_taken || claim.action != Action::Consume || claim.cost == 0 {
+            if is_taken || debit.action != Action::Consume || debit.cost == 0 {
                 continue;
             }
-            let rule = claim.rule.and_then(|number| rules.get(number));
+            let rule = debit.rule.and_then(|number| rules.get(number));
             if rule.is_some_and(|rule| rule.overdraft) {
                 indexes.push(index);
-                charges.push(Claim {
+                charges.push(Debit {
                     action: Action::Charge,
                     // A charge that finds no free counter must not cancel the others.
                     is_shadow: true,
-                    ..claim.clone()
+                    ..debit.clone()
                 });
             }
         }
         (!charges.is_empty()).then_some(Self { indexes, charges })
     }
 
-    /// The claims for the second round.
+    /// The debits for the second round.
     #[must_use]
-    pub fn charges(&self) -> &[Claim] {
+    pub fn charges(&self) -> &[Debit] {
         &self.charges
     }
 
@@ -87,7 +87,7 @@ mod tests {
         }
     }
 
-    fn claims(rules: &Rules, cost: u32) -> Vec<Claim> {
+    fn debits(rules: &Rules, cost: u32) -> Vec<Debit> {
         let descriptor = Descriptor {
             domain: "d",
             entries: &[],
@@ -95,13 +95,13 @@ mod tests {
             action: Action::Consume,
             limit_override: None,
         };
-        rules.claims(&[descriptor]).claims
+        rules.debits(&[descriptor]).debits
     }
 
     fn request(counters: &mut Counters, rules: &Rules, cost: u32, now: Micros) -> Decision {
-        let claims = claims(rules, cost);
-        let mut decision = counters.decide(&claims, DecisionMode::Decide, now);
-        if let Some(overdraft) = Overdraft::of(rules, &claims, &decision) {
+        let debits = debits(rules, cost);
+        let mut decision = counters.decide(&debits, DecisionMode::Decide, now);
+        if let Some(overdraft) = Overdraft::of(rules, &debits, &decision) {
             let charged = counters.decide(overdraft.charges(), DecisionMode::Decide, now);
             overdraft.update(&mut decision, &charged);
         }
@@ -134,7 +134,7 @@ mod tests {
             let finding = request(&mut counters, &rules, 2500, NOW).results[0];
             assert_eq!((finding.is_within_limit, finding.remaining), (false, 0));
             let retry_at = NOW + finding.retry_after.unwrap();
-            let full = claims(&rules, 1000);
+            let full = debits(&rules, 1000);
             let mut fits = |now| {
                 counters
                     .decide(&full, DecisionMode::Explain, now)
@@ -173,9 +173,9 @@ mod tests {
             version: 2,
             members: [("a-0".to_owned(), 1), ("a-1".to_owned(), 1)].into(),
         });
-        let claims = claims(&rules, 1200);
-        let refused = counters.decide(&claims, DecisionMode::Decide, NOW);
-        let overdraft = Overdraft::of(&rules, &claims, &refused).unwrap();
+        let debits = debits(&rules, 1200);
+        let refused = counters.decide(&debits, DecisionMode::Decide, NOW);
+        let overdraft = Overdraft::of(&rules, &debits, &refused).unwrap();
         gossip.decide(
             overdraft.charges(),
             DecisionMode::Decide,

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::{Action, Algorithm, Claim, Micros, OnPartition, Quota, Sharing, Unit, Window};
+use crate::{Action, Algorithm, Debit, Micros, OnPartition, Quota, Sharing, Unit, Window};
 
 /// How one message is delivered.
 #[derive(Clone, Copy, Debug)]
@@ -75,13 +75,13 @@ impl<M: Clone> Network<M> {
     }
 }
 
-/// A test claim of `cost` hits against `limit` per `seconds`.
-pub fn claim(algorithm: Algorithm, limit: u32, seconds: u32, cost: u32) -> Claim {
+/// A test debit of `cost` hits against `limit` per `seconds`.
+pub fn debit(algorithm: Algorithm, limit: u32, seconds: u32, cost: u32) -> Debit {
     let window = Window {
         count: seconds.try_into().unwrap(),
         unit: Unit::Second,
     };
-    Claim {
+    Debit {
         descriptor: 0,
         rule: None,
         key: 8,

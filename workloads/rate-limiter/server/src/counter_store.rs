@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_rate_limiter_core::ring::{Malformed, Ring, RingChange};
 use quorate_rate_limiter_core::{
-    Claim, Counters, Decision, DecisionMode, LeaseGrant, Micros, Usage,
+    Counters, Debit, Decision, DecisionMode, LeaseGrant, Micros, Usage,
 };
 use rustix::time::{ClockId, clock_gettime};
 
@@ -63,10 +63,10 @@ impl CounterStore {
         self.clock.now()
     }
 
-    /// Decides all claims of a request atomically.
-    pub fn decide(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
+    /// Decides all debits of a request atomically.
+    pub fn decide(&self, debits: &[Debit], mode: DecisionMode) -> Decision {
         let now = self.clock.now();
-        self.counters().decide(claims, mode, now)
+        self.counters().decide(debits, mode, now)
     }
 
     /// Grants a lease. See [`Counters::grant_lease`].

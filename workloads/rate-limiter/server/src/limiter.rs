@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_rate_limiter_core::{Claim, Decision, DecisionMode, Descriptor, Overdraft};
+use quorate_rate_limiter_core::{Debit, Decision, DecisionMode, Descriptor, Overdraft};
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
 use crate::counter_store::CounterStore;
@@ -49,11 +49,11 @@ impl Limiter {
     /// Decides all descriptors of a request atomically.
     pub async fn evaluate(&self, descriptors: &[Descriptor<'_>], mode: DecisionMode) -> Verdict {
         let snapshot = self.rule_store.snapshot();
-        let request = snapshot.rules.claims(descriptors);
-        let claims = &request.claims;
-        let mut decision = self.decide(claims, mode).await;
+        let request = snapshot.rules.debits(descriptors);
+        let debits = &request.debits;
+        let mut decision = self.decide(debits, mode).await;
         if mode == DecisionMode::Decide {
-            if let Some(overdraft) = Overdraft::of(&snapshot.rules, claims, &decision) {
+            if let Some(overdraft) = Overdraft::of(&snapshot.rules, debits, &decision) {
                 let charged = self.decide(overdraft.charges(), mode).await;
                 overdraft.update(&mut decision, &charged);
             }
@@ -62,23 +62,23 @@ impl Limiter {
                 false => &self.refused,
             };
             counter.fetch_add(1, Ordering::Relaxed);
-            let results = claims.iter().zip(&decision.results);
+            let results = debits.iter().zip(&decision.results);
             results
-                .for_each(|(claim, finding)| self.metrics.count(&snapshot.metrics, claim, finding));
+                .for_each(|(debit, finding)| self.metrics.count(&snapshot.metrics, debit, finding));
         }
         Verdict::new(snapshot, request, decision)
     }
 
-    async fn decide(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
+    async fn decide(&self, debits: &[Debit], mode: DecisionMode) -> Decision {
         match &self.peers {
-            Some(peers) => peers.decide(claims, mode).await,
-            None => self.store.decide(claims, mode),
+            Some(peers) => peers.decide(debits, mode).await,
+            None => self.store.decide(debits, mode),
         }
     }
 
-    /// The owner of a claim's counter. `None` in standalone mode.
-    pub fn owner(&self, claim: &Claim) -> Option<String> {
-        self.peers.as_ref()?.owner(claim.shard_key)
+    /// The owner of a debit's counter. `None` in standalone mode.
+    pub fn owner(&self, debit: &Debit) -> Option<String> {
+        self.peers.as_ref()?.owner(debit.shard_key)
     }
 
     /// Sweeps expired counters and updates the counter gauge.

@@ -2,7 +2,7 @@
 //! all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
-use quorate_rate_limiter_core::{Claim, ClaimResult, Rule, Source};
+use quorate_rate_limiter_core::{Debit, DebitResult, Rule, Source};
 
 use crate::rules::OVERRIDE_NAME;
 
@@ -88,9 +88,9 @@ impl Metrics {
     }
 
     /// Records one rule's result.
-    pub fn count(&self, rule_metrics: &RuleMetrics, claim: &Claim, result: &ClaimResult) {
-        let outcome = match (result.is_within_limit, claim.is_shadow) {
-            (true, _) if result.remaining < claim.quota.capacity().div_ceil(NEAR_LIMIT_DIVISOR) => {
+    pub fn count(&self, rule_metrics: &RuleMetrics, debit: &Debit, result: &DebitResult) {
+        let outcome = match (result.is_within_limit, debit.is_shadow) {
+            (true, _) if result.remaining < debit.quota.capacity().div_ceil(NEAR_LIMIT_DIVISOR) => {
                 1
             }
             (true, _) => 0,
@@ -98,7 +98,7 @@ impl Metrics {
             (false, true) => 3,
         };
         let last = rule_metrics.0.len() - 1;
-        rule_metrics.0[claim.rule.unwrap_or(last)][outcome].inc();
+        rule_metrics.0[debit.rule.unwrap_or(last)][outcome].inc();
         if result.is_out_of_capacity {
             self.capacity_rejections_alias.inc();
             self.capacity_rejections.inc();

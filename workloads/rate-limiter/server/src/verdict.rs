@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_rate_limiter_core::{Claim, ClaimResult, Decision, RequestClaims};
+use quorate_rate_limiter_core::{Debit, DebitResult, Decision, RequestDebits};
 
 use crate::rule_store::RuleSnapshot;
 use crate::rules::OVERRIDE_NAME;
@@ -11,10 +11,10 @@ use crate::rules::OVERRIDE_NAME;
 /// The retry time reported when the counter table is full. It is a guess.
 const CAPACITY_RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A decision, with the rules and claims that it was made from.
+/// A decision, with the rules and debits that it was made from.
 pub struct Verdict {
     rules: Arc<RuleSnapshot>,
-    request: RequestClaims,
+    request: RequestDebits,
     decision: Decision,
 }
 
@@ -23,22 +23,22 @@ pub struct Verdict {
 pub struct RuleResult<'j> {
     /// The rule's name, or [`OVERRIDE_NAME`].
     pub name: &'j str,
-    /// The claim.
-    pub claim: &'j Claim,
-    /// The claim's result.
-    pub outcome: &'j ClaimResult,
+    /// The debit.
+    pub debit: &'j Debit,
+    /// The debit's result.
+    pub outcome: &'j DebitResult,
 }
 
 impl RuleResult<'_> {
     /// Whether this rule refuses the request. A rule in shadow mode never does.
     pub fn is_over_limit(&self) -> bool {
-        !self.outcome.is_within_limit && !self.claim.is_shadow
+        !self.outcome.is_within_limit && !self.debit.is_shadow
     }
 
     /// A sort key: the result closest to refusing sorts first.
     pub fn tightness(&self) -> impl Ord + use<> {
-        let (claim, finding) = (self.claim, self.outcome);
-        (!self.is_over_limit(), claim.is_shadow, finding.remaining)
+        let (debit, finding) = (self.debit, self.outcome);
+        (!self.is_over_limit(), debit.is_shadow, finding.remaining)
     }
 
     /// Time until a retry can succeed. `None` if the cost exceeds the counter's capacity.
@@ -51,8 +51,8 @@ impl RuleResult<'_> {
 }
 
 impl Verdict {
-    /// Combines a decision with its rules and claims.
-    pub fn new(rules: Arc<RuleSnapshot>, request: RequestClaims, decision: Decision) -> Self {
+    /// Combines a decision with its rules and debits.
+    pub fn new(rules: Arc<RuleSnapshot>, request: RequestDebits, decision: Decision) -> Self {
         Self {
             rules,
             request,
@@ -67,7 +67,7 @@ impl Verdict {
 
     /// The result for each counter, ordered by descriptor and then by rule.
     pub fn results(&self) -> impl Iterator<Item = RuleResult<'_>> {
-        (0..self.request.claims.len()).map(|index| self.result_at(index))
+        (0..self.request.debits.len()).map(|index| self.result_at(index))
     }
 
     /// Each result with the index of its descriptor. A result that several descriptors share is repeated for each.
@@ -76,27 +76,27 @@ impl Verdict {
         let duplicates =
             duplicates.map(|(descriptor, index)| (*descriptor, self.result_at(*index)));
         self.results()
-            .map(|result| (result.claim.descriptor, result))
+            .map(|result| (result.debit.descriptor, result))
             .chain(duplicates)
     }
 
     fn result_at(&self, index: usize) -> RuleResult<'_> {
-        let claim = &self.request.claims[index];
+        let debit = &self.request.debits[index];
         RuleResult {
-            name: self.name(claim),
-            claim,
+            name: self.name(debit),
+            debit,
             outcome: &self.decision.results[index],
         }
     }
 
-    fn name(&self, claim: &Claim) -> &str {
-        let rule = claim.rule.and_then(|number| self.rules.rules.get(number));
+    fn name(&self, debit: &Debit) -> &str {
+        let rule = debit.rule.and_then(|number| self.rules.rules.get(number));
         rule.map_or(OVERRIDE_NAME, |rule| rule.name.as_str())
     }
 
     /// The longest leaky bucket delay among the enforcing rules.
     pub fn delay(&self) -> Duration {
-        let enforced = self.results().filter(|result| !result.claim.is_shadow);
+        let enforced = self.results().filter(|result| !result.debit.is_shadow);
         let delays = enforced.map(|result| result.outcome.delay);
         Duration::from_micros(delays.max().unwrap_or(0))
     }

@@ -6,13 +6,13 @@ use std::collections::VecDeque;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::{Claim, Counters};
+use super::{Counters, Debit};
 use crate::planted::planted;
-use crate::{Action, ClaimResult, Micros};
+use crate::{Action, DebitResult, Micros};
 
 /// How long a reservation lasts. By then the coordinator has all responses or has timed out.
 pub const RESERVATION_TTL: Micros = 320_000;
-/// Claims reserved at a time. Beyond this nothing is reserved, so a request may be overtaken and refused at commit.
+/// Debits reserved at a time. Beyond this nothing is reserved, so a request may be overtaken and refused at commit.
 const MAX_RESERVATIONS: usize = 1 << 16;
 
 /// All reservations. Clients cannot choose keys or numbers, so a fixed hash seed is safe.
@@ -22,7 +22,7 @@ pub struct Reservations {
     by_key: HashMap<u128, u32, FixedState>,
     /// Expiry times, earliest first. May include reservations that were committed or released.
     expiries: VecDeque<(Micros, u64)>,
-    claims: usize,
+    debits: usize,
 }
 
 impl Reservations {
@@ -34,22 +34,22 @@ impl Reservations {
         }
     }
 
-    fn add(&mut self, request: u64, claims: Vec<(u128, u32)>, now: Micros) {
-        for (key, count) in &claims {
+    fn add(&mut self, request: u64, debits: Vec<(u128, u32)>, now: Micros) {
+        for (key, count) in &debits {
             *self.by_key.entry(*key).or_default() += count;
         }
-        self.claims += claims.len();
-        self.by_request.entry(request).or_default().extend(claims);
+        self.debits += debits.len();
+        self.by_request.entry(request).or_default().extend(debits);
         self.expiries.push_back((now + RESERVATION_TTL, request));
     }
 
     /// Drops a request's reservations on the counters that `is_one` selects.
     pub fn remove(&mut self, request: u64, is_one: impl Fn(u128) -> bool) {
-        let Some(claims) = self.by_request.get_mut(&request) else {
+        let Some(debits) = self.by_request.get_mut(&request) else {
             return;
         };
-        let before = claims.len();
-        claims.retain(|(key, count)| {
+        let before = debits.len();
+        debits.retain(|(key, count)| {
             let stays = !is_one(*key);
             if !stays && let Some(all) = self.by_key.get_mut(key) {
                 *all -= count;
@@ -59,8 +59,8 @@ impl Reservations {
             }
             stays
         });
-        self.claims -= before - claims.len();
-        if claims.is_empty() {
+        self.debits -= before - debits.len();
+        if debits.is_empty() {
             self.by_request.remove(&request);
         }
     }
@@ -78,14 +78,14 @@ impl Reservations {
 
 impl Counters {
     /// Reserves the hits of a request that is allowed here.
-    pub(super) fn reserve(&mut self, request: u64, claims: &[Claim], results: &[ClaimResult]) {
-        let has_room = self.reservations.claims + claims.len() <= MAX_RESERVATIONS
+    pub(super) fn reserve(&mut self, request: u64, debits: &[Debit], results: &[DebitResult]) {
+        let has_room = self.reservations.debits + debits.len() <= MAX_RESERVATIONS
             && self.reservations.expiries.len() < MAX_RESERVATIONS;
-        let pairs = claims.iter().zip(results).filter(|_| has_room);
-        let held = pairs.filter(|(claim, result)| {
-            result.is_within_limit && claim.action == Action::Consume && claim.cost > 0
+        let pairs = debits.iter().zip(results).filter(|_| has_room);
+        let held = pairs.filter(|(debit, result)| {
+            result.is_within_limit && debit.action == Action::Consume && debit.cost > 0
         });
-        let held: Vec<_> = held.map(|(claim, _)| (claim.key, claim.cost)).collect();
+        let held: Vec<_> = held.map(|(debit, _)| (debit.key, debit.cost)).collect();
         if held.is_empty() {
             return;
         }

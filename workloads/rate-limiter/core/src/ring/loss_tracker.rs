@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::{ProcessId, Ring, RingChange, SLOTS, TAKEOVER_DELAY, is_gossip_key, slot};
 use crate::planted::planted;
 use crate::rules::LONG_WINDOW;
-use crate::{Claim, Decision, Micros, OnPartition, Quota, Source};
+use crate::{Debit, Decision, Micros, OnPartition, Quota, Source};
 
 /// The longest window that can be in doubt. Counters of longer windows are replicated.
 const MAX_WINDOW: Duration = Duration::from_micros(LONG_WINDOW);
@@ -201,37 +201,37 @@ impl LossTracker {
         Some(rest.as_micros() as Micros).filter(|rest| *rest > 0)
     }
 
-    /// Decides claims with `decide`, which runs on the local counters. What they refuse is over limit whatever was lost.
+    /// Decides debits with `decide`, which runs on the local counters. What they refuse is over limit whatever was lost.
     /// Otherwise, in doubt, `Deny` allows nothing, `Allow` holds nothing back, and `Local` holds back the other members' shares.
     pub fn decide(
         &self,
-        claims: &[Claim],
+        debits: &[Debit],
         members: u32,
         now: Duration,
-        decide: impl FnOnce(&[Claim]) -> Decision,
+        decide: impl FnOnce(&[Debit]) -> Decision,
     ) -> Decision {
         let doubt =
-            |claim: &Claim| self.in_doubt_for((claim.key, claim.shard_key), &claim.quota, now);
-        if claims.iter().all(|claim| doubt(claim).is_none()) {
-            return decide(claims);
+            |debit: &Debit| self.in_doubt_for((debit.key, debit.shard_key), &debit.quota, now);
+        if debits.iter().all(|debit| doubt(debit).is_none()) {
+            return decide(debits);
         }
-        let conservative = claims.iter().map(|claim| {
-            let (capacity, members) = (claim.quota.capacity(), members.max(1));
-            let reserved = match doubt(claim).map(|_| claim.on_partition) {
+        let conservative = debits.iter().map(|debit| {
+            let (capacity, members) = (debit.quota.capacity(), members.max(1));
+            let reserved = match doubt(debit).map(|_| debit.on_partition) {
                 None | Some(OnPartition::Allow) => 0,
                 Some(OnPartition::Local) => capacity / members * (members - 1),
                 Some(OnPartition::Deny) => u32::MAX,
             };
-            Claim {
-                reserved: claim.reserved.max(reserved),
-                ..claim.clone()
+            Debit {
+                reserved: debit.reserved.max(reserved),
+                ..debit.clone()
             }
         });
         let mut decision = decide(&conservative.collect::<Vec<_>>());
-        for (claim, result) in claims.iter().zip(&mut decision.results) {
-            let Some(rest) = doubt(claim) else { continue };
+        for (debit, result) in debits.iter().zip(&mut decision.results) {
+            let Some(rest) = doubt(debit) else { continue };
             result.source = Source::InDoubt(rest);
-            if claim.on_partition == OnPartition::Deny && !result.is_within_limit {
+            if debit.on_partition == OnPartition::Deny && !result.is_within_limit {
                 result.retry_after = result.retry_after.map(|_| rest);
             }
         }

@@ -1,11 +1,11 @@
-//! The request and response that forward claims to their owner. Both hold fixed-size records after a correlation number.
+//! The request and response that forward debits to their owner. Both hold fixed-size records after a correlation number.
 //!
 //! A request names the ring version under which the recipient is the owner. A recipient on another version rejects it and
 //! returns its own ring, so both move to the newer one before anything is decided.
 
 use super::Ring;
 use crate::codec::{Malformed, Reader, index_of, put_quota, put_text};
-use crate::{Action, Claim, ClaimResult, DecisionMode, OnPartition, Sharing, Source};
+use crate::{Action, Debit, DebitResult, DecisionMode, OnPartition, Sharing, Source};
 
 /// The first byte of a request. Notifications use other values.
 pub(super) const KIND: u8 = 0;
@@ -15,7 +15,7 @@ const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, O
 /// In wire order. Only rules with `overdraft` send `Charge`, and a group accepts those from feature level 2.
 const ACTIONS: [Action; 3] = [Action::Consume, Action::Refund, Action::Charge];
 
-/// Asks an owner to decide claims.
+/// Asks an owner to decide debits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecideRequest {
     /// The correlation number, echoed in the response.
@@ -25,7 +25,7 @@ pub struct DecideRequest {
     /// Whether to consume, reserve, commit or only report.
     pub mode: DecisionMode,
     /// Sorted by `descriptor`. At most 65,535.
-    pub claims: Vec<Claim>,
+    pub debits: Vec<Debit>,
 }
 
 /// The owner's response.
@@ -33,15 +33,15 @@ pub struct DecideRequest {
 pub struct DecideResponse {
     /// The request's number.
     pub number: u64,
-    /// One result per claim, or the responder's ring if it may not decide all of them now.
-    pub results: Result<Vec<ClaimResult>, Ring>,
+    /// One result per debit, or the responder's ring if it may not decide all of them now.
+    pub results: Result<Vec<DebitResult>, Ring>,
 }
 
 impl DecideRequest {
     /// Encodes the request.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(28 + 53 * self.claims.len());
+        let mut out = Vec::with_capacity(28 + 53 * self.debits.len());
         out.push(KIND);
         out.extend(self.number.to_be_bytes());
         out.extend(self.version.to_be_bytes());
@@ -53,16 +53,16 @@ impl DecideRequest {
         };
         out.push(purpose);
         out.extend(request.to_be_bytes());
-        out.extend((self.claims.len() as u16).to_be_bytes());
-        for claim in &self.claims {
-            out.extend((claim.descriptor as u16).to_be_bytes());
-            out.extend(claim.key.to_be_bytes());
-            out.extend(claim.shard_key.to_be_bytes());
-            out.extend(claim.cost.to_be_bytes());
-            out.push(index_of(&ACTIONS, &claim.action));
-            out.push(u8::from(claim.is_shadow));
-            out.push(index_of(&ON_PARTITION, &claim.on_partition));
-            put_quota(&mut out, &claim.quota);
+        out.extend((self.debits.len() as u16).to_be_bytes());
+        for debit in &self.debits {
+            out.extend((debit.descriptor as u16).to_be_bytes());
+            out.extend(debit.key.to_be_bytes());
+            out.extend(debit.shard_key.to_be_bytes());
+            out.extend(debit.cost.to_be_bytes());
+            out.push(index_of(&ACTIONS, &debit.action));
+            out.push(u8::from(debit.is_shadow));
+            out.push(index_of(&ON_PARTITION, &debit.on_partition));
+            put_quota(&mut out, &debit.quota);
         }
         out
     }
@@ -83,21 +83,21 @@ impl DecideRequest {
             _ => return Err(Malformed),
         };
         let count = reader.u16()?;
-        let claims = reader.read_to_end(count, claim)?;
-        let is_sorted = claims.is_sorted_by_key(|claim| claim.descriptor);
+        let debits = reader.read_to_end(count, debit)?;
+        let is_sorted = debits.is_sorted_by_key(|debit| debit.descriptor);
         is_sorted
             .then_some(Self {
                 number,
                 version,
                 mode: purpose,
-                claims,
+                debits,
             })
             .ok_or(Malformed)
     }
 }
 
-fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
-    Ok(Claim {
+fn debit(reader: &mut Reader<'_>) -> Result<Debit, Malformed> {
+    Ok(Debit {
         descriptor: reader.u16()?,
         rule: None,
         key: u128::from_be_bytes(reader.bytes()?),
@@ -151,7 +151,7 @@ impl DecideResponse {
         let findings = match reader.one_of(&[false, true])? {
             true => {
                 let count = reader.u16()?;
-                Ok(reader.read_to_end(count, claim_result)?)
+                Ok(reader.read_to_end(count, debit_result)?)
             }
             false => Err(ring(reader)?),
         };
@@ -182,8 +182,8 @@ pub(super) fn ring(mut reader: Reader<'_>) -> Result<Ring, Malformed> {
     })
 }
 
-fn claim_result(reader: &mut Reader<'_>) -> Result<ClaimResult, Malformed> {
-    Ok(ClaimResult {
+fn debit_result(reader: &mut Reader<'_>) -> Result<DebitResult, Malformed> {
+    Ok(DebitResult {
         is_within_limit: reader.one_of(&[false, true])?,
         is_out_of_capacity: reader.one_of(&[false, true])?,
         remaining: reader.u32()?,
@@ -207,7 +207,7 @@ mod tests {
     use crate::codec::{ALGORITHMS, UNITS};
     use crate::{Quota, Window};
 
-    fn claims() -> impl Strategy<Value = Vec<Claim>> {
+    fn debits() -> impl Strategy<Value = Vec<Debit>> {
         let one = (
             (
                 any::<u128>(),
@@ -224,7 +224,7 @@ mod tests {
                 0..7_usize,
             ),
         );
-        let one = one.prop_map(|((key, root, cost, act, is_shadow), quota)| Claim {
+        let one = one.prop_map(|((key, root, cost, act, is_shadow), quota)| Debit {
             descriptor: 0,
             rule: None,
             key,
@@ -245,27 +245,27 @@ mod tests {
                 },
             },
         });
-        let numbered = |mut claims: Vec<Claim>| {
-            claims
+        let numbered = |mut debits: Vec<Debit>| {
+            debits
                 .iter_mut()
                 .enumerate()
-                .for_each(|(at, claim)| claim.descriptor = at / 2);
-            claims
+                .for_each(|(at, debit)| debit.descriptor = at / 2);
+            debits
         };
         prop::collection::vec(one, 0..9).prop_map(numbered)
     }
 
     proptest! {
         #[test]
-        fn request_and_response_round_trip(number in any::<u64>(), claims in claims()) {
-            let findings = claims.iter().map(|claim| ClaimResult {
-                is_within_limit: claim.is_shadow,
-                is_out_of_capacity: !claim.is_shadow,
-                remaining: claim.cost,
-                reset_after: claim.shard_key,
-                retry_after: claim.is_shadow.then_some(claim.shard_key >> 1),
+        fn request_and_response_round_trip(number in any::<u64>(), debits in debits()) {
+            let findings = debits.iter().map(|debit| DebitResult {
+                is_within_limit: debit.is_shadow,
+                is_out_of_capacity: !debit.is_shadow,
+                remaining: debit.cost,
+                reset_after: debit.shard_key,
+                retry_after: debit.is_shadow.then_some(debit.shard_key >> 1),
                 delay: 7,
-                source: [Source::Counter, Source::InDoubt(9)][claim.descriptor % 2],
+                source: [Source::Counter, Source::InDoubt(9)][debit.descriptor % 2],
             });
             let findings = Some(findings.collect()).filter(|_| number % 2 == 0);
             let findings = findings.ok_or_else(|| Ring {
@@ -280,7 +280,7 @@ mod tests {
                 DecisionMode::Reserve(number),
                 DecisionMode::Commit(!number),
             ][number as usize % 4];
-            let question = DecideRequest { number, version: !number, mode: purpose, claims };
+            let question = DecideRequest { number, version: !number, mode: purpose, debits };
             let bytes = question.encode();
             for end in 0..bytes.len() {
                 prop_assert_eq!(DecideRequest::decode(&bytes[..end]), Err(Malformed));

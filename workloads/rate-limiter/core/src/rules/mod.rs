@@ -1,4 +1,4 @@
-//! Rule matching: maps descriptors to claims on counters. Rules are indexed, so those that do not match cost nothing.
+//! Rule matching: maps descriptors to debits on counters. Rules are indexed, so those that do not match cost nothing.
 
 mod index;
 #[cfg(test)]
@@ -13,7 +13,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-use crate::{Action, Claim, Micros, OnPartition, Quota, Sharing};
+use crate::{Action, Debit, Micros, OnPartition, Quota, Sharing};
 
 use index::Index;
 
@@ -60,12 +60,12 @@ pub struct OriginalLimit {
     pub burst: u32,
 }
 
-/// The claims of a whole request. A counter that several descriptors match is charged once, with the largest of their costs.
+/// The debits of a whole request. A counter that several descriptors match is charged once, with the largest of their costs.
 #[derive(Debug, Default)]
-pub struct RequestClaims {
-    /// One claim per counter and action, attributed to the first descriptor that matched.
-    pub claims: Vec<Claim>,
-    /// The further matches, as the index of the descriptor and the index in `claims`.
+pub struct RequestDebits {
+    /// One debit per counter and action, attributed to the first descriptor that matched.
+    pub debits: Vec<Debit>,
+    /// The further matches, as the index of the descriptor and the index in `debits`.
     pub duplicates: Vec<(usize, usize)>,
 }
 
@@ -218,28 +218,28 @@ impl Rules {
             .map(|compiled| compiled.rule.name.as_str())
     }
 
-    /// The claims of a request with these descriptors.
+    /// The debits of a request with these descriptors.
     #[must_use]
-    pub fn claims(&self, descriptors: &[Descriptor<'_>]) -> RequestClaims {
-        let mut request = RequestClaims::default();
-        let claims = &mut request.claims;
+    pub fn debits(&self, descriptors: &[Descriptor<'_>]) -> RequestDebits {
+        let mut request = RequestDebits::default();
+        let debits = &mut request.debits;
         for (at, descriptor) in descriptors.iter().enumerate() {
-            let earlier = claims.len();
-            self.claim(at, descriptor, claims);
+            let earlier = debits.len();
+            self.debit(at, descriptor, debits);
             let mut next = earlier;
-            while let Some(&Claim {
+            while let Some(&Debit {
                 key,
                 action: act,
                 cost,
                 ..
-            }) = claims.get(next)
+            }) = debits.get(next)
             {
-                let is_same = |other: &Claim| (other.key, other.action) == (key, act);
-                match claims[..earlier].iter().position(is_same) {
+                let is_same = |other: &Debit| (other.key, other.action) == (key, act);
+                match debits[..earlier].iter().position(is_same) {
                     Some(first) => {
-                        claims[first].cost = claims[first].cost.max(cost);
+                        debits[first].cost = debits[first].cost.max(cost);
                         request.duplicates.push((at, first));
-                        claims.remove(next);
+                        debits.remove(next);
                     }
                     None => next += 1,
                 }
@@ -248,8 +248,8 @@ impl Rules {
         request
     }
 
-    /// Appends a claim for each counter that a descriptor matches. `at` is the descriptor's index in the request.
-    pub fn claim(&self, at: usize, descriptor: &Descriptor<'_>, claims: &mut Vec<Claim>) {
+    /// Appends a debit for each counter that a descriptor matches. `at` is the descriptor's index in the request.
+    pub fn debit(&self, at: usize, descriptor: &Descriptor<'_>, debits: &mut Vec<Debit>) {
         if let Some(quota) = descriptor.limit_override {
             let mut hasher = self.override_hasher;
             quota.hash(&mut hasher);
@@ -259,10 +259,10 @@ impl Rules {
                 text(&mut hasher, value);
             }
             let shard_key = hasher.finish128().as_u128() as u64;
-            return claims.push(claim(at, descriptor, None, quota, (&hasher, shard_key)));
+            return debits.push(debit(at, descriptor, None, quota, (&hasher, shard_key)));
         }
         let matching = self.matching(descriptor.domain, descriptor.entries);
-        claims.extend(matching.into_iter().filter_map(|number| {
+        debits.extend(matching.into_iter().filter_map(|number| {
             let Compiled { rule, hasher, .. } = &self.rules[number];
             let (quota, is_shadow) = match rule.effect {
                 Effect::Limit(quota) => (quota, false),
@@ -274,13 +274,13 @@ impl Rules {
                 rule.hash_value(key, value(descriptor.entries, key)?, &mut hasher);
             }
             let shard_key = self.shard_key(rule, descriptor.entries);
-            let claim = claim(at, descriptor, Some(number), quota, (&hasher, shard_key));
-            Some(Claim {
-                key: claim.key | u128::from(rule.sharing == Sharing::Gossip),
+            let debit = debit(at, descriptor, Some(number), quota, (&hasher, shard_key));
+            Some(Debit {
+                key: debit.key | u128::from(rule.sharing == Sharing::Gossip),
                 is_shadow,
                 sharing: rule.sharing,
                 on_partition: rule.on_partition,
-                ..claim
+                ..debit
             })
         }));
     }
@@ -344,15 +344,15 @@ fn indexes(rules: &[Rule]) -> (Index, Map<String, Index>) {
     (Index::new(&wildcard_index), others.collect())
 }
 
-fn claim(
+fn debit(
     at: usize,
     descriptor: &Descriptor<'_>,
     rule: Option<usize>,
     quota: Quota,
     (hasher, shard_key): (&SipHasher13, u64),
-) -> Claim {
+) -> Debit {
     let is_long = quota.length() > LONG_WINDOW;
-    Claim {
+    Debit {
         descriptor: at,
         rule,
         // The lowest bit marks a gossip counter, and the next one a long window.

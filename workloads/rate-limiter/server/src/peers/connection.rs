@@ -10,7 +10,7 @@ use quorate_node::bus::PeerConfig;
 use quorate_node::conn::Conn;
 use quorate_node::write_timeout::WriteTimeout;
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Notification, Ring};
-use quorate_rate_limiter_core::{Claim, ClaimResult, DecisionMode};
+use quorate_rate_limiter_core::{Debit, DebitResult, DecisionMode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
@@ -27,7 +27,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// The results of a forwarded request. The error is the peer's ring if it rejected the request, or `None` without a response.
-pub type ForwardResult = Result<Vec<ClaimResult>, Option<Ring>>;
+pub type ForwardResult = Result<Vec<DebitResult>, Option<Ring>>;
 
 /// A handle to the connection to one peer.
 #[derive(Clone, Debug)]
@@ -46,9 +46,9 @@ enum Outbound {
 #[derive(Debug)]
 struct PendingRequest {
     version: u64,
-    claims: Vec<Claim>,
+    debits: Vec<Debit>,
     mode: DecisionMode,
-    response: oneshot::Sender<Result<Vec<ClaimResult>, Ring>>,
+    response: oneshot::Sender<Result<Vec<DebitResult>, Ring>>,
 }
 
 impl PeerConnection {
@@ -60,17 +60,17 @@ impl PeerConnection {
         Self { queue, state }
     }
 
-    /// Forwards claims to the peer, which owns them under ring `version`.
+    /// Forwards debits to the peer, which owns them under ring `version`.
     pub async fn request(
         &self,
         version: u64,
-        claims: Vec<Claim>,
+        debits: Vec<Debit>,
         mode: DecisionMode,
     ) -> ForwardResult {
         let (reply, response_receiver) = oneshot::channel();
         let pending = PendingRequest {
             version,
-            claims,
+            debits,
             mode,
             response: reply,
         };
@@ -180,7 +180,7 @@ async fn exchange(
                                 number: last,
                                 version: asked.version,
                                 mode: asked.mode,
-                                claims: asked.claims,
+                                debits: asked.debits,
                             };
                             question.encode().into()
                         }

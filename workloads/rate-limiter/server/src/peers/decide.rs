@@ -1,4 +1,4 @@
-//! Decides a request in a cluster, by routing each claim to its owner, a lease or the gossip counters.
+//! Decides a request in a cluster, by routing each debit to its owner, a lease or the gossip counters.
 //!
 //! A request with several deciders uses a [`TwoPhaseReservation`].
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_rate_limiter_core::ring::{Notification, Ring};
 use quorate_rate_limiter_core::{
-    Claim, ClaimResult, Decision, DecisionMode, Sharing, TwoPhaseReservation, decide_local_fallback,
+    Debit, DebitResult, Decision, DecisionMode, Sharing, TwoPhaseReservation, decide_local_fallback,
 };
 use tokio::time::timeout;
 
@@ -21,13 +21,13 @@ const HANDOVER_WAIT: Duration = Duration::from_millis(100);
 /// The retry interval during that wait.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The claims of a request that have the same decider, by index.
-struct ClaimGroup {
+/// The debits of a request that have the same decider, by index.
+struct DebitGroup {
     decider: Decider,
     indexes: Vec<usize>,
 }
 
-/// Where a group of claims is decided.
+/// Where a group of debits is decided.
 enum Decider {
     /// This member, as the owner.
     Local,
@@ -48,24 +48,24 @@ impl Peers {
     /// deciding; if either check fails, this returns the member's ring.
     pub(super) fn decide_as_owner(
         &self,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
         version: Option<u64>,
-    ) -> Result<Vec<ClaimResult>, Ring> {
+    ) -> Result<Vec<DebitResult>, Ring> {
         let decision = self
-            .owns(claims, version)
-            .then(|| self.decide_here(claims, mode));
-        let decision = decision.filter(|_| self.owns(claims, version));
+            .owns(debits, version)
+            .then(|| self.decide_here(debits, mode));
+        let decision = decision.filter(|_| self.owns(debits, version));
         decision
             .map(|decision| decision.results)
             .ok_or_else(|| self.ring())
     }
 
     /// Decides on the local counters, applying `onPartition` to those in doubt.
-    fn decide_here(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
+    fn decide_here(&self, debits: &[Debit], mode: DecisionMode) -> Decision {
         let members = self.peak_members.load(Ordering::Relaxed);
-        lock(&self.losses).decide(claims, members, self.now(), |claims| {
-            self.store.decide(claims, mode)
+        lock(&self.losses).decide(debits, members, self.now(), |debits| {
+            self.store.decide(debits, mode)
         })
     }
 
@@ -77,12 +77,12 @@ impl Peers {
             .map_or_else(Ring::default, |ring| Ring::clone(ring))
     }
 
-    pub(super) fn owns(&self, claims: &[Claim], version: Option<u64>) -> bool {
+    pub(super) fn owns(&self, debits: &[Debit], version: Option<u64>) -> bool {
         let (ownership, now) = (lock(&self.ownership), self.now());
         version.is_none_or(|version| ownership.is_at_version(version))
-            && claims
+            && debits
                 .iter()
-                .all(|claim| ownership.may_decide(claim.shard_key, now))
+                .all(|debit| ownership.may_decide(debit.shard_key, now))
     }
 
     /// The owner of a shard key.
@@ -91,22 +91,22 @@ impl Peers {
         ownership.ring()?.owner(root).map(str::to_owned)
     }
 
-    /// Decides all claims of a request.
-    pub async fn decide(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
-        let mut groups = self.group_claims(claims, |_| true);
+    /// Decides all debits of a request.
+    pub async fn decide(&self, debits: &[Debit], mode: DecisionMode) -> Decision {
+        let mut groups = self.group_debits(debits, |_| true);
         let mode = match mode {
             DecisionMode::Decide if groups.len() > 1 => DecisionMode::Reserve(fastrand::u64(..)),
             mode => mode,
         };
         let (mut reservation, mut begun) =
-            (TwoPhaseReservation::new(claims.len(), mode), self.now());
+            (TwoPhaseReservation::new(debits.len(), mode), self.now());
         loop {
             let (mode, changed) = (reservation.mode(), self.has_changed.notified());
-            self.run_round(&groups, &mut reservation, claims, begun)
+            self.run_round(&groups, &mut reservation, debits, begun)
                 .await;
-            if let Some(decision) = reservation.decision(claims) {
+            if let Some(decision) = reservation.decision(debits) {
                 if let Some(request) = reservation.to_release(&decision) {
-                    self.release(request, claims);
+                    self.release(request, debits);
                 }
                 return decision;
             }
@@ -115,32 +115,32 @@ impl Peers {
             } else {
                 begun = self.now();
             }
-            groups = self.group_claims(claims, |index| reservation.is_pending(index));
+            groups = self.group_debits(debits, |index| reservation.is_pending(index));
         }
     }
 
     /// Releases a refused request's reservations, here and at every other owner.
-    fn release(&self, request: u64, claims: &[Claim]) {
+    fn release(&self, request: u64, debits: &[Debit]) {
         self.store.release(request);
-        for group in self.group_claims(claims, |_| true) {
+        for group in self.group_debits(debits, |_| true) {
             if let Decider::Remote { connection, .. } = group.decider {
                 connection.notify(&Notification::Release(request));
             }
         }
     }
 
-    /// Groups the pending claims by decider, keeping their order within each group.
-    fn group_claims(&self, claims: &[Claim], is_open: impl Fn(usize) -> bool) -> Vec<ClaimGroup> {
+    /// Groups the pending debits by decider, keeping their order within each group.
+    fn group_debits(&self, debits: &[Debit], is_open: impl Fn(usize) -> bool) -> Vec<DebitGroup> {
         let ownership = lock(&self.ownership);
         let mut indexes = BTreeMap::<(Sharing, Option<&str>), Vec<usize>>::new();
-        for (index, claim) in claims.iter().enumerate().filter(|(at, _)| is_open(*at)) {
+        for (index, debit) in debits.iter().enumerate().filter(|(at, _)| is_open(*at)) {
             let owner = ownership
                 .ring()
-                .and_then(|ring| ring.owner(claim.shard_key));
+                .and_then(|ring| ring.owner(debit.shard_key));
             let is_another = owner.is_some_and(|owner| owner != ownership.id().name);
-            let by = match claim.sharing {
+            let by = match debit.sharing {
                 Sharing::Gossip => (Sharing::Gossip, None),
-                Sharing::Lease if is_another && self.has_lease(claim) => (Sharing::Lease, owner),
+                Sharing::Lease if is_another && self.has_lease(debit) => (Sharing::Lease, owner),
                 Sharing::Lease | Sharing::Owner => (Sharing::Owner, owner),
             };
             indexes.entry(by).or_default().push(index);
@@ -162,30 +162,30 @@ impl Peers {
         };
         let groups = indexes
             .into_iter()
-            .map(|(group_decider, indexes)| ClaimGroup {
+            .map(|(group_decider, indexes)| DebitGroup {
                 decider: by(group_decider),
                 indexes,
             });
         groups.collect()
     }
 
-    /// Sends each group to its decider once. Claims on counters that are being handed over stay pending.
+    /// Sends each group to its decider once. Debits on counters that are being handed over stay pending.
     async fn run_round(
         &self,
-        groups: &[ClaimGroup],
+        groups: &[DebitGroup],
         reservation: &mut TwoPhaseReservation,
-        claims: &[Claim],
+        debits: &[Debit],
         begun: Duration,
     ) {
         let mode = reservation.mode();
         let pending = groups.iter().map(|group| async {
-            let claims = group.indexes.iter().map(|index| claims[*index].clone());
-            let claims: Vec<_> = claims.collect();
-            let found = self.decide_group(&group.decider, &claims, mode).await;
+            let debits = group.indexes.iter().map(|index| debits[*index].clone());
+            let debits: Vec<_> = debits.collect();
+            let found = self.decide_group(&group.decider, &debits, mode).await;
             match found {
-                Ok(found) if found.len() == claims.len() => Some(found),
+                Ok(found) if found.len() == debits.len() => Some(found),
                 Err(Some(ring)) if self.is_changing(&ring, begun) => None,
-                _ => Some(self.fall_back(&claims, mode)),
+                _ => Some(self.fall_back(&debits, mode)),
             }
         });
         for (group, found) in groups.iter().zip(join_all(pending).await) {
@@ -196,12 +196,12 @@ impl Peers {
     async fn decide_group(
         &self,
         by: &Decider,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
     ) -> ForwardResult {
         match by {
             Decider::Local => {
-                let found = self.decide_as_owner(claims, mode, None);
+                let found = self.decide_as_owner(debits, mode, None);
                 found.map_err(Some)
             }
             Decider::Remote {
@@ -209,16 +209,16 @@ impl Peers {
                 version,
                 has_lease,
             } => {
-                let ahead = has_lease.then(|| self.spend(claims, mode)).flatten();
+                let ahead = has_lease.then(|| self.spend(debits, mode)).flatten();
                 match ahead {
                     Some(found) => Ok(found),
                     None => {
-                        self.forward_to_owner(connection, *version, claims, mode)
+                        self.forward_to_owner(connection, *version, debits, mode)
                             .await
                     }
                 }
             }
-            Decider::Gossip => Ok(self.decide_by_gossip(claims, mode)),
+            Decider::Gossip => Ok(self.decide_by_gossip(debits, mode)),
             Decider::Unassigned => Err(None),
         }
     }
@@ -232,25 +232,25 @@ impl Peers {
         now < begun + HANDOVER_WAIT && (differs || ownership.changed_within(now, HANDOVER_WAIT))
     }
 
-    fn has_lease(&self, claim: &Claim) -> bool {
-        self.spend(std::slice::from_ref(claim), DecisionMode::Explain)
+    fn has_lease(&self, debit: &Debit) -> bool {
+        self.spend(std::slice::from_ref(debit), DecisionMode::Explain)
             .is_some()
     }
 
     /// Decides from leases.
-    fn spend(&self, claims: &[Claim], mode: DecisionMode) -> Option<Vec<ClaimResult>> {
-        lock(&self.leases).spend(claims, mode, self.store.now())
+    fn spend(&self, debits: &[Debit], mode: DecisionMode) -> Option<Vec<DebitResult>> {
+        lock(&self.leases).spend(debits, mode, self.store.now())
     }
 
-    /// Forwards claims to their owner, and then requests leases for those that use them.
+    /// Forwards debits to their owner, and then requests leases for those that use them.
     async fn forward_to_owner(
         &self,
         connection: &PeerConnection,
         version: u64,
-        claims: &[Claim],
+        debits: &[Debit],
         mode: DecisionMode,
     ) -> ForwardResult {
-        let found = connection.request(version, claims.to_vec(), mode).await;
+        let found = connection.request(version, debits.to_vec(), mode).await;
         if let Err(Some(other)) = &found {
             // The side with the older ring gets the newer one.
             let own = self.ring();
@@ -261,8 +261,8 @@ impl Peers {
         }
         let found = found?;
         if mode.consumes() {
-            for claim in claims.iter().filter(|it| it.sharing == Sharing::Lease) {
-                let requests = lock(&self.leases).on_miss(claim, self.store.now());
+            for debit in debits.iter().filter(|it| it.sharing == Sharing::Lease) {
+                let requests = lock(&self.leases).on_miss(debit, self.store.now());
                 self.send_lease_requests(requests);
             }
         }
@@ -270,22 +270,22 @@ impl Peers {
     }
 
     /// Decides on the local counters, which include the peers' gossiped usage.
-    fn decide_by_gossip(&self, claims: &[Claim], mode: DecisionMode) -> Vec<ClaimResult> {
+    fn decide_by_gossip(&self, debits: &[Debit], mode: DecisionMode) -> Vec<DebitResult> {
         let members = self.peak_members.load(Ordering::Relaxed);
         let (mut gossip, now) = (lock(&self.gossip), self.store.now());
         if gossip.lag(now).is_none() {
             self.count_local_fallback();
         }
-        gossip.decide(claims, mode, members, now, |seen| {
+        gossip.decide(debits, mode, members, now, |seen| {
             self.decide_here(seen, mode)
         })
     }
 
     /// Local fallback: decides by `onPartition`, because the owner is unreachable.
-    fn fall_back(&self, claims: &[Claim], mode: DecisionMode) -> Vec<ClaimResult> {
+    fn fall_back(&self, debits: &[Debit], mode: DecisionMode) -> Vec<DebitResult> {
         self.count_local_fallback();
         let members = self.peak_members.load(Ordering::Relaxed);
-        decide_local_fallback(claims, members, |shares| self.store.decide(shares, mode))
+        decide_local_fallback(debits, members, |shares| self.store.decide(shares, mode))
     }
 
     fn count_local_fallback(&self) {

@@ -56,7 +56,7 @@ pub async fn serve_connection(
                 let response = DecideResponse {
                     number: request.number,
                     results: peers.decide_as_owner(
-                        &request.claims,
+                        &request.debits,
                         request.mode,
                         Some(request.version),
                     ),

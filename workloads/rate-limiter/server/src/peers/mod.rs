@@ -1,5 +1,5 @@
 //! Cluster mode: several members enforce shared limits, and any member serves any client. The ring assigns each counter an
-//! owner. `decide` forwards claims to the owners, or uses leases or gossip where the rule allows it; `notifications` carries
+//! owner. `decide` forwards debits to the owners, or uses leases or gossip where the rule allows it; `notifications` carries
 //! the lease and gossip traffic.
 
 mod connection;

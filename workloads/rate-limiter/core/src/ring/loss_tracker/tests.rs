@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::ring::Command;
-use crate::test_network::claim;
+use crate::test_network::debit;
 use crate::{Algorithm, Counters, DecisionMode, Unit};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -179,18 +179,18 @@ fn on_partition_applies_while_in_doubt() {
         // The bucket refills at the full rate.
         (OnPartition::Local, Algorithm::TokenBucket, 10, [4, 3]),
     ] {
-        let claims = [Claim {
+        let debits = [Debit {
             key: 4,
             shard_key: root,
             on_partition,
-            ..claim(algorithm, limit, 60, 1)
+            ..debit(algorithm, limit, 60, 1)
         }];
         let mut counters = Counters::new(99);
         let allowed = [1, 19].map(|seconds| {
             let mut decide = || {
                 let (now, time) = (Duration::from_secs(seconds), seconds * 1_000_000);
-                let decide = |it: &[Claim]| counters.decide(it, DecisionMode::Decide, time);
-                world.members["b"].decide(&claims, 3, now, decide)
+                let decide = |it: &[Debit]| counters.decide(it, DecisionMode::Decide, time);
+                world.members["b"].decide(&debits, 3, now, decide)
             };
             (0..20).filter(|_| decide().is_allowed).count()
         });
