@@ -1,0 +1,1 @@
+//! The runtime that the members of every kind share. Each part is optional.
