@@ -40,6 +40,7 @@ mod log_writer;
 mod machine;
 mod message;
 mod meta;
+pub mod metadata;
 mod overlay;
 mod paths;
 mod pending_requests;
