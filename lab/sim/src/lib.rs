@@ -5,6 +5,7 @@ mod cache;
 mod commit_log;
 mod controller;
 mod counters;
+mod harness;
 mod network;
 pub mod operator;
 pub mod pools;

@@ -1,0 +1,57 @@
+//! A state machine wrapper that records every command that it applies.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use quorate_group_core::{StateMachine, Txn};
+use quorate_raft::Index;
+use quorate_store::StateError;
+
+/// An applied command and its response.
+#[derive(Clone, Debug)]
+pub struct Applied {
+    /// The command's log index.
+    pub index: Index,
+    pub command: Bytes,
+    pub response: Bytes,
+}
+
+#[derive(Debug)]
+pub(super) struct RecordingMachine {
+    inner: Arc<dyn StateMachine>,
+    recorded: Mutex<Vec<Applied>>,
+}
+
+impl RecordingMachine {
+    pub fn new(inner: Arc<dyn StateMachine>) -> Self {
+        let recorded = Mutex::default();
+        RecordingMachine { inner, recorded }
+    }
+
+    /// Returns the commands applied since the last call.
+    pub fn take(&self) -> Vec<Applied> {
+        std::mem::take(&mut self.recorded.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl StateMachine for RecordingMachine {
+    fn apply(
+        &self,
+        txn: &mut Txn<'_, '_>,
+        index: u64,
+        command: Bytes,
+    ) -> Result<Bytes, StateError> {
+        let response = self.inner.apply(txn, index, command.clone())?;
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
+        recorded.push(Applied {
+            index,
+            command,
+            response: response.clone(),
+        });
+        Ok(response)
+    }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        self.inner.required_level(command)
+    }
+}

@@ -1,0 +1,308 @@
+//! A Raft member: recovery from the disk, rounds and peer messages. It plays the part of `quorate-group`'s driver.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_group_core::{
+    Config, Effect, Groups, Input, LogWriter, PeerMessage, Task, decode_message, encode_message,
+    open_identity, recover,
+};
+use quorate_raft::{Index, MemberAddress, MemberId, Role, WriteId};
+use quorate_store::{Disk, MapStore};
+
+use super::admin::FIRST_ADMIN_REQUEST;
+use super::storage::IoQueues;
+use super::{GROUP, GroupEvent};
+use crate::harness::network::Channel;
+use crate::harness::world::ProcessEvent;
+use crate::harness::{Kind, World};
+use crate::queue::{Time, ms};
+use crate::trace::fingerprint;
+
+const CLUSTER: &str = "simulated";
+/// How often a leader's status is published. Its view of the followers changes without any effect.
+const STATUS_INTERVAL: Time = ms(100);
+
+/// A running member.
+pub struct Member {
+    /// The sans-io state machine.
+    pub groups: Groups,
+    /// The WAL; `None` if the member was damaged when it started.
+    pub log: Option<LogWriter>,
+    pub io: IoQueues,
+    /// The inputs of the next round.
+    inbox: Vec<Input>,
+    round_at: Option<Time>,
+    /// Messages that wait for a write to become durable.
+    held: Vec<(WriteId, MemberId, MemberAddress, PeerMessage)>,
+    durable: WriteId,
+    /// The applied index and the time of the last [`GroupEvent::Changed`].
+    published: (Index, Time),
+}
+
+pub(in crate::harness) enum MemberEvent {
+    /// The round that was scheduled for this time.
+    Round(Time),
+    Message {
+        sender: usize,
+        from: MemberId,
+        to: MemberId,
+        bytes: Bytes,
+    },
+    Unreachable(MemberId),
+    SyncDue,
+    TaskDue(Box<Task>),
+}
+
+impl<K: Kind> World<K> {
+    /// Recovers the node's member, if it has one. Fails on an I/O error.
+    pub(in crate::harness) fn start_member(&mut self, at: usize) -> anyhow::Result<()> {
+        let Some(group) = self.group.as_ref().filter(|it| at < it.config.members) else {
+            return Ok(());
+        };
+        // The limits are small, so that a short run compacts the log and sends snapshots.
+        let mut config = Config {
+            feature_level: group.config.feature_level,
+            election_timeout: Duration::from_millis(150),
+            heartbeat_interval: Duration::from_millis(50),
+            request_timeout: Duration::from_millis(600),
+            compact_after_entries: 20,
+            keep_entries: 5,
+            segment_bytes: 8 << 10,
+            ..Config::new(self.contact(at), self.rng.u64(..))
+        };
+        self.kind.configure_member(at, &mut config);
+        let (clock, node) = (self.clock(at), &mut self.nodes[at]);
+        let data = &mut node.disk.raft;
+        let disk: Disk = Arc::new(data.fs.clone());
+        let new_id = MemberId(self.rng.u64(1..));
+        let identity = open_identity(&disk, CLUSTER, &node.name, new_id, &[])?;
+        // An earlier start may have created the identity and then failed.
+        let is_fresh = identity.damage.is_none() && data.identity != Some(identity.id);
+        if identity.fresh || is_fresh {
+            // In production, the store's files move with the quarantined data.
+            data.store = MapStore::default();
+        }
+        let mut recovered = recover(config, &identity, &disk, &data.store, clock)?;
+        if is_fresh {
+            data.identity = Some(identity.id);
+        }
+        recovered.groups.set_machine(group.machine.clone());
+        node.member = Some(Member {
+            groups: recovered.groups,
+            log: recovered.log,
+            io: IoQueues::default(),
+            inbox: Vec::new(),
+            round_at: None,
+            held: Vec::new(),
+            durable: 0,
+            published: (Index::MAX, 0),
+        });
+        self.schedule_round(at, self.now());
+        if is_fresh {
+            self.schedule_reconcile();
+        }
+        let event = GroupEvent::Recovered {
+            torn: recovered.torn,
+            is_fresh,
+            quarantined: identity.quarantined.is_some(),
+        };
+        K::on_group_event(self, at, event);
+        Ok(())
+    }
+
+    /// Queues an input for the next round of a node's member.
+    pub fn push_input(&mut self, at: usize, input: Input) {
+        if let Some(member) = &mut self.nodes[at].member {
+            member.inbox.push(input);
+            let delay = self.rng.u64(..300);
+            self.schedule_round(at, self.now() + delay);
+        }
+    }
+
+    fn schedule_round(&mut self, at: usize, time: Time) {
+        if let Some(member) = &mut self.nodes[at].member
+            && member.round_at.is_none_or(|due| time < due)
+        {
+            member.round_at = Some(time);
+            self.member_event_after(time - self.now(), at, MemberEvent::Round(time));
+        }
+    }
+
+    pub(super) fn member_event_after(&mut self, delay: Time, at: usize, event: MemberEvent) {
+        let (time, generation) = (self.now() + delay, self.nodes[at].generation);
+        self.schedule(time, at, Some(generation), ProcessEvent::Member(event));
+    }
+
+    pub(in crate::harness) fn on_member_event(&mut self, at: usize, event: MemberEvent) {
+        match event {
+            MemberEvent::Round(time) => self.run_member_round(at, time),
+            // The transport refuses messages for another identity.
+            MemberEvent::Message { to, .. } if self.nodes[at].disk.raft.identity != Some(to) => {}
+            MemberEvent::Message {
+                sender,
+                from,
+                bytes,
+                ..
+            } => self.receive_from_peer(at, sender, from, bytes),
+            MemberEvent::Unreachable(id) => self.push_input(at, Input::Unreachable(id)),
+            MemberEvent::SyncDue => self.sync_wal(at),
+            MemberEvent::TaskDue(task) => self.run_task(at, task),
+        }
+    }
+
+    fn run_member_round(&mut self, at: usize, time: Time) {
+        let Some(member) = &mut self.nodes[at].member else {
+            return;
+        };
+        if member.round_at.take_if(|due| *due == time).is_none() {
+            return;
+        }
+        let inputs = std::mem::take(&mut member.inbox);
+        K::on_group_event(self, at, GroupEvent::RoundStarted(&inputs));
+        let clock = self.clock(at);
+        let Some(Member { groups, .. }) = &mut self.nodes[at].member else {
+            return;
+        };
+        let mut effects = Vec::new();
+        for input in inputs {
+            groups.step(input, clock, &mut effects);
+        }
+        if groups.deadline().is_some_and(|due| due <= clock) {
+            groups.step(Input::Tick, clock, &mut effects);
+        }
+        groups.flush(clock, &mut effects);
+        let changed = effects.iter().any(|it| matches!(it, Effect::Changed));
+        for effect in effects {
+            // An effect may end the process.
+            if self.nodes[at].member.is_some() {
+                K::on_group_event(self, at, GroupEvent::Effect(&effect));
+                self.execute_group_effect(at, effect);
+            }
+        }
+        self.end_member_round(at, changed);
+    }
+
+    fn end_member_round(&mut self, at: usize, changed: bool) {
+        let Some(member) = &mut self.nodes[at].member else {
+            return;
+        };
+        let raft = member.groups.raft(GROUP);
+        let applied = raft.map_or(0, |raft| raft.applied());
+        let led = raft.filter(|raft| raft.role() == Role::Leader);
+        let term = led.map_or(0, |raft| raft.term());
+        let now = self.queue.now();
+        let is_due = led.is_some() && member.published.1 + STATUS_INTERVAL <= now;
+        let publishes = changed || is_due || member.published.0 != applied;
+        if publishes {
+            member.published = (applied, now);
+        }
+        if let Some(deadline) = member.groups.deadline() {
+            self.schedule_round(at, self.time_of_deadline(at, deadline));
+        }
+        let led_term = self.group().led_term;
+        if term > led_term {
+            self.group().led_term = term;
+            self.counters.add_if("Raft leader changes", led_term > 0);
+            let name = &self.nodes[at].name;
+            self.trace.event(now, &[111, at as u64, term], || {
+                format!("{name} leads term {term}")
+            });
+        }
+        K::on_group_event(self, at, GroupEvent::RoundEnded);
+        if publishes {
+            K::on_group_event(self, at, GroupEvent::Changed);
+        }
+    }
+
+    fn execute_group_effect(&mut self, at: usize, effect: Effect) {
+        let (now, node) = (self.now(), &mut self.nodes[at]);
+        let Some(member) = &mut node.member else {
+            return;
+        };
+        match effect {
+            Effect::Log { id, records } => self.write_wal(at, id, records),
+            Effect::DropSegments { below } => self.drop_segments(at, below),
+            Effect::Task { task, .. } => self.enqueue_task(at, task),
+            Effect::Send {
+                to,
+                contact,
+                message,
+                after,
+            } => match after.filter(|after| member.durable < *after) {
+                Some(after) => member.held.push((after, to, contact, message)),
+                None => self.send_to_peer(at, to, &contact, &message),
+            },
+            Effect::Reply {
+                correlation_id: id,
+                reply,
+            } => {
+                self.trace.event(now, &[112, at as u64, id], || {
+                    format!("{} answers request {id}: {reply:?}", node.name)
+                });
+                if id < FIRST_ADMIN_REQUEST {
+                    K::on_group_event(self, at, GroupEvent::Reply(id, reply));
+                }
+            }
+            Effect::TransferStarted { .. } | Effect::Changed => {}
+        }
+    }
+
+    /// Sends the messages that waited for the writes up to `durable`.
+    pub(super) fn release_messages(&mut self, at: usize, durable: WriteId) {
+        let Some(member) = &mut self.nodes[at].member else {
+            return;
+        };
+        member.durable = durable;
+        let released = member.held.extract_if(.., |held| held.0 <= durable);
+        for (_, to, contact, message) in released.collect::<Vec<_>>() {
+            self.send_to_peer(at, to, &contact, &message);
+        }
+    }
+
+    fn send_to_peer(
+        &mut self,
+        at: usize,
+        to: MemberId,
+        contact: &MemberAddress,
+        message: &PeerMessage,
+    ) {
+        let Some(from) = self.nodes[at].disk.raft.identity else {
+            return;
+        };
+        K::on_group_event(self, at, GroupEvent::Sending(to, message));
+        let host = contact.address.split_once(':');
+        let Some(target) = host.and_then(|(host, _)| self.node_named(host)) else {
+            panic!("n-{at} sends to an unknown address {contact:?}")
+        };
+        let event = |bytes| {
+            ProcessEvent::Member(MemberEvent::Message {
+                sender: at,
+                from,
+                to,
+                bytes,
+            })
+        };
+        let arrives = self.transmit(Channel::Raft, at, target, encode_message(message), event)
+            && self.nodes[target].disk.raft.identity == Some(to);
+        if !arrives && self.rng.u8(..8) == 0 {
+            self.member_event_after(ms(5), at, MemberEvent::Unreachable(to));
+        }
+    }
+
+    fn receive_from_peer(&mut self, at: usize, sender: usize, from: MemberId, bytes: Bytes) {
+        let fields = [113, at as u64, from.0, fingerprint(&bytes)];
+        let message = decode_message(bytes)
+            .unwrap_or_else(|error| panic!("a message cannot be decoded: {error}"));
+        self.trace.event(self.queue.now(), &fields, || {
+            format!("n-{at} <- n-{sender}: {:?}", message.body)
+        });
+        let input = Input::Peer {
+            from,
+            contact: self.contact(sender),
+            message,
+        };
+        self.push_input(at, input);
+    }
+}

@@ -1,0 +1,132 @@
+//! The cluster simulator that every workload shares: one event loop with a network, disks, clocks, process lifecycle and
+//! nemesis, all driven by one seed.
+//!
+//! # Adding a kind
+//! Implement [`Kind`] for a struct that holds what outlives a process: the seed's parameters, the clients and the checkers.
+//! It is `world.kind`, and it is a [`Simulation`]. Larger kinds put their logic in `impl World<TheKind>` blocks. `tests.rs`
+//! has a complete example.
+//!
+//! | to | use |
+//! |---|---|
+//! | send between processes | [`World::send`] or [`World::send_reliable`], then [`Kind::receive`] |
+//! | run a process at its next deadline | [`World::wake_at`], then [`Kind::wake`] |
+//! | schedule an event that pauses and dies with a process | [`World::after_on`], then [`Kind::handle`] |
+//! | schedule any other event, such as a client's | [`World::after`], then [`Kind::handle`] |
+//! | read a node's clocks and files | [`World::clock`], `nodes[at].clock`, `nodes[at].disk` |
+//! | inject faults | list the harness's and your own in [`Nemesis::faults`] |
+//! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
+//!
+//! A run goes through the [`Phase`]s in order. A checker reports a safety violation by panicking.
+
+// Until every world is ported.
+#![allow(dead_code, unused_imports)]
+
+mod clock;
+mod disk;
+mod group;
+mod nemesis;
+mod network;
+mod node;
+#[cfg(test)]
+mod tests;
+mod world;
+
+use std::fmt::Debug;
+
+use fastrand::Rng;
+
+pub(crate) use group::{Applied, GROUP, GroupConfig, GroupEvent};
+pub(crate) use nemesis::Nemesis;
+pub(crate) use network::FaultRates;
+pub(crate) use node::Node;
+pub(crate) use world::{Config, Phase, World};
+
+use crate::counters::Counters;
+use crate::runs::{Outcome, Simulation};
+use crate::seeds::{Bug, Failure};
+
+/// A simulated workload. `at` is always a node's index.
+pub(crate) trait Kind: Sized {
+    /// The subcommand.
+    const NAME: &str;
+    /// The counters that a long run must reach.
+    const COVERAGE: &[&str] = &[];
+    /// The state of a process, which is lost when it exits.
+    type Process;
+    /// A message between processes.
+    type Message: Clone + Debug;
+    /// The kind's own events.
+    type Event;
+
+    /// Draws the parameters of a seed.
+    fn new(rng: &mut Rng) -> (Self, Config<Self>);
+
+    /// Schedules the first events. Afterwards the harness starts every node that [`Node::is_wanted`].
+    fn begin(world: &mut World<Self>);
+
+    /// Creates a process, which is woken at once. Events for it can already be scheduled.
+    fn start(world: &mut World<Self>, at: usize) -> Self::Process;
+
+    /// Delivers a message to a running process.
+    fn receive(world: &mut World<Self>, at: usize, from: usize, message: Self::Message);
+
+    /// Handles one of the kind's own events.
+    fn handle(world: &mut World<Self>, event: Self::Event);
+
+    /// The liveness check, polled after the faults end. `None` ends the current phase. Otherwise it describes what is
+    /// missing, and the run fails if that lasts for [`Config::recovery_timeout`].
+    fn check(world: &mut World<Self>) -> Option<String>;
+
+    /// Runs a process at the time given to [`World::wake_at`].
+    fn wake(_world: &mut World<Self>, _at: usize) {}
+
+    /// Called after a process has exited.
+    fn on_exit(_world: &mut World<Self>, _at: usize, _process: Self::Process) {}
+
+    /// Called after `world.phase` has changed.
+    fn on_phase(_world: &mut World<Self>) {}
+
+    /// The nodes whose failure matters most, besides the Raft leader. The nemesis prefers them.
+    fn leaders(_world: &World<Self>) -> Vec<usize> {
+        Vec::new()
+    }
+
+    /// Injects the next fault. Override it to skip faults that the system need not survive in its current state.
+    fn fault(world: &mut World<Self>, victim: usize) {
+        world.random_fault(victim);
+    }
+
+    /// Adjusts the configuration of a Raft member that is about to start.
+    fn configure_member(&self, _at: usize, _config: &mut quorate_group_core::Config) {}
+
+    /// Reports what a node's Raft member did.
+    fn on_group_event(_world: &mut World<Self>, _at: usize, _event: GroupEvent<'_>) {}
+
+    /// A message as the trace prints it.
+    fn describe(message: &Self::Message) -> String {
+        format!("{message:?}")
+    }
+
+    /// The bugs that can be planted in this build.
+    fn bugs() -> Vec<Bug> {
+        Vec::new()
+    }
+}
+
+impl<K: Kind> Simulation for K {
+    const NAME: &str = <K as Kind>::NAME;
+    const UNIT: &str = "events";
+    type Counters = Counters;
+
+    fn simulate(seed: u64, print: bool) -> Result<Outcome<Counters>, Failure> {
+        Ok(World::<K>::new(seed, print).run())
+    }
+
+    fn missing(counters: &Counters) -> Vec<&'static str> {
+        counters.without(K::COVERAGE.iter().copied())
+    }
+
+    fn bugs() -> Vec<Bug> {
+        <K as Kind>::bugs()
+    }
+}

@@ -1,0 +1,176 @@
+//! Fault injection: the schedule, and the faults that apply to every kind.
+
+use std::collections::BTreeSet;
+
+use super::Kind;
+use super::world::{Event, World};
+use crate::queue::{Time, ms};
+
+/// Injects a fault. The argument is the victim, which a fault may ignore.
+pub(crate) type Fault<K> = fn(&mut World<K>, usize);
+
+/// Which faults a seed has, and when.
+pub(crate) struct Nemesis<K: Kind> {
+    /// Each fault's weight, and whether this seed enables it. Disabling a random subset keeps faults from masking each
+    /// other (Groce and others, "Swarm testing", 2012). Drawing a disabled fault does nothing.
+    pub faults: Vec<(u32, bool, Fault<K>)>,
+    /// When faults begin. The cluster forms before, so that there is data to lose.
+    pub start: Time,
+    /// How long faults are injected.
+    pub duration: Time,
+    /// The mean time between two faults.
+    pub interval: Time,
+    /// The longest that a crashed process stays down.
+    pub max_downtime: Time,
+    /// The longest that links stay cut.
+    pub max_partition: Time,
+    /// The longest that a process is paused, or that a disk is slow or stalled.
+    pub max_pause: Time,
+}
+
+impl<K: Kind> Default for Nemesis<K> {
+    fn default() -> Self {
+        Nemesis {
+            faults: Vec::new(),
+            start: ms(600),
+            duration: ms(2000),
+            interval: ms(200),
+            max_downtime: ms(1000),
+            max_partition: ms(1500),
+            max_pause: ms(900),
+        }
+    }
+}
+
+impl<K: Kind> World<K> {
+    pub(super) fn next_fault(&mut self) {
+        let delay = self.rng.u64(..2 * self.nemesis.interval);
+        self.queue.after(delay, Event::Fault);
+        let mut leaders = K::leaders(self);
+        leaders.extend(self.group_leader());
+        let leader = self.rng.choice(leaders).filter(|_| self.rng.bool());
+        let victim = leader.unwrap_or_else(|| self.rng.usize(..self.nodes.len()));
+        K::fault(self, victim);
+    }
+
+    /// Draws one of [`Nemesis::faults`] and injects it if it is enabled.
+    pub fn random_fault(&mut self, victim: usize) {
+        let faults = self.nemesis.faults.iter();
+        let weighted = faults.flat_map(|fault| std::iter::repeat_n(*fault, fault.0 as usize));
+        if let Some((_, true, fault)) = self.rng.choice(weighted.collect::<Vec<_>>()) {
+            fault(self, victim);
+        }
+    }
+
+    /// Ends all faults: repairs the network and the disks, and resumes or restarts every process.
+    pub fn heal(&mut self) {
+        self.network.restore_links();
+        self.network.has_message_faults = false;
+        for at in 0..self.nodes.len() {
+            self.nodes[at].disk.heal();
+            self.resume(at);
+            self.start_after(ms(1), at);
+        }
+    }
+
+    /// Restarts a process after a random downtime. Half of the time it is back before a failure detector fires.
+    pub fn restart_later(&mut self, at: usize) {
+        let max = match self.rng.bool() {
+            true => ms(100),
+            false => self.nemesis.max_downtime,
+        };
+        let delay = self.rng.u64(ms(1)..max);
+        self.start_after(delay, at);
+    }
+
+    /// Restores all links after `delay`.
+    pub fn restore_links_after(&mut self, delay: Time) {
+        self.queue.after(delay, Event::RestoreLinks);
+    }
+
+    /// Fault: a process is killed and restarts later.
+    pub fn crash(&mut self, at: usize) {
+        self.counters.add("crashes");
+        self.kill(at);
+        self.restart_later(at);
+    }
+
+    /// Fault: a node loses power and restarts later.
+    pub fn power_loss(&mut self, at: usize) {
+        self.stop(at, true);
+        self.restart_later(at);
+    }
+
+    /// Fault: all or most nodes lose power at once.
+    pub fn outage(&mut self, _: usize) {
+        self.counters.add("outages");
+        let is_total = self.rng.bool();
+        for at in 0..self.nodes.len() {
+            if is_total || self.rng.u8(..4) > 0 {
+                self.stop(at, true);
+                let delay = ms(self.rng.u64(1..200));
+                self.start_after(delay, at);
+            }
+        }
+    }
+
+    /// Fault: a node and some others are partitioned from the rest.
+    pub fn partition(&mut self, at: usize) {
+        self.counters.add("partitions");
+        let one_in = self.rng.u8(2..=6);
+        let others = (0..self.nodes.len()).filter(|_| self.rng.u8(..one_in) == 0);
+        let side = others.chain([at]).collect();
+        self.network.split(&side, true);
+        self.restore_links_later();
+    }
+
+    /// Fault: a node cannot send, or cannot receive, or random links are cut in one direction.
+    pub fn cut_one_way(&mut self, at: usize) {
+        self.counters.add("links cut in one direction only");
+        let all = 0..self.nodes.len();
+        match self.rng.u8(..3) {
+            0 => self.network.split(&BTreeSet::from([at]), false),
+            1 => {
+                let others = all.filter(|other| *other != at).collect();
+                self.network.split(&others, false);
+            }
+            _ => {
+                for _ in 0..self.rng.usize(1..6) {
+                    let (from, to) = (self.rng.usize(all.clone()), self.rng.usize(all.clone()));
+                    self.network.cut_link(from, to);
+                }
+            }
+        }
+        self.restore_links_later();
+    }
+
+    /// Fault: a process is paused.
+    pub fn pause(&mut self, at: usize) {
+        self.counters.add("process pauses");
+        let duration = self.pause_duration();
+        self.pause_for(duration, at);
+    }
+
+    /// Fault: a disk is slow.
+    pub fn slow_disk(&mut self, at: usize) {
+        self.counters.add("slow disks");
+        self.nodes[at].disk.slow_until = self.now() + self.pause_duration();
+    }
+
+    /// Fault: no I/O completes on a disk.
+    pub fn stall_disk(&mut self, at: usize) {
+        self.counters.add("disk stalls");
+        let until = self.now() + self.pause_duration();
+        let disk = &mut self.nodes[at].disk;
+        (disk.sync_stalled_until, disk.state_stalled_until) = (until, until);
+    }
+
+    fn pause_duration(&mut self) -> Time {
+        self.rng.u64(ms(20)..self.nemesis.max_pause)
+    }
+
+    fn restore_links_later(&mut self) {
+        let delay = self.rng.u64(ms(20)..self.nemesis.max_partition);
+        self.restore_links_after(delay);
+    }
+}
