@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_cache_core::cluster::control::{Input, Outcome};
+use quorate_cache_core::cluster::control::Input;
 use quorate_cache_core::cluster::{ClusterMap, MapStateMachine};
+use quorate_group_core::metadata::Outcome;
 
 use super::world::{Event as Happens, World};
 use crate::queue::{Time, ms};
@@ -97,7 +98,10 @@ impl World {
                 } else {
                     ms(250)
                 };
-                let input = Input::Read { round, map };
+                let input = Input::Read {
+                    id: round,
+                    state: map,
+                };
                 self.queue.after(
                     delay,
                     Happens::Control {
@@ -148,7 +152,7 @@ impl World {
                 timeout
             };
             let input = Input::Proposed {
-                proposal_id: ticket,
+                id: ticket,
                 outcome,
             };
             self.queue.after(
@@ -187,7 +191,7 @@ impl World {
         };
         let (generation, input) = (
             self.hosts[at].generation,
-            Input::Map(self.group.map.clone()),
+            Input::State(self.group.map.clone()),
         );
         self.queue.after(
             delay,
@@ -219,7 +223,7 @@ impl World {
                 continue;
             }
             if self.group.known_leader.insert(at, believes) != Some(believes) {
-                let leader = self.group.leader.map(|at| self.hosts[at].name.clone());
+                let leader = self.group.leader.map(|at| self.hosts[at].name.to_string());
                 let input = Input::Leader(leader);
                 self.queue.after(
                     1,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use quorate_cache_core::cluster::ClusterMap;
-use quorate_cache_core::cluster::control::Input;
+use quorate_cache_core::cluster::control::{self, Input};
 
 use super::world::{Event, World};
 use crate::queue::ms;
@@ -59,7 +59,7 @@ impl World {
                 return;
             };
             let (delay, generation) = (self.random_delay(), self.hosts[at].generation);
-            let input = Input::SetLayout(layout);
+            let input = Input::Event(control::Event::SetLayout(layout));
             return self.queue.after(
                 delay,
                 Event::Control {

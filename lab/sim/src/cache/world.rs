@@ -8,6 +8,7 @@ use quorate_cache_core::cluster::member::{Effect, Input, Release};
 use quorate_cache_core::cluster::{
     ClusterMap, Envelope, Layout, Message, Name, ProcessId, ReplicationMessage, Role,
 };
+use quorate_group_core::metadata::Controller as _;
 
 use super::client::{Client, Op};
 use super::group::Group;
@@ -469,9 +470,10 @@ impl World {
                 format!("{} <- {from}: {}", host.name, brief(&message))
             });
         match message {
-            Message::Request(request) => {
-                self.step_controller(at, control::Input::Request { from, request })
-            }
+            Message::Request(request) => self.step_controller(
+                at,
+                control::Input::Event(control::Event::Request(from, request)),
+            ),
             message => self.step_node(at, Input::Message { from, message }),
         }
     }
@@ -487,11 +489,12 @@ impl World {
         controller.step(input, clock, &mut effects);
         for effect in effects {
             match effect {
-                control::Effect::Send { to, message } => self.send(at, &to, message),
-                control::Effect::Read { round } => self.read(at, round),
+                control::Effect::Output((to, message)) => self.send(at, &to, message),
+                control::Effect::Read { id: round } => self.read(at, round),
                 control::Effect::Propose {
-                    proposal_id: ticket,
+                    id: ticket,
                     command,
+                    ..
                 } => self.propose(at, ticket, command),
             }
         }

@@ -9,6 +9,7 @@ use quorate_commit_log_core::cluster::control::Input;
 use quorate_commit_log_core::cluster::{
     ClusterMetadata, FEATURE_LEVEL, MetadataMachine, PartitionState,
 };
+use quorate_group_core::metadata;
 
 use super::world::{Event as Happens, World};
 use crate::queue::{Time, ms};
@@ -103,24 +104,24 @@ impl World {
                 let delay = ms(self.rng.u64(1..900));
                 self.queue.after(delay, Happens::Group(late));
             }
-            let response = None;
+            let outcome = metadata::Outcome::Unknown;
             return self.queue.after(
                 ms(200),
                 Happens::Control {
                     at,
                     generation,
                     input: Input::Proposed {
-                        proposal_id: ticket,
-                        response,
+                        id: ticket,
+                        outcome,
                     },
                 },
             );
         }
-        let response = Some(self.apply(at, commands));
+        let outcome = metadata::Outcome::Applied(self.apply(at, commands));
         if !is_reported {
             let input = Input::Proposed {
-                proposal_id: ticket,
-                response,
+                id: ticket,
+                outcome,
             };
             // Deliver the outcome after the new metadata.
             let delay = self.rng.u64(400..2000);
@@ -223,7 +224,7 @@ impl World {
                 continue;
             }
             if self.group.known_leaders.insert(at, believes) != Some(believes) {
-                let leader = Input::Leader(self.group.leader.map(|at| at as i32));
+                let leader = Input::Leader(self.group.leader.map(|at| format!("broker-{at}")));
                 for input in [Input::Level(FEATURE_LEVEL), leader] {
                     self.queue.after(
                         1,

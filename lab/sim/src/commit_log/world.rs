@@ -5,6 +5,7 @@ use fastrand::Rng;
 use quorate_commit_log_core::cluster::control::{Effect, Input};
 use quorate_commit_log_core::cluster::{Envelope, Message, ReplicaAction};
 use quorate_commit_log_core::{Broker, Flushes, Millis};
+use quorate_group_core::metadata::Controller as _;
 
 use super::client::Client;
 use super::group::Group;
@@ -439,7 +440,7 @@ impl World {
             format!("{at} <- {}: {}", envelope.from, brief(&envelope.message))
         });
         if envelope.message.is_for_controller() {
-            return self.control(at, Input::Message(envelope));
+            return self.control(at, Input::Event(envelope));
         }
         process
             .broker
@@ -461,12 +462,9 @@ impl World {
         let mut proposals = Vec::new();
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => process.broker.send_message(to, message),
-                Effect::Propose {
-                    proposal_id: ticket,
-                    commands,
-                    ..
-                } => proposals.push((ticket, commands)),
+                Effect::Output((to, message)) => process.broker.send_message(to, message),
+                Effect::Propose { id, command, .. } => proposals.push((id, command)),
+                Effect::Read { .. } => {}
             }
         }
         for (ticket, commands) in proposals {

@@ -1,12 +1,10 @@
 //! Member startup and shutdown.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::Registry;
-use quorate_group::admin::Admin;
 use quorate_node::address::own_names;
 use quorate_node::conn::ClientAuth;
 use quorate_node::fd_limit::FdLimit;
@@ -18,13 +16,13 @@ use quorate_node::http_listeners::{
 use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
-use quorate_node::tls::{self, Tls};
+use quorate_node::tls;
 use quorate_node::watched_file::WatchedFile;
 use quorate_node::{listen, metrics, password, telemetry, zone};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, AdminApi, ClusterContext, MetadataGroup};
+use crate::cluster::{self, Cluster, ClusterContext};
 use crate::data::{self, Limits, Metrics, Options, RssSampler};
 use crate::http::Api;
 use crate::settings::{MemberSettings, Mode};
@@ -45,10 +43,6 @@ const MAX_HTTP_CONNECTIONS: usize = 4096;
 const HTTP_FD_DIVISOR: usize = 8;
 /// One HTTP connection is allowed per this much memory. Its buffers take a third of that.
 const MEMORY_PER_HTTP_CONNECTION: u64 = 128 << 10;
-/// Once clients are drained, the Raft member only has to transfer its leadership.
-const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of a membership change.
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the member until it receives a stop signal.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -75,11 +69,19 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         reserved + http_connections + ADMIN_MAX_FDS,
         settings.max_clients,
     )?;
+    let about = MemberInfo {
+        kind: KIND,
+        version: VERSION,
+        feature_level: FEATURE_LEVEL,
+        cluster: settings.cluster.clone(),
+        name: settings.name.clone(),
+        tls: tls.clone(),
+    };
     let listeners = HttpListeners::new(tls.clone(), &registry, stop.clone())?;
     let (context, metadata) = match in_cluster {
         true => {
             let (context, metadata) =
-                start_cluster(&settings, tls.clone(), &registry, &listeners).await?;
+                start_cluster(&settings, &about, &registry, &listeners).await?;
             (Some(context), Some(metadata))
         }
         false => (None, None),
@@ -141,14 +143,6 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         )
         .routes(),
     });
-    let about = MemberInfo {
-        kind: KIND,
-        version: VERSION,
-        feature_level: FEATURE_LEVEL,
-        cluster: settings.cluster.clone(),
-        name: settings.name.clone(),
-        tls,
-    };
     let health_state = Health {
         member: CacheStatusSource::new(
             about,
@@ -188,21 +182,14 @@ async fn bind(
 /// Starts the Raft member, the controller and the admin listener.
 async fn start_cluster(
     settings: &MemberSettings,
-    tls: Option<Arc<Tls>>,
+    info: &MemberInfo,
     registry: &Registry,
     listeners: &HttpListeners,
-) -> anyhow::Result<(ClusterContext, MetadataGroup)> {
+) -> anyhow::Result<(ClusterContext, Cluster)> {
     let peers = bind(settings, "peer", settings.peer_port).await?;
     let bus = bind(settings, "bus", settings.bus_port).await?;
     let admin = bind(settings, "admin", settings.admin_port).await?;
-    let (context, metadata) = cluster::start(settings, peers, bus, tls, registry).await?;
-    let group = metadata.handle.group(cluster::GROUP);
-    let admin_api = AdminApi {
-        group: group.clone(),
-        layouts: metadata.layouts.clone(),
-        step_down: Arc::clone(&metadata.step_down),
-        node_status: metadata.node_status.clone(),
-    };
+    let (context, metadata) = cluster::start(settings, peers, bus, info, registry).await?;
     listeners.serve(HttpListener {
         name: "admin",
         listener: admin,
@@ -213,9 +200,10 @@ async fn start_cluster(
             Patterns::default(),
         ),
         max_connections: ADMIN_MAX_CONNECTIONS,
-        routes: Admin::new(group, ADMIN_TIMEOUT)
-            .routes()
-            .merge(admin_api.routes()),
+        routes: metadata
+            .group
+            .admin_routes()
+            .merge(metadata.admin_api.clone().routes()),
     });
     Ok((context, metadata))
 }
@@ -245,30 +233,24 @@ async fn serve(
 /// needs it.
 async fn serve_in_cluster(
     running: data::Running,
-    metadata: MetadataGroup,
+    mut cluster: Cluster,
     stop: &CancellationToken,
     drain_timeout: Duration,
 ) -> anyhow::Result<()> {
-    let MetadataGroup {
-        handle,
-        running: mut group,
-        mut node_status,
-        ..
-    } = metadata;
-    let mut ended = pin!(group.wait());
     let failure = async {
-        tokio::select! {
-            ended = &mut ended => match ended {
-                Ok(()) => anyhow::anyhow!("the Raft group exited unexpectedly"),
-                Err(fatal) => fatal.into(),
-            },
-            Ok(node_status) = node_status.wait_for(|node_status| node_status.fatal.is_some()) => {
-                let why = node_status.fatal.unwrap_or_default();
-                anyhow::anyhow!("{why}: exiting so that the member is restarted")
-            }
-        }
+        let Ok(why) = cluster
+            .node_status
+            .wait_for(|status| status.fatal.is_some())
+            .await
+            .map(|status| status.fatal)
+        else {
+            return std::future::pending().await;
+        };
+        anyhow::anyhow!(
+            "{}: exiting so that the member is restarted",
+            why.unwrap_or_default()
+        )
     };
-    serve(running, stop, drain_timeout, failure).await?;
-    handle.shutdown(GROUP_SHUTDOWN_TIMEOUT).await;
-    Ok(ended.await?)
+    let drained = serve(running, stop, drain_timeout, failure);
+    cluster.group.run_until(drained).await
 }

@@ -9,7 +9,7 @@ use quorate_wire::{LeadershipDeficit, MemberStatus, RestartBlocker, SummaryPair}
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{GROUP, MetadataGroup, NodeStatus, layout_status};
+use crate::cluster::{Cluster, NodeStatus, layout_status};
 use crate::data::Report;
 
 /// Supplies the health listener with the member's status.
@@ -35,16 +35,11 @@ impl CacheStatusSource {
     pub fn new(
         about: MemberInfo,
         reports: watch::Receiver<Report>,
-        metadata: Option<&MetadataGroup>,
+        metadata: Option<&Cluster>,
         stop: CancellationToken,
     ) -> Self {
         let cluster = metadata.map(|metadata| ClusterStatus {
-            group: GroupStatusSource {
-                info: about.clone(),
-                group: GROUP,
-                groups: metadata.handle.status(),
-                stop: stop.clone(),
-            },
+            group: metadata.group.status_source(stop.clone()),
             node_status: metadata.node_status.clone(),
             is_voter: metadata.is_voter,
         });

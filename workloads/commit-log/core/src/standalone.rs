@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_group_core::metadata::{Controller as _, Outcome};
 use quorate_store::{Disk, LogError};
 
 use crate::broker::{Broker, standalone_metadata};
@@ -32,7 +33,7 @@ impl StandaloneController {
         let state = Arc::new(standalone_metadata::load(&*disk, broker)?);
         let mut controller = Controller::new(broker, SESSION_TIMEOUT, NOW);
         for input in [
-            Input::Leader(Some(broker)),
+            Input::Leader(Some(format!("broker-{broker}"))),
             // No other broker reads this metadata, so the highest feature level is safe.
             Input::Level(FEATURE_LEVEL),
             Input::State(Arc::clone(&state)),
@@ -55,7 +56,7 @@ impl StandaloneController {
             }
             for (_, envelope) in messages {
                 match envelope.message.is_for_controller() {
-                    true => self.step(Input::Message(envelope), broker),
+                    true => self.step(Input::Event(envelope), broker),
                     false => broker.handle_message(envelope, now),
                 }
             }
@@ -67,21 +68,17 @@ impl StandaloneController {
         self.controller.step(input, NOW, &mut effects);
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => broker.send_message(to, message),
-                Effect::Propose {
-                    proposal_id: ticket,
-                    commands,
-                    ..
-                } => {
-                    let response = self.apply(commands);
+                Effect::Output((to, message)) => broker.send_message(to, message),
+                Effect::Propose { id, command, .. } => {
+                    let outcome = self
+                        .apply(command)
+                        .map_or(Outcome::Unknown, Outcome::Applied);
                     self.step(Input::State(Arc::clone(&self.state)), broker);
-                    self.step(
-                        Input::Proposed {
-                            proposal_id: ticket,
-                            response,
-                        },
-                        broker,
-                    );
+                    self.step(Input::Proposed { id, outcome }, broker);
+                }
+                Effect::Read { id } => {
+                    let state = Some(Arc::clone(&self.state));
+                    self.step(Input::Read { id, state }, broker);
                 }
             }
         }

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::Registry;
-use quorate_commit_log_core::cluster::FEATURE_LEVEL;
+use quorate_commit_log_core::cluster::{FEATURE_LEVEL, MetadataMachine};
 use quorate_commit_log_core::{Broker, StandaloneController};
-use quorate_group::GroupStatusSource;
-use quorate_group::admin::Admin;
+use quorate_member::metadata::MetadataGroup;
 use quorate_node::address::own_names;
 use quorate_node::conn::ClientAuth;
 use quorate_node::fd_limit::FdLimit;
@@ -20,12 +19,11 @@ use quorate_node::http_listeners::{
 use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
-use quorate_node::tls::Tls;
 use quorate_node::{listen, metrics, telemetry, tls, zone};
 use quorate_store::{Disk, RealFs};
 use tokio::net::TcpListener;
 
-use crate::cluster::{self, ClusterLinks, MetadataGroup, ResizeApi};
+use crate::cluster::{self, ClusterLinks, ResizeApi};
 use crate::data::{self, Metrics, Mode, Options};
 use crate::http::Api;
 use crate::settings::MemberSettings;
@@ -36,10 +34,6 @@ use crate::{KIND, VERSION, disk_space};
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// File descriptors reserved in a cluster for the operator, the metadata group and the other brokers.
 const DESCRIPTORS_OF_CLUSTER: usize = ADMIN_MAX_FDS + 512;
-/// How long the metadata group gets to transfer its leadership at shutdown.
-const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of a Raft membership change.
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A partition has two handles to its active segment and one to its recovery point file.
 const DESCRIPTORS_OF_PARTITION: usize = 3;
 /// The connections' memory budget, as a multiple of the largest request plus the largest response.
@@ -73,11 +67,19 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let broker = Broker::open(Arc::clone(&disk), settings.broker_settings(), data::now())
         .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
     let incarnation = format!("{:016x}", broker.incarnation());
+    let about = MemberInfo {
+        kind: KIND,
+        version: VERSION,
+        feature_level: FEATURE_LEVEL,
+        cluster: settings.cluster.clone(),
+        name: settings.name.clone(),
+        tls: tls.clone(),
+    };
     let listeners = HttpListeners::new(tls.clone(), &registry, stop.clone())?;
     let broker_id = settings.broker_id();
-    let (mode, mut metadata_group) = if settings.brokers > 1 {
+    let (mode, metadata_group) = if settings.brokers > 1 {
         let (links, metadata_group) =
-            start_cluster(&settings, tls.clone(), &registry, &listeners).await?;
+            start_cluster(&settings, &about, &registry, &listeners).await?;
         (
             Mode::Cluster(Box::new(links), broker_id),
             Some(metadata_group),
@@ -112,22 +114,8 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         )
         .routes(),
     });
-    let about = MemberInfo {
-        kind: KIND,
-        version: VERSION,
-        feature_level: FEATURE_LEVEL,
-        cluster: settings.cluster.clone(),
-        name: settings.name.clone(),
-        tls,
-    };
-    let group = metadata_group
-        .as_ref()
-        .map(|metadata_group| GroupStatusSource {
-            info: about.clone(),
-            group: cluster::GROUP,
-            groups: metadata_group.handle.status(),
-            stop: stop.clone(),
-        });
+    let group = metadata_group.as_ref();
+    let group = group.map(|group| group.status_source(stop.clone()));
     let health_of_member = Health {
         member: StatusReporter {
             about,
@@ -145,22 +133,24 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let mut reports = running.reports.clone();
     let ended = running.join();
     tokio::pin!(ended);
-    tokio::select! {
-        ended = &mut ended => {
-            ended?;
-            anyhow::ensure!(stop.is_cancelled(), "the data thread exited unexpectedly");
+    let drained = async {
+        tokio::select! {
+            ended = &mut ended => {
+                ended?;
+                anyhow::ensure!(stop.is_cancelled(), "the data thread exited unexpectedly");
+            }
+            Ok(_) = reports.wait_for(|report| report.is_replaced) => {
+                anyhow::bail!("another process has registered with this broker id");
+            }
+            () = stop.cancelled() => {
+                drain("in-flight requests", settings.drain_timeout(), async { drop(ended.await) }).await;
+            }
         }
-        Ok(_) = reports.wait_for(|report| report.is_replaced) => {
-            anyhow::bail!("another process has registered with this broker id");
-        }
-        why = group_failure(metadata_group.as_mut()) => return Err(why),
-        () = stop.cancelled() => {
-            drain("in-flight requests", settings.drain_timeout(), async { drop(ended.await) }).await;
-        }
-    }
-    if let Some(mut metadata_group) = metadata_group {
-        metadata_group.handle.shutdown(GROUP_SHUTDOWN_TIMEOUT).await;
-        metadata_group.running.wait().await?;
+        Ok(())
+    };
+    match metadata_group {
+        Some(group) => group.run_until(drained).await?,
+        None => drained.await?,
     }
     tracing::info!("stopped");
     Ok(())
@@ -178,18 +168,17 @@ async fn bind(
 /// Starts the metadata group, the controller and the admin listener.
 async fn start_cluster(
     settings: &MemberSettings,
-    tls: Option<Arc<Tls>>,
+    info: &MemberInfo,
     registry: &Registry,
     listeners: &HttpListeners,
-) -> anyhow::Result<(ClusterLinks, MetadataGroup)> {
+) -> anyhow::Result<(ClusterLinks, MetadataGroup<MetadataMachine>)> {
     let peers = bind(settings, "peer", settings.peer_port).await?;
     let bus = bind(settings, "bus", settings.bus_port).await?;
     let admin = bind(settings, "admin", settings.admin_port).await?;
-    let (links, metadata_group) = cluster::start(settings, peers, bus, tls, registry).await?;
-    let group = metadata_group.handle.group(cluster::GROUP);
+    let (links, metadata_group) = cluster::start(settings, peers, bus, info, registry).await?;
     let resize = ResizeApi {
-        group: group.clone(),
-        controller: metadata_group.controller.clone(),
+        group: metadata_group.handle(),
+        controller: links.controller.clone(),
     };
     listeners.serve(HttpListener {
         name: "admin",
@@ -201,20 +190,7 @@ async fn start_cluster(
             Patterns::default(),
         ),
         max_connections: ADMIN_MAX_CONNECTIONS,
-        routes: Admin::new(group, ADMIN_TIMEOUT)
-            .routes()
-            .merge(resize.routes()),
+        routes: metadata_group.admin_routes().merge(resize.routes()),
     });
     Ok((links, metadata_group))
-}
-
-/// Resolves only if the metadata group fails.
-async fn group_failure(metadata_group: Option<&mut MetadataGroup>) -> anyhow::Error {
-    match metadata_group {
-        Some(metadata_group) => match metadata_group.running.wait().await {
-            Ok(()) => anyhow::anyhow!("the metadata group exited unexpectedly"),
-            Err(fatal) => fatal.into(),
-        },
-        None => std::future::pending().await,
-    }
 }

@@ -48,14 +48,14 @@ mod wire;
 pub use bus::*;
 pub use map::{
     ActiveController, ClusterMap, Command, Endpoint, Layout, MapStateMachine, Member, Name,
-    ProcessId, Role, Shard, SlotMigration, read_map,
+    ProcessId, Role, Shard, SlotMigration,
 };
 pub use settings::{Acknowledge, Settings};
 pub use wire::Malformed;
 
 /// The controller, with its inputs and effects.
 pub mod control {
-    pub use super::controller::{Controller, Effect, Input, Outcome};
+    pub use super::controller::{Controller, Effect, Event, Input};
 }
 
 /// The node, with its inputs and effects.

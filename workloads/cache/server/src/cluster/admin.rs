@@ -7,6 +7,7 @@ use axum::extract::{Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
 use http::Method;
+use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::{ClusterMap, Layout};
 use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
@@ -23,11 +24,12 @@ const LIMIT_NAME: &str = "the admin request size limit";
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of the admin routes.
+#[derive(Clone)]
 pub struct AdminApi {
     /// The Raft group. Only its leader accepts a layout.
     pub group: GroupHandle,
     /// To the controller.
-    pub layouts: mpsc::Sender<Layout>,
+    pub controller: mpsc::Sender<Event>,
     /// To the data thread.
     pub step_down: Arc<Notify>,
     /// The node's latest status and map.
@@ -67,8 +69,8 @@ async fn set_layout(
         shards: wanted.shards,
         replicas: wanted.replicas,
     };
-    let sent = api.layouts.try_send(layout);
-    sent.map_err(|_| busy("an earlier layout is still being applied"))?;
+    let sent = api.controller.try_send(Event::SetLayout(layout));
+    sent.map_err(|_| busy("the controller's queue is full"))?;
     Ok(Json(layout_status(&api.node_status.borrow().map)))
 }
 

@@ -3,25 +3,21 @@
 mod admin;
 mod clock;
 pub mod commands;
-mod controller;
 mod node_driver;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::Registry;
+use quorate_cache_core::cluster::control::{Controller, Event};
 use quorate_cache_core::cluster::{
-    Acknowledge, Endpoint, Layout, MapStateMachine, Message, Name, ProcessId, Settings,
+    Acknowledge, Endpoint, MapStateMachine, Message, Name, ProcessId, Settings,
 };
-use quorate_group::{Handle, Options, Running, data};
-use quorate_group_core::{Config, GroupId};
+use quorate_member::metadata::{MetadataGroup, MetadataOptions, QUEUE_CAPACITY};
 use quorate_node::bus::PeerConfig;
 use quorate_node::dial::Dialler;
+use quorate_node::member_info::MemberInfo;
 use quorate_node::resolve::{Resolver, split};
-use quorate_node::tls::Tls;
-use quorate_raft::MemberAddress as Peer;
-use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -29,19 +25,7 @@ pub use admin::{AdminApi, layout_status};
 pub use clock::Clock;
 pub use node_driver::{NodeDriver, NodeStatus};
 
-use crate::FEATURE_LEVEL;
 use crate::settings::MemberSettings;
-
-/// The only Raft group. It stores the cluster map.
-pub const GROUP: GroupId = 1;
-/// Small buffers: the map is only a few kilobytes, and the memory is needed for keys.
-const ROCKS_OPTIONS: RocksOptions = RocksOptions {
-    block_cache_bytes: 1 << 20,
-    write_buffer_bytes: 1 << 20,
-    max_open_files: 32,
-};
-/// The capacity of the queues to and from the controller.
-const QUEUE_CAPACITY: usize = 1024;
 
 /// What the data thread needs to run a cluster node.
 pub struct ClusterContext {
@@ -52,25 +36,19 @@ pub struct ClusterContext {
     pub peer_config: PeerConfig,
     /// The cluster bus listener.
     pub listener: TcpListener,
-    pub requests: mpsc::Sender<(ProcessId, quorate_cache_core::cluster::ControllerRequest)>,
+    pub requests: mpsc::Sender<Event>,
     pub responses: mpsc::Receiver<(Name, Message)>,
     pub step_down: Arc<Notify>,
     pub node_status: watch::Sender<NodeStatus>,
 }
 
 /// Handles to this process's Raft member and controller.
-pub struct MetadataGroup {
-    pub handle: Handle,
-    pub running: Running,
+pub struct Cluster {
+    pub group: MetadataGroup<MapStateMachine>,
     pub node_status: watch::Receiver<NodeStatus>,
     /// Whether this member is a Raft voter.
     pub is_voter: bool,
-    /// Sends desired layouts to the controller.
-    pub layouts: mpsc::Sender<Layout>,
-    /// Notified when the operator asks this primary to step down.
-    pub step_down: Arc<Notify>,
-    /// Keeps the data directory locked.
-    _data: data::Data,
+    pub admin_api: AdminApi,
 }
 
 /// Starts the Raft member and the controller, and returns the data thread's context.
@@ -78,22 +56,19 @@ pub async fn start(
     settings: &MemberSettings,
     peers: TcpListener,
     listener: TcpListener,
-    tls: Option<Arc<Tls>>,
+    info: &MemberInfo,
     registry: &Registry,
-) -> anyhow::Result<(ClusterContext, MetadataGroup)> {
-    let opened = settings.clone();
-    let data = tokio::task::spawn_blocking(move || open(&opened)).await??;
+) -> anyhow::Result<(ClusterContext, Cluster)> {
     let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
-    let (handle, running) = quorate_group::start(
-        options(settings, tls.clone(), Arc::clone(&resolver)),
-        data.disks.clone(),
-        Arc::new(MapStateMachine),
-        peers,
-        registry,
-    )
-    .await
-    .context("data-dir: the member cannot start; check the disk and its free space")?;
-
+    let data_dir = settings.data_dir.clone();
+    let options = MetadataOptions {
+        info: info.clone(),
+        data_dir: data_dir.context("data-dir: is required in a cluster")?,
+        peer_address: settings.peer_address.clone(),
+        bind_address: settings.bind_address,
+        resolver: Arc::clone(&resolver),
+    };
+    let mut group = MetadataGroup::start(options, peers, registry).await?;
     let (host, _) = split(&settings.peer_address)?;
     let domain: Arc<str> = host
         .strip_prefix(settings.name.as_str())
@@ -108,20 +83,19 @@ pub async fn start(
     cluster.validate().map_err(anyhow::Error::msg)?;
     let clock = Clock::new();
     let is_voter = cluster.group.contains(&name);
-    let (requests, request_receiver) = mpsc::channel(QUEUE_CAPACITY);
-    let (response_sender, responses) = mpsc::channel(QUEUE_CAPACITY);
-    let (layouts, layout_receiver) = mpsc::channel(1);
+    let (requests, events) = mpsc::channel(QUEUE_CAPACITY);
+    let (outbox, responses) = mpsc::channel(QUEUE_CAPACITY);
     if is_voter {
-        let channels = controller::Channels {
-            requests: request_receiver,
-            responses: response_sender,
-            layouts: layout_receiver,
-        };
-        let (id, settings) = (id.clone(), cluster.clone());
-        let (group, status) = (handle.group(GROUP), handle.status());
-        tokio::spawn(controller::run(
-            id, settings, clock, group, status, channels,
-        ));
+        let controller = Controller::new(id.clone(), cluster.clone(), clock.now());
+        group.spawn_controller(
+            controller,
+            move || clock.now(),
+            events,
+            move |message| {
+                let _ = outbox.try_send(message);
+                None
+            },
+        );
     }
     let (node_status, status_receiver) = watch::channel(NodeStatus::default());
     let step_down = Arc::new(Notify::new());
@@ -139,7 +113,7 @@ pub async fn start(
             dialler: Dialler {
                 from: settings.bind_address,
                 resolver,
-                tls,
+                tls: info.tls.clone(),
                 timeout: cluster.replication_timeout,
             },
             cluster: settings.cluster.as_str().into(),
@@ -149,55 +123,24 @@ pub async fn start(
         settings: cluster,
         clock,
         listener,
-        requests,
+        requests: requests.clone(),
         responses,
         step_down: Arc::clone(&step_down),
         node_status,
     };
-    let metadata = MetadataGroup {
-        handle,
-        running,
+    let admin_api = AdminApi {
+        group: group.handle(),
+        controller: requests,
+        step_down,
+        node_status: status_receiver.clone(),
+    };
+    let cluster = Cluster {
+        group,
         node_status: status_receiver,
         is_voter,
-        layouts,
-        step_down,
-        _data: data,
+        admin_api,
     };
-    Ok((context, metadata))
-}
-
-/// Opens the data directory. It blocks.
-fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
-    let dir = settings
-        .data_dir
-        .as_deref()
-        .context("data-dir: is required in a cluster")?;
-    data::open(
-        dir,
-        &settings.cluster,
-        &settings.name,
-        |disk| disk,
-        |dir| Ok(Arc::new(RocksStore::open(dir, &ROCKS_OPTIONS)?)),
-    )
-}
-
-/// The Raft options. An election must take less than one lease.
-fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resolver>) -> Options {
-    let peer = Peer {
-        name: settings.name.clone(),
-        address: settings.peer_address.clone(),
-    };
-    let core = Config {
-        election_timeout: Duration::from_millis(500),
-        heartbeat_interval: Duration::from_millis(50),
-        feature_level: FEATURE_LEVEL,
-        ..Config::new(peer, fastrand::u64(..))
-    };
-    Options {
-        resolver,
-        tls,
-        ..Options::new(settings.cluster.clone(), core, settings.bind_address)
-    }
+    Ok((context, cluster))
 }
 
 fn cluster_settings(settings: &MemberSettings) -> Settings {

@@ -6,11 +6,12 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::member::{
     AdmitError, Barrier, Effect, EngineHandle, Input, Node, Release, Route, WaitError,
 };
 use quorate_cache_core::cluster::{
-    ClusterMap, ControllerRequest, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
+    ClusterMap, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
 };
 use quorate_cache_core::{Engine, Millis};
 use quorate_node::bus::Bus;
@@ -40,7 +41,7 @@ pub struct NodeDriver {
     node: Node,
     clock: Clock,
     bus: Bus,
-    controller: mpsc::Sender<(ProcessId, ControllerRequest)>,
+    controller: mpsc::Sender<Event>,
     status: watch::Sender<NodeStatus>,
     effects: Vec<Effect>,
     /// The connections that wait for the next round.
@@ -59,7 +60,7 @@ impl NodeDriver {
         (id, endpoint, settings): (ProcessId, Endpoint, Settings),
         clock: Clock,
         bus: Bus,
-        controller: mpsc::Sender<(ProcessId, ControllerRequest)>,
+        controller: mpsc::Sender<Event>,
         status: watch::Sender<NodeStatus>,
     ) -> Self {
         Self {
@@ -98,7 +99,9 @@ impl NodeDriver {
             Envelope::decode(message).map_err(std::io::Error::other)?;
         match message {
             // Drop the request if the controller is slow: the node retries.
-            Message::Request(request) => drop(self.controller.try_send((from, request))),
+            Message::Request(request) => {
+                drop(self.controller.try_send(Event::Request(from, request)))
+            }
             message => self.step(Input::Message { from, message }, engine, now),
         }
         Ok(())
@@ -140,7 +143,8 @@ impl NodeDriver {
         match effect {
             Effect::Send { to, message } if to == self.node.id().name => match message {
                 Message::Request(request) => {
-                    drop(self.controller.try_send((self.node.id().clone(), request)))
+                    let request = Event::Request(self.node.id().clone(), request);
+                    drop(self.controller.try_send(request));
                 }
                 message => {
                     let from = self.node.id().clone();

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use quorate_group_core::metadata;
 
 use super::machine::MetadataMachine;
 use super::message::{ControllerHint, ControllerRequest, ControllerResponse, Envelope, Message};
@@ -25,48 +25,10 @@ const STABLE_SESSION_TIMEOUTS: u32 = 4;
 /// Preferred leader elections per round. Each makes clients refresh their metadata.
 const MAX_PREFERRED_ELECTIONS: usize = 100;
 
-/// An event for the controller.
-#[derive(Clone, Debug)]
-pub enum Input {
-    /// The deadline has passed.
-    Tick,
-    /// The broker that hosts the Raft leader, as the local member knows it.
-    Leader(Option<i32>),
-    /// The group's feature level, as the local member knows it.
-    Level(u32),
-    /// The local member's current metadata.
-    State(Arc<ClusterMetadata>),
-    /// A message from a broker.
-    Message(Envelope),
-    /// A proposal has completed.
-    Proposed {
-        /// The proposal's id.
-        proposal_id: u64,
-        /// The state machine's response; `None` if the outcome is unknown.
-        response: Option<Bytes>,
-    },
-}
-
-/// An action for the controller's driver.
-#[derive(Clone, Debug)]
-pub enum Effect {
-    /// Send a message.
-    Send {
-        /// The destination broker.
-        to: i32,
-        /// The message.
-        message: Message,
-    },
-    /// Propose commands to the metadata group.
-    Propose {
-        /// The proposal's id.
-        proposal_id: u64,
-        /// The feature level that the commands need.
-        level: u32,
-        /// The commands.
-        commands: Bytes,
-    },
-}
+/// An input to the controller. Its events are messages from brokers.
+pub type Input = metadata::Input<ClusterMetadata, Envelope>;
+/// An effect of the controller. Its outputs are messages with the destination broker's id.
+pub type Effect = metadata::Effect<(i32, Message)>;
 
 /// Identifies a request: broker id, session and request number.
 type Requester = (i32, i64, i64);
@@ -101,6 +63,31 @@ pub struct Controller {
     next: Duration,
 }
 
+impl metadata::Controller for Controller {
+    type Machine = MetadataMachine;
+    type Event = Envelope;
+    type Output = (i32, Message);
+
+    fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
+        match input {
+            Input::Tick | Input::Members(_) | Input::Read { .. } => {}
+            Input::Leader(name) => self.set_leader(name.as_deref().and_then(broker_id), now),
+            Input::Level(level) => self.level = level,
+            Input::State(state) => self.update_metadata(state, now, out),
+            Input::Proposed { id, outcome } => self.proposed(id, outcome, out),
+            Input::Event(envelope) => self.handle_message(envelope, now, out),
+        }
+        if self.is_active() && self.proposal.is_none() {
+            self.propose(now, out);
+        }
+        self.next = now + self.session_timeout / 8;
+    }
+
+    fn deadline(&self) -> Duration {
+        self.next
+    }
+}
+
 impl Controller {
     /// Creates the controller that runs beside broker `own`.
     pub fn new(own: i32, session_timeout: Duration, now: Duration) -> Self {
@@ -119,30 +106,6 @@ impl Controller {
             last_proposal_id: 0,
             next: now,
         }
-    }
-
-    /// Handles an event and appends the resulting effects to `out`.
-    pub fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
-        match input {
-            Input::Tick => {}
-            Input::Leader(leader) => self.set_leader(leader, now),
-            Input::Level(level) => self.level = level,
-            Input::State(state) => self.update_metadata(state, now, out),
-            Input::Message(envelope) => self.handle_message(envelope, now, out),
-            Input::Proposed {
-                proposal_id,
-                response,
-            } => self.proposed(proposal_id, response, out),
-        }
-        if self.is_active() && self.proposal.is_none() {
-            self.propose(now, out);
-        }
-        self.next = now + self.session_timeout / 8;
-    }
-
-    /// When the next [`Input::Tick`] is due.
-    pub fn deadline(&self) -> Duration {
-        self.next
     }
 
     /// Whether this controller believes that it is the active one.
@@ -253,12 +216,14 @@ impl Controller {
         }
     }
 
-    fn proposed(&mut self, proposal_id: u64, response: Option<Bytes>, out: &mut Vec<Effect>) {
+    fn proposed(&mut self, proposal_id: u64, outcome: metadata::Outcome, out: &mut Vec<Effect>) {
         let ended = self
             .proposal
             .take_if(|proposal| proposal.proposal_id == proposal_id);
         // Brokers that get no response retry.
-        let (Some(Proposal { requesters, .. }), Some(response)) = (ended, response) else {
+        let (Some(Proposal { requesters, .. }), metadata::Outcome::Applied(response)) =
+            (ended, outcome)
+        else {
             return;
         };
         let mut outcomes: Vec<Outcome> = MetadataMachine::outcomes(response);
@@ -294,12 +259,8 @@ impl Controller {
             proposal_id,
             requesters,
         });
-        let commands = MetadataMachine::encode(&commands);
-        out.push(Effect::Propose {
-            proposal_id,
-            level,
-            commands,
-        });
+        let (id, command) = (proposal_id, MetadataMachine::encode(&commands));
+        out.push(Effect::Propose { id, level, command });
     }
 
     /// Preferred leader elections, once the cluster has been stable for long enough.
@@ -338,12 +299,18 @@ impl Controller {
     }
 }
 
+/// The broker id at the end of a member's name.
+fn broker_id(name: &str) -> Option<i32> {
+    name.rsplit_once('-')?.1.parse().ok()
+}
+
 fn send(to: i32, message: Message, out: &mut Vec<Effect>) {
-    out.push(Effect::Send { to, message });
+    out.push(Effect::Output((to, message)));
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_group_core::metadata::Controller as _;
     use quorate_kafka::ErrorCode;
 
     use super::super::message::BrokerHeartbeat;
@@ -371,7 +338,7 @@ mod tests {
                 now: Duration::ZERO,
                 outcomes: Vec::new(),
             };
-            world.step(Input::Leader(Some(0)));
+            world.step(Input::Leader(Some("log-0".into())));
             world.request(0, Command::Bootstrap(ClusterMetadata::default()));
             for broker in 0..2 {
                 let member = BrokerRegistration {
@@ -396,31 +363,23 @@ mod tests {
             self.controller.step(input, self.now, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::Propose {
-                        proposal_id,
-                        commands,
-                        ..
-                    } => {
-                        let response =
-                            Some(MetadataMachine::run(&mut self.state, commands).unwrap());
+                    Effect::Propose { id, command, .. } => {
+                        let response = MetadataMachine::run(&mut self.state, command).unwrap();
                         self.step(Input::State(Arc::new(self.state.clone())));
-                        self.step(Input::Proposed {
-                            proposal_id,
-                            response,
-                        });
+                        let outcome = metadata::Outcome::Applied(response);
+                        self.step(Input::Proposed { id, outcome });
                     }
-                    Effect::Send {
-                        message: Message::Response(response),
-                        ..
-                    } => self.outcomes = response.outcomes,
-                    Effect::Send { .. } => {}
+                    Effect::Output((_, Message::Response(response))) => {
+                        self.outcomes = response.outcomes
+                    }
+                    Effect::Output(_) | Effect::Read { .. } => {}
                 }
             }
         }
 
         fn receive(&mut self, from: i32, message: Message) {
             self.now += SESSION_TIMEOUT / 10;
-            self.step(Input::Message(Envelope {
+            self.step(Input::Event(Envelope {
                 from,
                 session: 1,
                 number: 0,

@@ -1,8 +1,9 @@
 //! The Raft state machine that holds the cluster metadata.
 
 use bytes::Bytes;
-use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
-use quorate_store::{Read, StateError};
+use quorate_group_core::metadata::{Get, Machine};
+use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_store::StateError;
 
 use super::state::{ClusterMetadata, Command, Outcome, level_of};
 use super::wire::{decode, encode};
@@ -37,7 +38,7 @@ impl MetadataMachine {
 
 impl StateMachine for MetadataMachine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
-        let mut state = stored(txn.get(STATE)?)?;
+        let mut state = Self::read(&|key| txn.get(key))?;
         let before = state.version;
         let response = Self::run(&mut state, command)?;
         if state.version != before {
@@ -51,21 +52,17 @@ impl StateMachine for MetadataMachine {
     }
 }
 
+impl Machine for MetadataMachine {
+    type State = ClusterMetadata;
+
+    fn read(get: Get<'_>) -> Result<ClusterMetadata, StateError> {
+        let state = get(STATE)?.map_or(Ok(ClusterMetadata::default()), decode);
+        state.map_err(|reason| undecodable("the stored cluster metadata", reason))
+    }
+}
+
 fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
     decode(bytes).map_err(|reason| undecodable("the command", reason))
-}
-
-fn stored(bytes: Option<Bytes>) -> Result<ClusterMetadata, StateError> {
-    let state = bytes.map_or(Ok(ClusterMetadata::default()), decode);
-    state.map_err(|reason| undecodable("the stored cluster metadata", reason))
-}
-
-/// Reads the cluster metadata from a group's store.
-///
-/// # Errors
-/// The data cannot be read.
-pub fn read_state(read: &dyn Read, group: GroupId) -> Result<ClusterMetadata, StateError> {
-    stored(read.get(&[&machine_prefix(group)[..], STATE].concat())?)
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ mod message;
 mod state;
 mod wire;
 
-pub use machine::{MetadataMachine, read_state};
+pub use machine::MetadataMachine;
 pub use message::*;
 pub use state::{
     AddPartitions, AllocateProducerIds, AlterIsr, AlterTopic, BrokerRegistration, BrokerSession,

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorate_group_core::FIRST_LEVEL;
+use quorate_group_core::metadata::{self, Outcome};
 
 use self::failover::Failover;
 use super::bus::{ControllerRequest, ControllerResponse, Message, Position};
@@ -26,74 +26,17 @@ use crate::planted::planted;
 const FORGET_AFTER_TIMEOUTS: u32 = 4;
 
 /// An input to the controller.
+pub type Input = metadata::Input<ClusterMap, Event>;
+/// An effect of the controller. Its outputs are messages to nodes.
+pub type Effect = metadata::Effect<(Name, Message)>;
+
+/// An input from a node or the operator.
 #[derive(Clone, Debug)]
-pub enum Input {
-    /// The deadline has passed.
-    Tick,
-    /// The Raft leader, as the local member knows it.
-    Leader(Option<Name>),
-    /// The group's feature level, as the local member has applied it.
-    Level(u32),
-    /// The map, as the local member has applied it.
-    Map(Arc<ClusterMap>),
+pub enum Event {
     /// A request from a node.
-    Request {
-        /// The sender.
-        from: ProcessId,
-        /// The request.
-        request: ControllerRequest,
-    },
-    /// A linearizable read has completed.
-    Read {
-        /// The number from [`Effect::Read`].
-        round: u64,
-        /// The map that was read; `None` if the read failed.
-        map: Option<Arc<ClusterMap>>,
-    },
-    /// A proposal has completed.
-    Proposed {
-        /// The number from [`Effect::Propose`].
-        proposal_id: u64,
-        /// The result.
-        outcome: Outcome,
-    },
+    Request(ProcessId, ControllerRequest),
     /// Sets the desired layout. The caller repeats it until the map shows it.
     SetLayout(Layout),
-}
-
-/// The result of a proposal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// Applied, with the state machine's response.
-    Applied(Bytes),
-    /// Certain to have no effect.
-    Refused,
-    /// May have been applied, or may be applied later.
-    Unknown,
-}
-
-/// An action for the controller's driver.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// Send a message.
-    Send {
-        /// The receiving node.
-        to: Name,
-        /// The message.
-        message: Message,
-    },
-    /// Start a linearizable read. An earlier read must not be reused.
-    Read {
-        /// Identifies the read.
-        round: u64,
-    },
-    /// Propose a command to the Raft group.
-    Propose {
-        /// Identifies the proposal.
-        proposal_id: u64,
-        /// The command.
-        command: Bytes,
-    },
 }
 
 /// A node's latest heartbeat.
@@ -147,6 +90,36 @@ pub struct Controller {
     next_tick: Duration,
 }
 
+impl metadata::Controller for Controller {
+    type Machine = MapStateMachine;
+    type Event = Event;
+    type Output = (Name, Message);
+
+    fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
+        match input {
+            Input::Tick | Input::Members(_) => {}
+            Input::Leader(leader) => self.leader = leader.map(Name::from),
+            Input::Level(level) => self.level = level,
+            Input::State(map) => self.update_map(map, now, out),
+            Input::Read { id, state } => self.on_read(id, state, now, out),
+            Input::Proposed { id, outcome } => self.on_proposed(id, outcome),
+            Input::Event(Event::Request(from, request)) => {
+                self.handle_request(from, request, now, out)
+            }
+            Input::Event(Event::SetLayout(layout)) => self.layout = Some(layout),
+        }
+        if self.is_leader() {
+            self.decide(now, out);
+            self.start_lease_read(out);
+        }
+        self.next_tick = now + self.settings.renew_interval / 4;
+    }
+
+    fn deadline(&self) -> Duration {
+        self.next_tick
+    }
+}
+
 impl Controller {
     /// Creates an inactive controller.
     pub fn new(id: ProcessId, settings: Settings, now: Duration) -> Self {
@@ -169,33 +142,6 @@ impl Controller {
             failover: Failover::default(),
             next_tick: now,
         }
-    }
-
-    /// Handles one input.
-    pub fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
-        match input {
-            Input::Tick => {}
-            Input::Leader(leader) => self.leader = leader,
-            Input::Level(level) => self.level = level,
-            Input::Map(map) => self.update_map(map, now, out),
-            Input::Request { from, request } => self.handle_request(from, request, now, out),
-            Input::Read { round, map } => self.on_read(round, map, now, out),
-            Input::Proposed {
-                proposal_id,
-                outcome,
-            } => self.on_proposed(proposal_id, outcome),
-            Input::SetLayout(layout) => self.layout = Some(layout),
-        }
-        if self.is_leader() {
-            self.decide(now, out);
-            self.start_lease_read(out);
-        }
-        self.next_tick = now + self.settings.renew_interval / 4;
-    }
-
-    /// The latest time for the next [`Input::Tick`].
-    pub fn deadline(&self) -> Duration {
-        self.next_tick
     }
 
     /// Whether this is the active controller, as far as it knows.
@@ -377,7 +323,7 @@ impl Controller {
             return self.grant(renewals, out);
         }
         self.reading = Some((round, renewals));
-        out.push(Effect::Read { round });
+        out.push(Effect::Read { id: round });
     }
 
     fn on_read(
@@ -475,16 +421,12 @@ impl Controller {
         }
         // The group would refuse the whole batch for one command above its level.
         commands.retain(|command| command.level() <= self.level);
-        if commands.is_empty() {
+        let Some(level) = commands.iter().map(Command::level).max() else {
             return;
-        }
-        let proposal_id = self.next_number();
-        self.proposal = Some(proposal_id);
-        let command = MapStateMachine::encode(commands);
-        out.push(Effect::Propose {
-            proposal_id,
-            command,
-        });
+        };
+        let (id, command) = (self.next_number(), MapStateMachine::encode(commands));
+        self.proposal = Some(id);
+        out.push(Effect::Propose { id, level, command });
     }
 
     /// Forgets nodes that the layout does not need, that hold no data, and that have long been silent.
@@ -526,8 +468,5 @@ fn drops_last_live_replicas(map: &ClusterMap, command: &Command) -> bool {
 }
 
 fn send_response(to: &Name, response: ControllerResponse, out: &mut Vec<Effect>) {
-    out.push(Effect::Send {
-        to: to.clone(),
-        message: Message::Response(response),
-    });
+    out.push(Effect::Output((to.clone(), Message::Response(response))));
 }

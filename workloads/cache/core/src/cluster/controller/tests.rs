@@ -1,5 +1,7 @@
 //! Controller tests against a fake Raft group that responds immediately.
 
+use quorate_group_core::metadata::Controller as _;
+
 use super::*;
 use crate::cluster::map::Endpoint;
 use crate::cluster::settings::Settings;
@@ -49,11 +51,11 @@ impl Fixture {
             fixture.request(name, register);
             fixture.renew(name);
         }
-        fixture.step(Input::SetLayout(Layout {
+        fixture.step(Input::Event(Event::SetLayout(Layout {
             generation: 1,
             shards: 1,
             replicas: 1,
-        }));
+        })));
         fixture
     }
 
@@ -64,27 +66,24 @@ impl Fixture {
             self.controller.step(input, self.now, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::Send { to, message } => {
+                    Effect::Output((to, message)) => {
                         if let Message::Response(response) = message {
                             self.responses.push((to, response));
                         }
                     }
-                    Effect::Read { round } if self.answers_reads => {
+                    Effect::Read { id: round } if self.answers_reads => {
                         let map = Some(Arc::new(self.map.clone()));
-                        inputs.push(Input::Read { round, map });
+                        inputs.push(Input::Read {
+                            id: round,
+                            state: map,
+                        });
                     }
-                    Effect::Read { round } => self.reads.push(round),
-                    Effect::Propose {
-                        proposal_id: ticket,
-                        command,
-                    } => {
+                    Effect::Read { id: round } => self.reads.push(round),
+                    Effect::Propose { id, command, .. } => {
                         let outcome =
                             Outcome::Applied(MapStateMachine::run(&mut self.map, command).unwrap());
-                        inputs.push(Input::Map(Arc::new(self.map.clone())));
-                        inputs.push(Input::Proposed {
-                            proposal_id: ticket,
-                            outcome,
-                        });
+                        inputs.push(Input::State(Arc::new(self.map.clone())));
+                        inputs.push(Input::Proposed { id, outcome });
                     }
                 }
             }
@@ -93,7 +92,7 @@ impl Fixture {
 
     fn request(&mut self, name: &str, request: ControllerRequest) {
         let from = id(name);
-        self.step(Input::Request { from, request });
+        self.step(Input::Event(Event::Request(from, request)));
     }
 
     fn renew(&mut self, name: &str) {
@@ -175,7 +174,10 @@ fn a_lease_needs_a_read_started_after_the_renewal() {
     });
     let (round, map) = (fixture.reads[0], Some(Arc::new(fixture.map.clone())));
     fixture.step(Input::Leader(Some("b".into())));
-    fixture.step(Input::Read { round, map });
+    fixture.step(Input::Read {
+        id: round,
+        state: map,
+    });
     assert_eq!(fixture.leases(), 0);
 }
 
@@ -190,7 +192,7 @@ fn a_new_controller_waits_a_whole_lease() {
         controller,
         token: 1,
     });
-    fixture.step(Input::Map(Arc::new(fixture.map.clone())));
+    fixture.step(Input::State(Arc::new(fixture.map.clone())));
     fixture.wait(LEASE);
     fixture.renew("b");
     assert_eq!(fixture.primary(), Some("a"));
@@ -249,7 +251,7 @@ fn a_dead_primarys_in_sync_update_does_not_empty_its_shard() {
         replaces: Some(1),
         contact: Endpoint::default(),
     };
-    fixture.step(Input::Request { from, request });
+    fixture.step(Input::Event(Event::Request(from, request)));
     let state = &fixture.map.shards[0];
     let alone = ControllerRequest::UpdateInSync {
         shard: 0,

@@ -1,8 +1,9 @@
 //! The map as the state machine of a Raft group.
 
 use bytes::Bytes;
-use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
-use quorate_store::{Read, StateError};
+use quorate_group_core::metadata::{Get, Machine};
+use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_store::StateError;
 
 use super::{ClusterMap, Command};
 use crate::cluster::wire::{decode, encode};
@@ -35,7 +36,7 @@ impl MapStateMachine {
 
 impl StateMachine for MapStateMachine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
-        let mut map = stored(txn.get(MAP)?)?;
+        let mut map = Self::read(&|key| txn.get(key))?;
         let before = map.version;
         let response = MapStateMachine::run(&mut map, command)?;
         if map.version != before {
@@ -50,18 +51,17 @@ impl StateMachine for MapStateMachine {
     }
 }
 
+impl Machine for MapStateMachine {
+    type State = ClusterMap;
+
+    fn read(get: Get<'_>) -> Result<ClusterMap, StateError> {
+        let map = get(MAP)?.map_or(Ok(ClusterMap::default()), decode);
+        map.map_err(|reason| undecodable("the stored slot map", reason))
+    }
+}
+
 fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
     decode(bytes).map_err(|reason| undecodable("the command", reason))
-}
-
-fn stored(bytes: Option<Bytes>) -> Result<ClusterMap, StateError> {
-    let map = bytes.map_or(Ok(ClusterMap::default()), decode);
-    map.map_err(|reason| undecodable("the stored slot map", reason))
-}
-
-/// Reads the map from a group's stored state.
-pub fn read_map(read: &dyn Read, group: GroupId) -> Result<ClusterMap, StateError> {
-    stored(read.get(&[&machine_prefix(group)[..], MAP].concat())?)
 }
 
 #[cfg(test)]

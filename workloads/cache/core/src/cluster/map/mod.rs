@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub use apply::Command;
 pub use layout::Layout;
 pub(super) use layout::ordinal;
-pub use machine::{MapStateMachine, read_map};
+pub use machine::MapStateMachine;
 
 use super::wire::wire;
 use crate::planted::planted;

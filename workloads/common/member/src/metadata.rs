@@ -1,0 +1,212 @@
+//! Runs this member's replica of the metadata group, and the controller beside it. The sans-io part is
+//! [`quorate_group_core::metadata`].
+
+use std::marker::PhantomData;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use axum::Router;
+use bytes::Bytes;
+use prometheus::Registry;
+use quorate_group::admin::Admin;
+use quorate_group::{GroupAccess, GroupHandle, GroupStatusSource, Handle, Options, Running, data};
+use quorate_group_core::metadata::{self, Action, Controller, Driver, GROUP, Machine, Outcome};
+use quorate_node::member_info::MemberInfo;
+use quorate_node::resolve::Resolver;
+use quorate_raft::MemberAddress;
+use quorate_rocks::{RocksOptions, RocksStore};
+use quorate_store::Disk;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::task::{JoinSet, block_in_place, spawn_blocking};
+use tokio_util::sync::CancellationToken;
+
+/// Small buffers: the metadata is small, and the workload needs the memory.
+const ROCKS_OPTIONS: RocksOptions = RocksOptions {
+    block_cache_bytes: 1 << 20,
+    write_buffer_bytes: 1 << 20,
+    max_open_files: 32,
+};
+/// The timeout of a Raft membership change.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Clients have drained before the group stops, so it only needs time to transfer leadership.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The capacity of the queues to and from a controller. Senders drop a message when a queue is full, and retry.
+pub const QUEUE_CAPACITY: usize = 1024;
+
+/// Where a replica stores its data, and how it reaches the others.
+pub struct MetadataOptions {
+    /// The member's identity, feature level and certificates.
+    pub info: MemberInfo,
+    /// The group's directory.
+    pub data_dir: PathBuf,
+    /// The address at which peers reach this replica.
+    pub peer_address: String,
+    /// The source address of outgoing connections.
+    pub bind_address: IpAddr,
+    /// Resolves peer names.
+    pub resolver: Arc<Resolver>,
+}
+
+/// This member's replica of the metadata group, with state machine `M`.
+pub struct MetadataGroup<M> {
+    info: MemberInfo,
+    handle: Handle,
+    running: Running,
+    controller: JoinSet<()>,
+    /// Holds the lock on the data directory.
+    data: data::Data,
+    machine: PhantomData<M>,
+}
+
+impl<M: Machine> MetadataGroup<M> {
+    /// Opens the data directory and starts the replica. Peers connect to `listener`.
+    pub async fn start(
+        options: MetadataOptions,
+        listener: TcpListener,
+        registry: &Registry,
+    ) -> anyhow::Result<Self> {
+        let MetadataOptions { info, data_dir, .. } = options;
+        let (cluster, name) = (info.cluster.clone(), info.name.clone());
+        let data = spawn_blocking(move || {
+            data::open(
+                &data_dir,
+                &cluster,
+                &name,
+                |disk| disk,
+                |dir| Ok(Arc::new(RocksStore::open(dir, &ROCKS_OPTIONS)?)),
+            )
+        });
+        let data = data.await??;
+        let contact = MemberAddress {
+            name: info.name.clone(),
+            address: options.peer_address,
+        };
+        let core = metadata::config(contact, info.feature_level, fastrand::u64(..));
+        let options = Options {
+            resolver: options.resolver,
+            tls: info.tls.clone(),
+            ..Options::new(info.cluster.clone(), core, options.bind_address)
+        };
+        let (disks, machine) = (data.disks.clone(), Arc::new(M::default()));
+        let (handle, running) = quorate_group::start(options, disks, machine, listener, registry)
+            .await
+            .context("data-dir: the member cannot start; check the disk and its free space")?;
+        Ok(Self {
+            info,
+            handle,
+            running,
+            controller: JoinSet::new(),
+            data,
+            machine: PhantomData,
+        })
+    }
+
+    /// A handle for requests and the group's status.
+    pub fn handle(&self) -> GroupHandle {
+        self.handle.group(GROUP)
+    }
+
+    /// The data directory. The workload may keep its own files there.
+    pub fn disk(&self) -> &Disk {
+        &self.data.disks.disk
+    }
+
+    /// The admin routes by which the operator manages the group.
+    pub fn admin_routes(&self) -> Router {
+        Admin::new(self.handle(), ADMIN_TIMEOUT).routes()
+    }
+
+    /// The group's part of `/status` and `/readyz`.
+    pub fn status_source(&self, stop: CancellationToken) -> GroupStatusSource {
+        GroupStatusSource {
+            info: self.info.clone(),
+            group: GROUP,
+            groups: self.handle.status(),
+            stop,
+        }
+    }
+
+    /// Proposes a command outside a controller. The group refuses it until it has reached feature level `level`.
+    pub async fn propose(&self, level: u32, command: Bytes) -> Outcome {
+        let request = metadata::proposal(level, command);
+        self.handle.request(GROUP, request).await.into()
+    }
+
+    /// Runs a controller on the clock `now`, until the group stops or `events` is closed. `on_output` executes an output, and
+    /// may return an event in response. It must not wait.
+    pub fn spawn_controller<C>(
+        &mut self,
+        controller: C,
+        now: impl Fn() -> Duration + Send + 'static,
+        mut events: mpsc::Receiver<C::Event>,
+        mut on_output: impl FnMut(C::Output) -> Option<C::Event> + Send + 'static,
+    ) where
+        C: Controller<Machine = M, Event: Send, Output: Send> + Send + 'static,
+    {
+        let (group, store) = (self.handle(), Arc::clone(self.handle.store()));
+        let mut status = self.handle.status();
+        status.mark_changed();
+        let (mut driver, mut in_flight) = (Driver::new(controller), JoinSet::new());
+        self.controller.spawn(async move {
+            loop {
+                let delay = driver.deadline().saturating_sub(now());
+                // The driver reads the state store, and a stalled disk must not block other tasks.
+                tokio::select! {
+                    event = events.recv() => match event {
+                        Some(event) => driver.on_event(event, now()),
+                        None => return,
+                    },
+                    Some(Ok((id, reply))) = in_flight.join_next() => {
+                        block_in_place(|| driver.on_reply(id, reply, &*store, now()));
+                    }
+                    Ok(()) = status.changed() => {
+                        block_in_place(|| driver.on_status(group.status().as_ref(), &*store, now()));
+                    }
+                    () = tokio::time::sleep(delay.max(Duration::from_millis(1))) => driver.tick(now()),
+                }
+                while let actions = driver.take_actions()
+                    && !actions.is_empty()
+                {
+                    for action in actions {
+                        match action {
+                            Action::Request { id, request } => {
+                                let group = group.clone();
+                                in_flight.spawn(async move { (id, group.request(request).await) });
+                            }
+                            Action::Output(output) => {
+                                if let Some(event) = on_output(output) {
+                                    driver.on_event(event, now());
+                                }
+                            }
+                            Action::ReadFailed(error) => group.read_failed(&error),
+                        }
+                    }
+                }
+            }
+        });
+    }
+
+    /// Runs until `drained` completes, then transfers leadership and stops. The group stops last, because a graceful failover
+    /// needs it. Fails if the group stops first.
+    pub async fn run_until(
+        mut self,
+        drained: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
+        let mut ended = pin!(self.running.wait());
+        tokio::select! {
+            ended = &mut ended => {
+                ended?;
+                anyhow::bail!("the metadata group stopped unexpectedly");
+            }
+            drained = drained => drained?,
+        }
+        self.controller.abort_all();
+        self.handle.shutdown(SHUTDOWN_TIMEOUT).await;
+        Ok(ended.await?)
+    }
+}
