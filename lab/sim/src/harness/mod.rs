@@ -15,6 +15,7 @@
 //! | read a node's clocks and files | [`World::clock`], `nodes[at].clock`, `nodes[at].disk` |
 //! | inject faults | list the harness's and your own in [`Nemesis::faults`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
+//! | run a controller on that group | [`MetadataKind`] |
 //!
 //! A run goes through the [`Phase`]s in order. A checker reports a safety violation by panicking.
 
@@ -35,7 +36,7 @@ use std::fmt::Debug;
 
 use fastrand::Rng;
 
-pub(crate) use group::{Applied, GROUP, GroupConfig, GroupEvent};
+pub(crate) use group::{Applied, GROUP, GroupConfig, GroupEvent, MetadataKind};
 pub(crate) use nemesis::Nemesis;
 pub(crate) use network::FaultRates;
 pub(crate) use node::Node;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_group_core::{
-    Config, Effect, Groups, Input, LogWriter, PeerMessage, Task, decode_message, encode_message,
-    open_identity, recover,
+    Config, Effect, Groups, Input, LogWriter, PeerMessage, Reply, Task, decode_message,
+    encode_message, open_identity, recover,
 };
 use quorate_raft::{Index, MemberAddress, MemberId, Role, WriteId};
 use quorate_store::{Disk, MapStore};
@@ -242,6 +242,9 @@ impl<K: Kind> World<K> {
                     format!("{} answers request {id}: {reply:?}", node.name)
                 });
                 if id < FIRST_ADMIN_REQUEST {
+                    let is_unknown = reply == Reply::Unknown;
+                    self.counters
+                        .add_if("group requests with an unknown outcome", is_unknown);
                     K::on_group_event(self, at, GroupEvent::Reply(id, reply));
                 }
             }

@@ -6,29 +6,30 @@
 //! | `member` | a member's start, its rounds and its messages |
 //! | `storage` | its WAL writer and its disk tasks |
 //! | `admin` | forms the group and replaces lost members, as the operator does |
+//! | `controller` | connects a kind's controller to its member |
 //! | `machine` | records the commands that are applied |
 
 mod admin;
+mod controller;
 mod machine;
 mod member;
 mod storage;
 
 use std::sync::Arc;
 
+pub use quorate_group_core::metadata::GROUP;
 use quorate_group_core::{
-    Effect, GroupId, Input, PeerMessage, Record, Reply, Request, StateMachine, TaskResult,
+    Effect, Input, PeerMessage, Record, Reply, Request, StateMachine, TaskResult,
 };
 use quorate_raft::{CorrelationId, Index, MemberAddress, MemberId, Raft, Role, Term};
 use quorate_store::TornTail;
 
+pub(crate) use controller::MetadataKind;
 pub(crate) use machine::Applied;
 use machine::RecordingMachine;
 pub(super) use member::{Member, MemberEvent};
 
 use super::{FaultRates, Kind, World};
-
-/// The id of the only group.
-pub const GROUP: GroupId = 1;
 
 /// The Raft group of a seed. [`Kind::configure_member`] sets timeouts and limits.
 pub struct GroupConfig {
