@@ -2,7 +2,7 @@
 
 use quorate_resp::{Request, Version};
 
-use crate::engine::Watch;
+use crate::keyspace::Watch;
 
 /// The state of one client connection.
 #[derive(Clone, Debug, Default)]

@@ -46,7 +46,7 @@ pub enum Message {
     /// From a node to a node.
     Replication(ReplicationMessage),
 }
-wire!(enum Message { 1 Request(ask), 2 Response(tell), 3 Replication(stream) });
+wire!(enum Message { 1 Request(request), 2 Response(response), 3 Replication(message) });
 
 /// A request from a node to a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ pub enum ControllerResponse {
 }
 wire!(enum ControllerResponse {
     1 Map(map),
-    2 ActiveController(ruler),
+    2 ActiveController(controller),
     3 Lease { to, sent, shard, epoch },
     4 ReportPosition,
     5 Failed(failed),

@@ -4,9 +4,12 @@ use quorate_resp::{Args, Reply, integer};
 
 use super::{Command, CommandError, Stop};
 use crate::Session;
-use crate::engine::{Config, HotKeys, Key, Keyspace, SlowLog};
+use crate::config::Config;
+use crate::hot_keys::HotKeys;
+use crate::keyspace::{Key, Keyspace};
 use crate::memory::{Entry, EntryAddr, Kind};
 use crate::slot::Slots;
+use crate::slow_log::SlowLog;
 
 pub(crate) struct Call<'a> {
     pub command: &'static Command,

@@ -2,8 +2,7 @@
 
 use quorate_resp::{Version, integer, password_matches};
 
-use super::{Call, CommandError, Stop};
-use crate::engine::Wait;
+use super::{Call, CommandError, Stop, Wait};
 use crate::session::ReplyMode;
 
 type Done = Result<(), Stop>;

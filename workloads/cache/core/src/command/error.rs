@@ -4,7 +4,7 @@ use quorate_resp::Args;
 use thiserror::Error;
 
 use super::Command;
-use crate::engine::{Wait, WriteError};
+use crate::keyspace::WriteError;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum CommandError {
@@ -109,6 +109,15 @@ impl From<WriteError> for CommandError {
     fn from(error: WriteError) -> Self {
         Self::Write(error)
     }
+}
+
+/// The arguments of WAIT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Wait {
+    /// The number of replicas to wait for.
+    pub replicas: u64,
+    /// The timeout in milliseconds; 0 for none.
+    pub millis: u64,
 }
 
 /// Any end of a command other than a normal reply.

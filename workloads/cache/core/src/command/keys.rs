@@ -3,7 +3,8 @@
 use quorate_resp::integer;
 
 use super::{Call, CommandError, Stop, glob};
-use crate::engine::{Config, Cursor, DATABASES, HASH_MAX_ENTRIES, HASH_MAX_VALUE};
+use crate::config::{Config, HASH_MAX_ENTRIES, HASH_MAX_VALUE};
+use crate::keyspace::{Cursor, DATABASES};
 use crate::memory::fields::fields;
 use crate::memory::{EntryAddr, Kind};
 

@@ -3,7 +3,7 @@
 use super::expiry::{self, Unit};
 use super::{Call, CommandError, Stop};
 use crate::Millis;
-use crate::engine::LeaseResult;
+use crate::keyspace::LeaseResult;
 use crate::memory::Kind;
 
 type Done = Result<(), Stop>;

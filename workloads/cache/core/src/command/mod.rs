@@ -11,16 +11,15 @@ mod leases;
 mod numbers;
 mod server;
 mod strings;
+mod transactions;
 
 use std::sync::LazyLock;
 
 use quorate_resp::Args;
 
-use crate::Session;
-use crate::engine::{Engine, transaction};
-
 pub(crate) use call::Call;
 pub use connection::REDIS_VERSION;
+pub use error::Wait;
 pub(crate) use error::{CommandError, Stop};
 
 /// A command's metadata and handler.
@@ -45,8 +44,8 @@ pub struct Command {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Handler {
     Engine(fn(&mut Call<'_>) -> Result<(), Stop>),
-    /// A transaction command, which needs the whole engine to run others.
-    Transaction(fn(&mut Engine, &mut Session, Args<'_>, &mut Vec<u8>) -> Result<(), Stop>),
+    /// EXEC, which the engine implements because it runs other commands.
+    Exec,
     /// The server, which owns the connections and the cluster state.
     Server,
 }
@@ -235,26 +234,6 @@ const fn server_command(
     }
 }
 
-const fn transaction(
-    name: &'static str,
-    arity: i8,
-    flags: Flags,
-    keys: Keys,
-    summary: &'static str,
-    run: fn(&mut Engine, &mut Session, Args<'_>, &mut Vec<u8>) -> Result<(), Stop>,
-) -> Command {
-    let flags = flags.and(Flags::NOT_QUEUED);
-    Command {
-        name,
-        arity,
-        flags,
-        keys,
-        group: "transactions",
-        summary,
-        handler: Handler::Transaction(run),
-    }
-}
-
 const READ: Flags = Flags::READ;
 const READ_FAST: Flags = Flags::READ.and(Flags::FAST);
 const WRITE: Flags = Flags::WRITE;
@@ -264,7 +243,17 @@ const GROW_FAST: Flags = GROW.and(Flags::FAST);
 const ADMIN: Flags = Flags::NONE;
 const HANDSHAKE: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NO_MULTI);
 const RESET: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NOT_QUEUED);
-const EXEC: Flags = Flags::NONE.and(Flags::RUNS_QUEUE);
+const TRANSACTION: Flags = Flags::FAST.and(Flags::NOT_QUEUED);
+
+const EXEC: Command = Command {
+    name: "exec",
+    arity: 1,
+    flags: Flags::NOT_QUEUED.and(Flags::RUNS_QUEUE),
+    keys: Keys::NONE,
+    group: "transactions",
+    summary: "Runs the queued commands",
+    handler: Handler::Exec,
+};
 
 #[rustfmt::skip]
 static COMMANDS: [Command; 95] = [
@@ -280,9 +269,9 @@ static COMMANDS: [Command; 95] = [
     engine("decr", 2, GROW_FAST, Keys::ONE, "string", "Subtracts one", numbers::incr),
     engine("decrby", 3, GROW_FAST, Keys::ONE, "string", "Subtracts a number", numbers::incr),
     engine("del", -2, WRITE, Keys::ALL, "generic", "Deletes keys", keys::del),
-    transaction("discard", 1, Flags::FAST, Keys::NONE, "Discards the queued commands", transaction::discard),
+    engine("discard", 1, TRANSACTION, Keys::NONE, "transactions", "Discards the queued commands", transactions::discard),
     engine("echo", 2, Flags::FAST, Keys::NONE, "connection", "Returns its argument", connection::echo),
-    transaction("exec", 1, EXEC, Keys::NONE, "Runs the queued commands", transaction::exec),
+    EXEC,
     engine("exists", -2, READ_FAST, Keys::ALL, "generic", "Counts how many of these keys exist", keys::exists),
     engine("expire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in seconds", expiry::expire),
     engine("expireat", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's expiry in Unix seconds", expiry::expire),
@@ -326,7 +315,7 @@ static COMMANDS: [Command; 95] = [
     engine("move", 3, WRITE_FAST, Keys::ONE, "generic", "Moves a key to another database", keys::move_key),
     engine("mset", -3, GROW, Keys::PAIRS, "string", "Sets several strings", strings::mset),
     engine("msetnx", -3, GROW, Keys::PAIRS, "string", "Sets several strings if none of the keys exists", strings::mset),
-    transaction("multi", 1, Flags::FAST, Keys::NONE, "Starts a transaction", transaction::multi),
+    engine("multi", 1, TRANSACTION, Keys::NONE, "transactions", "Starts a transaction", transactions::multi),
     engine("object", -2, READ, Keys::SECOND, "generic", "Returns a key's encoding or usage", keys::object),
     engine("persist", 2, WRITE_FAST, Keys::ONE, "generic", "Removes a key's expiry", expiry::persist),
     engine("pexpire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in milliseconds", expiry::expire),
@@ -360,9 +349,9 @@ static COMMANDS: [Command; 95] = [
     engine("ttl", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's TTL in seconds", expiry::ttl),
     engine("type", 2, READ_FAST, Keys::ONE, "generic", "Returns a value's type", keys::kind),
     engine("unlink", -2, WRITE_FAST, Keys::ALL, "generic", "Deletes keys", keys::del),
-    transaction("unwatch", 1, Flags::FAST, Keys::NONE, "Forgets all watched keys", transaction::unwatch),
+    engine("unwatch", 1, TRANSACTION, Keys::NONE, "transactions", "Forgets all watched keys", transactions::unwatch),
     engine("wait", 3, ADMIN, Keys::NONE, "generic", "Waits until replicas have the client's writes", connection::wait),
-    transaction("watch", -2, Flags::FAST, Keys::ALL, "Aborts the next EXEC if one of these keys changes", transaction::watch),
+    engine("watch", -2, TRANSACTION, Keys::ALL, "transactions", "Aborts the next EXEC if one of these keys changes", transactions::watch),
 ];
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use quorate_resp::Reply;
 
 use super::{Call, Command, CommandError, Flags, Keys, Stop, all, find, glob};
-use crate::engine::{ConfigError, MAX_CLIENTS};
+use crate::config::{ConfigError, MAX_CLIENTS};
 use crate::eviction::Eviction;
 
 type Done = Result<(), Stop>;

@@ -3,7 +3,7 @@
 use super::expiry::{self, Unit};
 use super::{Call, CommandError, Stop};
 use crate::Millis;
-use crate::engine::MAX_VALUE_LEN;
+use crate::keyspace::MAX_VALUE_LEN;
 use crate::memory::Kind;
 
 type Done = Result<(), Stop>;

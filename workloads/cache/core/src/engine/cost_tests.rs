@@ -1,14 +1,9 @@
 //! Bounds on the work of one step when all keys share a hash tag, or a hash is large. Work is counted in computed hashes.
 
-use std::cell::Cell;
-
 use super::tests::Client;
 use super::{Settings, Snapshot};
+use crate::keyspace::HASHES;
 use crate::{Slots, change, slot};
-
-thread_local! {
-    pub(super) static HASHES: Cell<usize> = const { Cell::new(0) };
-}
 
 const KEYS: usize = 20_000;
 /// A few segments' worth, independent of `KEYS`.

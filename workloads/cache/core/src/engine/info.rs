@@ -1,6 +1,7 @@
 //! The engine's sections of `INFO`.
 
-use super::{DATABASES, Engine};
+use super::Engine;
+use crate::DATABASES;
 
 /// A section of INFO, with its fields.
 pub type Section = (&'static str, Vec<(String, String)>);

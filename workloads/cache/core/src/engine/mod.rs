@@ -1,17 +1,8 @@
 //! The storage engine: executes requests one at a time, each to completion.
 
-mod access;
-mod apply;
-mod budget;
-mod config;
 #[cfg(test)]
 mod cost_tests;
-mod fields;
-mod hot_keys;
-mod index;
 mod info;
-mod keyspace;
-mod lease;
 #[cfg(test)]
 mod limit_tests;
 #[cfg(test)]
@@ -19,15 +10,10 @@ mod model_tests;
 mod prefetch;
 mod reply;
 mod route;
-mod scan;
-mod slow_log;
 mod snapshot;
-mod table;
 #[cfg(test)]
-mod tests;
-pub(crate) mod transaction;
-mod versions;
-mod wheel;
+pub(crate) mod tests;
+mod transaction;
 
 use std::net::SocketAddr;
 
@@ -35,101 +21,24 @@ use quorate_resp::{Args, Reply};
 
 use self::reply::PendingReply;
 use crate::change::{CorruptFrame, Journal};
-use crate::command::{self, Call, Command, CommandError, Flags, Handler, Stop};
-use crate::eviction::Eviction;
+use crate::command::{self, Call, Command, CommandError, Flags, Handler, Stop, Wait};
+use crate::config::{self, Config};
+use crate::hot_keys::{HotKey, HotKeys};
+use crate::keyspace::{DATABASES, Keyspace, MemoryUsage, Statistics};
 use crate::session::ReplyMode;
 use crate::slot::Slots;
-use crate::{Millis, Session};
+use crate::slow_log::SlowLog;
+use crate::{Millis, Session, Settings};
 
-pub(crate) use config::{Config, ConfigError, HASH_MAX_ENTRIES, HASH_MAX_VALUE, MAX_CLIENTS};
-pub use hot_keys::HotKey;
-pub(crate) use hot_keys::HotKeys;
-pub use index::DATABASES;
-pub(crate) use index::Key;
 pub use info::Section;
-pub(crate) use keyspace::{Keyspace, MAX_VALUE_LEN, WriteError};
-pub(crate) use lease::LeaseResult;
 pub use prefetch::Prefetcher;
-pub(crate) use scan::Cursor;
-pub(crate) use slow_log::SlowLog;
 pub use snapshot::Snapshot;
-pub(crate) use transaction::Watch;
 
 /// The tick intervals without and with keys that have an expiry.
 const IDLE_TICK_INTERVAL: Millis = 500;
 const EXPIRY_TICK_INTERVAL: Millis = 100;
 /// The maximum expiry work per tick, so that requests are not delayed.
 const MAX_EXPIRY_STEPS: usize = 1000;
-
-/// The engine's configuration.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// The memory budget of the whole cache, in bytes.
-    pub memory: u64,
-    /// The eviction policy.
-    pub eviction: Eviction,
-    /// TTLs are shortened by a random amount of up to this percentage. Less than 100.
-    pub jitter_percent: u8,
-    /// Seeds the key hashes, so that clients cannot predict them, and random commands.
-    pub seed: u64,
-    /// Cluster mode: only the assigned slots are served, and only database 0 exists.
-    pub cluster: bool,
-    /// Whether changes are recorded for replication.
-    pub journal: bool,
-    /// The password that clients must authenticate with.
-    pub password: Option<Vec<u8>>,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            memory: 64 << 20,
-            eviction: Eviction::default(),
-            jitter_percent: 0,
-            seed: 0,
-            cluster: false,
-            journal: false,
-            password: None,
-        }
-    }
-}
-
-/// The use of the memory budget, in bytes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MemoryUsage {
-    /// The budget (`maxmemory`).
-    pub budget: u64,
-    /// The entry pages, including free chunks.
-    pub entries: u64,
-    /// The key index, eviction metadata and other lookup structures.
-    pub index: u64,
-    /// Memory outside the engine: the program, connections and the replication backlog.
-    pub external: u64,
-}
-
-impl MemoryUsage {
-    /// The total in use.
-    pub fn used(&self) -> u64 {
-        self.entries + self.index + self.external
-    }
-}
-
-/// Counters for `INFO` and metrics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Statistics {
-    /// Requests.
-    pub commands: u64,
-    /// Error replies.
-    pub errors: u64,
-    /// Keyspace hits.
-    pub hits: u64,
-    /// Keyspace misses.
-    pub misses: u64,
-    /// Expired keys.
-    pub expired: u64,
-    /// Evicted keys.
-    pub evicted: u64,
-}
 
 /// The result of executing a request.
 #[derive(Clone, Copy, Debug)]
@@ -149,15 +58,6 @@ pub enum Outcome {
     Server(&'static Command),
     /// The caller must reply with the number of replicas that have the client's writes.
     Wait(Wait),
-}
-
-/// The arguments of WAIT.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wait {
-    /// The number of replicas to wait for.
-    pub replicas: u64,
-    /// The timeout in milliseconds; 0 for none.
-    pub millis: u64,
 }
 
 /// The keyspace with its command execution. It does no I/O.
@@ -325,7 +225,7 @@ impl Engine {
         }
         match command.handler {
             Handler::Server => Err(Stop::Server(command)),
-            Handler::Transaction(run) => run(self, session, args, out),
+            Handler::Exec => self.exec(session, out),
             Handler::Engine(run) if command.is_write() => {
                 self.run_write((command, run), session, args, out)
             }
@@ -419,20 +319,13 @@ impl Engine {
 
     /// How many keys a slot has.
     pub fn count_in_slot(&self, slot: u16) -> usize {
-        self.keyspace
-            .index
-            .table(0, slot)
-            .map_or(0, |table| table.len())
+        self.keyspace.count_in_slot(slot)
     }
 
     /// Some keys of a slot.
     pub fn keys_in_slot(&self, slot: u16, limit: usize) -> Vec<Vec<u8>> {
-        let table = self.keyspace.index.table(0, slot).into_iter();
-        table
-            .flat_map(table::Table::iter)
-            .take(limit)
-            .map(|addr| self.keyspace.entry(addr).key().to_vec())
-            .collect()
+        let keys = self.keyspace.keys_in_slot(slot);
+        keys.take(limit).map(<[u8]>::to_vec).collect()
     }
 
     /// How many keys a database has.
@@ -451,7 +344,7 @@ impl Engine {
 
     /// Sets the `maxclients` that CONFIG GET reports.
     pub fn set_max_clients(&mut self, clients: usize) {
-        self.config.set(MAX_CLIENTS, &clients.to_string());
+        self.config.set(config::MAX_CLIENTS, &clients.to_string());
     }
 
     /// How long a client may be idle before it is disconnected: CONFIG's `timeout`.
@@ -479,7 +372,7 @@ impl Engine {
 
     /// Sets how many temporary copies of a write exist until it is replicated. Memory is reserved for them.
     pub fn set_write_copies(&mut self, copies: usize) {
-        self.keyspace.budget.copies = copies;
+        self.keyspace.set_write_copies(copies);
     }
 
     /// The current use of the budget.

@@ -3,17 +3,14 @@
 //! With a million entries, each lookup has several cache misses. They add up when a whole request runs between lookups, but
 //! overlap when the lookups run back to back.
 
-use std::hint::black_box;
-
 use quorate_resp::Parser;
 
-use super::{Engine, Key};
+use super::Engine;
 use crate::Session;
+use crate::keyspace::Key;
 
 /// The number of requests prefetched together.
 const BATCH: usize = 16;
-/// The CPU's cache line size.
-const CACHE_LINE: usize = 64;
 
 /// Parses ahead in a client's input and touches the entries that it names.
 #[derive(Debug, Default)]
@@ -40,21 +37,8 @@ impl Prefetcher {
             });
             at += taken;
         }
-        engine.prefetch_entries(&keys);
+        engine.keyspace.prefetch(&keys);
         at
-    }
-}
-
-impl Engine {
-    fn prefetch_entries(&self, keys: &[Option<Key<'static>>; BATCH]) {
-        let mut addrs = [None; BATCH];
-        for (key, addr) in keys.iter().zip(&mut addrs) {
-            *addr = key.and_then(|key| self.keyspace.index.find_by_hash(&key));
-        }
-        for addr in addrs.into_iter().flatten() {
-            let chunk = self.keyspace.pages.chunk(addr);
-            black_box((chunk.first().copied(), chunk.get(CACHE_LINE).copied()));
-        }
     }
 }
 

@@ -3,9 +3,9 @@
 use quorate_resp::Args;
 
 use super::Engine;
-use super::budget::UNRESERVED_BYTES;
 use crate::Session;
 use crate::command::{Call, Command, Flags, Stop};
+use crate::keyspace::UNRESERVED_BYTES;
 
 /// The maximum journal overhead per argument.
 const JOURNAL_BYTES_PER_ARG: usize = 8;

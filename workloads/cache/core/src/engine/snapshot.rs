@@ -3,8 +3,9 @@
 //! Snapshot chunks and journal frames, applied in the order in which they were produced, converge to the primary's state. A
 //! chunk has the entries as they are at that moment, and an update of an entry that was not sent yet is ignored by the receiver.
 
-use super::{Cursor, Engine};
+use super::Engine;
 use crate::change::Journal;
+use crate::keyspace::Cursor;
 use crate::slot::{SLOTS, Slots};
 
 /// A frame holds one table segment, and ends early at this size: all large values may be in one slot.

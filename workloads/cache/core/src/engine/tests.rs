@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_resp::Request;
 
 use super::*;
-use crate::{change, slot};
+use crate::{Eviction, change, slot};
 
 /// A client and its own engine.
 pub struct Client {
@@ -422,12 +422,8 @@ fn memory_stays_within_the_budget_whatever_comes() {
                     "{eviction}: {any} has {length} bytes"
                 );
             }
-            let keyspace = &client.engine.keyspace;
-            let held: usize = keyspace
-                .index
-                .addrs()
-                .map(|addr| keyspace.entry(addr).size())
-                .sum();
+            let entries = client.engine.keyspace.entries();
+            let held: usize = entries.map(|entry| entry.size()).sum();
             assert!(
                 held > memory as usize / 4,
                 "{eviction} holds only {held} at {size}"

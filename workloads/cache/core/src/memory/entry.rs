@@ -1,12 +1,11 @@
 //! The memory layout of an entry: a 16-byte header, 16 more bytes if it can expire, the key and the value.
 
-use super::pages::MAX_CHUNK;
-use super::{EntryAddr, Pages};
+use super::pages::{EntryAddr, FLAGS, LIVE, MAX_CHUNK, Pages};
 use crate::Millis;
 
 const NEXT: usize = 0;
 const PREVIOUS: usize = 4;
-const FLAGS: usize = 8;
+// Byte 8 is `FLAGS`.
 const EVICTION_META: usize = 9;
 const KEY_LENGTH: usize = 10;
 const VALUE_LENGTH: usize = 12;
@@ -27,7 +26,6 @@ const _: () = assert!(MAX_CHUNK - HEADER < 1 << SHORT_LENGTH_BITS);
 const CLOCK_SHIFT: u32 = 14;
 const CLOCK_MASK: u32 = (1 << 17) - 1;
 
-const LIVE: u8 = 0x80;
 const MAY_EXPIRE: u8 = 0x40;
 const KIND: u8 = 0x30;
 const DATABASE: u8 = 0x0f;
@@ -110,16 +108,6 @@ impl EntryLayout {
         key_to.copy_from_slice(key);
         &mut rest[..self.value]
     }
-}
-
-/// Whether a previously allocated chunk holds an entry.
-pub(super) fn is_live(chunk: &[u8]) -> bool {
-    chunk[FLAGS] & LIVE != 0
-}
-
-/// Marks a chunk as free.
-pub(super) fn clear(chunk: &mut [u8]) {
-    chunk[FLAGS] = 0;
 }
 
 /// A view of an entry in its chunk.

@@ -18,6 +18,10 @@ pub(super) const MAX_CHUNK: usize = USABLE / 4 / ALIGN * ALIGN;
 const BLOCK: usize = 4096;
 /// The number of empty pages kept for reuse.
 const MAX_SPARE_PAGES: usize = 8;
+/// The offset of a chunk's flags. Freeing a chunk clears them.
+pub(super) const FLAGS: usize = 8;
+/// The flag of a chunk that holds an entry. The other flags belong to the entry.
+pub(super) const LIVE: u8 = 0x80;
 
 /// The address of an entry: a page number and an offset in units of `ALIGN`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -323,7 +327,7 @@ impl Pages {
         }
         let at = addr.offset();
         page.bytes[at..at + 2].copy_from_slice(&page.free.to_le_bytes());
-        super::entry::clear(&mut page.bytes[at..]);
+        page.bytes[at + FLAGS] = 0;
         page.free = (at / ALIGN) as u16;
         let empty = page.live == 0;
         if page.open_index == u32::MAX {
@@ -378,7 +382,7 @@ impl Pages {
         let size = SizeClass::size(class);
         for at in (0..usize::from(self.pages[number as usize].fresh) * ALIGN).step_by(size) {
             let from = EntryAddr::new(number, at);
-            if !super::entry::is_live(self.chunk(from)) {
+            if self.chunk(from)[FLAGS] & LIVE == 0 {
                 continue;
             }
             let to = self.allocate_in_class(class);

@@ -2,26 +2,50 @@
 //!
 //! Every change to an entry goes through here, so that it is journalled, counted and visible to WATCH.
 
+mod access;
+mod apply;
+mod budget;
+mod fields;
+mod index;
+mod lease;
+mod scan;
+mod table;
+mod versions;
+mod watch;
+mod wheel;
+
+use std::hint::black_box;
 use std::ops::Range;
 
 use thiserror::Error;
 
-use super::budget::Budget;
-use super::fields::LargeHashes;
-use super::index::{DATABASES, Hashing, Index, Key};
-use super::lease::Leases;
-use super::table::Table;
-use super::versions::Versions;
-use super::wheel::TimingWheel;
-use super::{Settings, Statistics};
-use crate::Millis;
+use self::budget::Budget;
+use self::fields::LargeHashes;
+use self::index::{Hashing, Index};
+use self::lease::Leases;
+use self::table::Table;
+use self::versions::Versions;
+use self::wheel::TimingWheel;
 use crate::change::Journal;
 use crate::eviction::{Eviction, Policy};
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind, PAGE, Pages};
 use crate::slot::{SLOTS, Slots};
+use crate::{Millis, Settings};
+
+pub use budget::MemoryUsage;
+pub(crate) use budget::UNRESERVED_BYTES;
+pub use index::DATABASES;
+#[cfg(test)]
+pub(crate) use index::HASHES;
+pub(crate) use index::Key;
+pub(crate) use lease::LeaseResult;
+pub(crate) use scan::Cursor;
+pub(crate) use watch::Watch;
 
 /// The maximum value length, as in Redis.
 pub(crate) const MAX_VALUE_LEN: usize = 512 << 20;
+/// The CPU's cache line size.
+const CACHE_LINE: usize = 64;
 
 /// Why a write failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -41,6 +65,23 @@ pub(crate) enum WriteError {
     FrameTooLarge,
 }
 
+/// Counters for `INFO` and metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Statistics {
+    /// Requests.
+    pub commands: u64,
+    /// Error replies.
+    pub errors: u64,
+    /// Keyspace hits.
+    pub hits: u64,
+    /// Keyspace misses.
+    pub misses: u64,
+    /// Expired keys.
+    pub expired: u64,
+    /// Evicted keys.
+    pub evicted: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct Keyspace {
     /// The time of the current request or tick.
@@ -51,17 +92,17 @@ pub(crate) struct Keyspace {
     pub max_value_bytes: usize,
     pub journal: Journal,
     pub statistics: Statistics,
-    pub versions: Versions,
+    versions: Versions,
     pub leases: Leases,
-    pub(super) large_hashes: LargeHashes,
-    pub(super) pages: Pages,
-    pub(super) index: Index,
+    large_hashes: LargeHashes,
+    pages: Pages,
+    index: Index,
     wheel: TimingWheel,
     /// The number of keys with an expiry, per database.
     expiring: [usize; DATABASES as usize],
     eviction: Eviction,
-    pub(super) policy: Box<dyn Policy>,
-    pub(super) budget: Budget,
+    policy: Box<dyn Policy>,
+    budget: Budget,
     /// Holds a value while its entry is reallocated.
     scratch: Vec<u8>,
 }
@@ -106,7 +147,36 @@ impl Keyspace {
         self.index.len(database)
     }
 
+    /// All entries.
+    #[cfg(test)]
+    pub fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        self.index.addrs().map(|addr| self.entry(addr))
+    }
+
+    /// The number of keys in a slot of database 0.
+    pub fn count_in_slot(&self, slot: u16) -> usize {
+        self.index.table(0, slot).map_or(0, Table::len)
+    }
+
+    /// The keys in a slot of database 0.
+    pub fn keys_in_slot(&self, slot: u16) -> impl Iterator<Item = &[u8]> {
+        let addrs = self.index.table(0, slot).into_iter().flat_map(Table::iter);
+        addrs.map(|addr| self.entry(addr).key())
+    }
+
     // Reading.
+
+    /// Loads the entries of these keys into the CPU cache.
+    pub fn prefetch<const N: usize>(&self, keys: &[Option<Key<'_>>; N]) {
+        let mut addrs = [None; N];
+        for (key, addr) in keys.iter().zip(&mut addrs) {
+            *addr = key.and_then(|key| self.index.find_by_hash(&key));
+        }
+        for addr in addrs.into_iter().flatten() {
+            let chunk = self.pages.chunk(addr);
+            black_box((chunk.first().copied(), chunk.get(CACHE_LINE).copied()));
+        }
+    }
 
     /// Finds a key's entry. An expired entry is deleted lazily and not returned.
     pub fn lookup(&mut self, key: &Key<'_>) -> Option<EntryAddr> {
@@ -407,7 +477,7 @@ impl Keyspace {
 
     // Eviction and defragmentation.
 
-    pub(super) fn evict(&mut self) -> bool {
+    fn evict(&mut self) -> bool {
         let hashing = &self.index.hashing;
         let hash = |pages: &Pages, addr: EntryAddr| hashing.hash(pages.entry(addr).key());
         let Some(victim) = self.policy.evict(&mut self.pages, &hash) else {
@@ -419,7 +489,7 @@ impl Keyspace {
     }
 
     /// Compacts entries if that frees a page.
-    pub(super) fn defragment(&mut self) -> bool {
+    fn defragment(&mut self) -> bool {
         let (index, policy, wheel) = (&mut self.index, &mut self.policy, &mut self.wheel);
         self.pages.defragment(|pages, from, to| {
             let entry = pages.entry(to);
@@ -474,7 +544,7 @@ impl Keyspace {
     }
 
     /// Whether database 0 has keys in other slots than these.
-    pub(super) fn has_keys_outside(&self, slots: &Slots) -> bool {
+    fn has_keys_outside(&self, slots: &Slots) -> bool {
         let tables = slots.iter().filter_map(|slot| self.index.table(0, slot));
         tables.map(Table::len).sum::<usize>() < self.len(0)
     }

@@ -1,7 +1,7 @@
 //! Scans keys while they change: slot by slot, and a large slot segment by segment. A key that exists from the start to the end
 //! of a scan is returned exactly once.
 
-use super::keyspace::Keyspace;
+use super::Keyspace;
 use super::table::position;
 use crate::memory::EntryAddr;
 use crate::slot::SLOTS;

@@ -1,11 +1,11 @@
 //! The memory budget. Keys are evicted before memory is allocated, for entries and for a request's temporary needs.
 
-use super::keyspace::{Keyspace, WriteError};
-use super::{MemoryUsage, Settings};
+use super::{Keyspace, WriteError};
+use crate::Settings;
 use crate::memory::EntryAddr;
 
 /// A request may use this much without a reservation.
-pub(super) const UNRESERVED_BYTES: usize = 256 << 10;
+pub(crate) const UNRESERVED_BYTES: usize = 256 << 10;
 /// A request may reserve at most 1/N of the memory.
 const REQUEST_DIVISOR: usize = 4;
 /// A request's journal frame may be 1/N of the memory. A replica buffers the whole frame before it can free any key.
@@ -14,6 +14,26 @@ const FRAME_DIVISOR: usize = 16;
 const EVICTED_KEYS_DIVISOR: usize = 32;
 /// A replica cannot evict, so it may exceed the budget by 1/N for its own clients.
 const REPLICA_CLIENTS_DIVISOR: usize = 32;
+
+/// The use of the memory budget, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemoryUsage {
+    /// The budget (`maxmemory`).
+    pub budget: u64,
+    /// The entry pages, including free chunks.
+    pub entries: u64,
+    /// The key index, eviction metadata and other lookup structures.
+    pub index: u64,
+    /// Memory outside the engine: the program, connections and the replication backlog.
+    pub external: u64,
+}
+
+impl MemoryUsage {
+    /// The total in use.
+    pub fn used(&self) -> u64 {
+        self.entries + self.index + self.external
+    }
+}
 
 /// The memory limit and the reservations against it.
 #[derive(Debug)]
@@ -26,7 +46,7 @@ pub(super) struct Budget {
     /// Reserved for the current request: its reply, or the state that it adds to its session.
     transient: usize,
     /// The number of temporary copies of a write.
-    pub copies: usize,
+    copies: usize,
 }
 
 impl Budget {
@@ -94,7 +114,7 @@ impl Keyspace {
     }
 
     /// The most that can be used outside the engine after evicting everything evictable.
-    pub(super) fn max_external_bytes(&self) -> usize {
+    pub fn max_external_bytes(&self) -> usize {
         let mut max = self.budget.bytes;
         let mut unevictable = self.overhead();
         if self.is_replica {
@@ -123,7 +143,7 @@ impl Keyspace {
     }
 
     /// Releases the reservation and ends the request's journal frame.
-    pub(super) fn finish_request(&mut self) {
+    pub fn finish_request(&mut self) {
         self.budget.transient = 0;
         self.journal.end_frame();
     }
@@ -150,6 +170,10 @@ impl Keyspace {
     pub fn set_external_bytes(&mut self, bytes: u64) {
         self.budget.external = bytes as usize;
         self.enforce_budget();
+    }
+
+    pub fn set_write_copies(&mut self, copies: usize) {
+        self.budget.copies = copies;
     }
 
     /// Lowers the limit, or restores it with `None`. Returns false if `bytes` exceeds the configured limit.

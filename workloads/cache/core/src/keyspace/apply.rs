@@ -1,11 +1,9 @@
 //! Applies a primary's replicated changes to the keyspace.
 
-use super::keyspace::{Keyspace, MAX_VALUE_LEN};
+use super::{DATABASES, Key, Keyspace, MAX_VALUE_LEN};
 use crate::change::{Change, CorruptFrame};
 use crate::memory::EntryLayout;
 use crate::slot::Slots;
-
-use super::index::{DATABASES, Key};
 
 impl Keyspace {
     /// Applies one replicated change.

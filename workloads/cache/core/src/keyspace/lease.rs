@@ -5,8 +5,8 @@
 
 use hashbrown::HashTable;
 
-use super::{Key, Settings, WriteError};
-use crate::Millis;
+use super::{Key, WriteError};
+use crate::{Millis, Settings};
 
 /// One lease is allowed per this many bytes of budget. Leases cannot be evicted, and this caps them at a sixteenth.
 const BUDGET_BYTES_PER_LEASE: u64 = 1024;

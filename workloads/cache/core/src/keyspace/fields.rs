@@ -5,10 +5,9 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::Key;
 use super::index::Hashing;
-use super::keyspace::{Keyspace, WriteError};
 use super::table::Table;
+use super::{Key, Keyspace, WriteError};
 use crate::memory::fields::{Field, fields, fields_from, find, tombstone, write_name, write_value};
 use crate::memory::{EntryAddr, EntryLayout, Kind};
 
@@ -323,8 +322,8 @@ impl Keyspace {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::Settings;
-    use super::super::tests::Client;
+    use crate::Settings;
+    use crate::engine::tests::Client;
 
     #[test]
     fn a_large_hash_matches_the_model() {

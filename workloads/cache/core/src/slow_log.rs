@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use quorate_resp::{Args, Reply};
 
-use super::Config;
+use crate::config::Config;
 use crate::{Millis, Session};
 
 /// Limits on the arguments stored per entry.

@@ -1,12 +1,12 @@
 //! The parameters of CONFIG GET and CONFIG SET. A value is either applied or refused.
 
 /// Requests per second from which a key counts as hot.
-pub(super) const HOT_KEY_REQUESTS: &str = "hot-key-requests";
+pub(crate) const HOT_KEY_REQUESTS: &str = "hot-key-requests";
 /// The connection limit. The server sets it, and clients cannot.
 pub(crate) const MAX_CLIENTS: &str = "maxclients";
 
 /// Seconds after which an idle client is disconnected; 0 for never.
-pub(super) const TIMEOUT: &str = "timeout";
+pub(crate) const TIMEOUT: &str = "timeout";
 /// A hash with more fields has the `OBJECT ENCODING` `hashtable`.
 pub(crate) const HASH_MAX_ENTRIES: &str = "hash-max-listpack-entries";
 /// So has a hash with a longer field or value.
@@ -124,8 +124,8 @@ impl Config {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Settings;
-    use super::super::tests::Client;
+    use crate::Settings;
+    use crate::engine::tests::Client;
 
     #[test]
     fn config_set_applies_a_value_or_refuses_it() {

@@ -35,6 +35,12 @@ pub(crate) struct Hashing {
     in_cluster: bool,
 }
 
+#[cfg(test)]
+thread_local! {
+    /// The number of hashes computed, by which tests measure work.
+    pub(crate) static HASHES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 impl Hashing {
     pub fn new(seed: u64, in_cluster: bool) -> Self {
         Self {
@@ -45,7 +51,7 @@ impl Hashing {
 
     pub fn hash(&self, name: &[u8]) -> u64 {
         #[cfg(test)]
-        super::cost_tests::HASHES.with(|count| count.set(count.get() + 1));
+        HASHES.with(|count| count.set(count.get() + 1));
         let mut hasher = FoldHasher::with_seed(0, &self.seed);
         hasher.write(name);
         hasher.finish()
