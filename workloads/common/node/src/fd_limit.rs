@@ -3,7 +3,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::serve::MAX_OVERFLOW_CONNECTIONS;
+use crate::accept::MAX_OVERFLOW_CONNECTIONS;
 
 /// Reserved for log segments, snapshots, libraries and the runtime.
 const RUNTIME_RESERVE: usize = 64;

@@ -3,9 +3,12 @@
 //! [`crate::write_timeout`] detects.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use hyper::body::{Body, Bytes, Frame, SizeHint};
 use tokio::time::Instant;
 
 /// Tracks the in-flight responses of one connection.
@@ -59,12 +62,12 @@ impl StallDetector {
 
 impl ResponseProgress {
     /// The client accepted the previous frame and the next one is ready: restarts the timer.
-    pub fn on_frame_ready(&self) {
+    fn on_frame_ready(&self) {
         self.detector.lock().waiting.insert(self.id, Instant::now());
     }
 
     /// The body has no frame ready: stops the timer, since the client is not the cause.
-    pub fn on_body_pending(&self) {
+    fn on_body_pending(&self) {
         self.detector.lock().waiting.remove(&self.id);
     }
 }
@@ -72,6 +75,56 @@ impl ResponseProgress {
 impl Drop for ResponseProgress {
     fn drop(&mut self) {
         self.detector.lock().waiting.remove(&self.id);
+    }
+}
+
+/// A response body that reports its progress.
+#[derive(Debug)]
+pub struct TrackedBody<B> {
+    body: B,
+    /// `None` over HTTP/1.
+    sending: Option<ResponseProgress>,
+    begun: bool,
+}
+
+impl<B> TrackedBody<B> {
+    /// Wraps a body.
+    pub fn new(body: B, sending: Option<ResponseProgress>) -> Self {
+        Self {
+            body,
+            sending,
+            begun: false,
+        }
+    }
+}
+
+impl<B: Body<Data = Bytes> + Unpin> Body for TrackedBody<B> {
+    type Data = Bytes;
+    type Error = B::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(cx);
+        if let Some(sending) = &self.sending {
+            match frame {
+                Poll::Pending => sending.on_body_pending(),
+                Poll::Ready(_) => sending.on_frame_ready(),
+            }
+        }
+        self.begun |= frame.is_ready();
+        frame
+    }
+
+    /// Over HTTP/2, forces one more poll for the end of the body. hyper makes it only after all earlier frames are sent.
+    fn is_end_stream(&self) -> bool {
+        let is_ended = self.body.is_end_stream();
+        is_ended && !(self.begun && self.sending.is_some())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }
 

@@ -8,10 +8,11 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::accept::MAX_OVERFLOW_CONNECTIONS;
 use crate::conn::ClientAuth;
 use crate::http::metrics::HttpMetrics;
 use crate::http::origin_policy::OriginPolicy;
-use crate::serve::{ConnectionMetrics, MAX_OVERFLOW_CONNECTIONS, Server};
+use crate::serve::{ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 
 /// Connection limit of the admin and health listeners, used by the operator, the kubelet and Prometheus.

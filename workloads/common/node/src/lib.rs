@@ -1,8 +1,8 @@
 //! The runtime shared by members of every kind: configuration, telemetry, health, TLS, listeners and shutdown.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod accept;
 pub mod address;
-pub mod bus;
 pub mod config;
 pub mod conn;
 pub mod dial;
@@ -14,7 +14,6 @@ pub mod http_listeners;
 pub mod listen;
 pub mod member_info;
 pub mod metrics;
-mod parse_errors;
 pub mod password;
 pub mod patterns;
 pub mod program;

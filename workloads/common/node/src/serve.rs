@@ -2,8 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::io::{self, ErrorKind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,27 +14,25 @@ use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, Version, header};
-use hyper::body::Incoming;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use hyper_util::server::graceful::GracefulShutdown;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use hyper_util::service::TowerToHyperService;
 use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::conn::{ClientAuth, Conn};
-use crate::h2_stall::StallDetector;
+use crate::accept::{Acceptor, Incoming};
+use crate::conn::ClientAuth;
+use crate::h2_stall::{StallDetector, TrackedBody};
 use crate::http::admission::ConnectionUsage;
 use crate::http::linger::{drain_body, linger};
 use crate::http::metrics::HttpMetrics;
 use crate::http::observe::RequestObserver;
 use crate::http::origin_policy::OriginPolicy;
 use crate::http::problem::ApiError;
-use crate::parse_errors::{ParseErrorRewriter, ServiceActivity, TrackedBody};
 use crate::tls::Tls;
 use crate::write_timeout::WriteTimeout;
 
@@ -58,10 +55,6 @@ const LOW_MEMORY_BUFFER_BYTES: u32 = 16 << 10;
 const LOW_MEMORY_MAX_STREAMS: u32 = 8;
 /// Low-memory listeners: the connection's receive window. This is the smallest initial size in HTTP/2.
 const LOW_MEMORY_WINDOW: u32 = 65_535;
-/// This many connections over the limit get a 503. Further ones are closed without a response.
-pub(crate) const MAX_OVERFLOW_CONNECTIONS: usize = 64;
-/// The delay after a failed accept, for example when file descriptors are exhausted.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// An HTTP server on one listener.
 pub struct Server {
@@ -145,39 +138,37 @@ impl Server {
     /// Serves until `stop`, then waits for in-flight requests. Bound that wait with [`crate::shutdown::drain`]; connections
     /// still open when the future is dropped end with the runtime.
     pub async fn run(mut self, stop: CancellationToken) {
-        self.routes = self.guarded();
-        let (within, above) = (
-            Arc::new(Semaphore::new(self.max_connections)),
-            Arc::new(Semaphore::new(MAX_OVERFLOW_CONNECTIONS)),
+        let (routes, full) = (
+            self.guarded(),
+            Router::new().fallback(refuse(self.max_connections)),
         );
-        let full = Router::new().fallback(refuse(self.max_connections));
-        let connections = GracefulShutdown::new();
-        loop {
-            let (stream, from) = tokio::select! {
-                () = stop.cancelled() => break,
-                accepted = self.listener.accept() => match accepted {
-                    Ok(accepted) => accepted,
-                    Err(error) => {
-                        tracing::warn!(listener = self.name, %error, "cannot accept connections");
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                        continue;
-                    }
-                },
-            };
-            if let Ok(permit) = within.clone().try_acquire_owned() {
-                self.connection(stream, from, permit, self.routes.clone(), &connections);
-            } else {
-                self.connections
-                    .refused
-                    .with_label_values(&[self.name, "limit"])
-                    .inc();
-                if let Ok(permit) = above.clone().try_acquire_owned() {
-                    self.connection(stream, from, permit, full.clone(), &connections);
+        let (name, refused) = (self.name, self.connections.refused.clone());
+        let acceptor = Acceptor {
+            client_auth: self.client_auth,
+            serves_overflow: true,
+            on_over_limit: Some(Box::new(move || {
+                refused.with_label_values(&[name, "limit"]).inc()
+            })),
+            ..Acceptor::new(name, self.listener, self.tls, self.max_connections)
+        };
+        let graceful = GracefulShutdown::new();
+        let serve = |incoming: Incoming| {
+            let connection = Connection {
+                listener: name,
+                routes: if incoming.is_over_limit {
+                    &full
+                } else {
+                    &routes
                 }
-            }
-        }
-        drop(self.listener);
-        connections.shutdown().await;
+                .clone(),
+                is_low_memory: self.is_low_memory,
+                metrics: self.connections.clone(),
+                watcher: graceful.watcher(),
+            };
+            connection.serve(incoming)
+        };
+        acceptor.run(stop.cancelled(), serve).await;
+        graceful.shutdown().await;
     }
 
     /// Wraps the routes in the shared middleware. Rejected requests are counted too, and their bodies are drained.
@@ -191,85 +182,63 @@ impl Server {
         });
         std::mem::take(&mut self.routes).layer(from_fn_with_state(guard, guard_request))
     }
+}
 
-    /// Serves one connection in its own task, so that a slow handshake blocks no other.
-    fn connection(
-        &self,
-        stream: TcpStream,
-        from: SocketAddr,
-        permit: OwnedSemaphorePermit,
-        routes: Router,
-        all: &GracefulShutdown,
-    ) {
-        let (tls, client_auth, name, watcher) =
-            (self.tls.clone(), self.client_auth, self.name, all.watcher());
-        let (open, refused) = (
-            self.connections.open.with_label_values(&[name]),
-            self.connections.refused.clone(),
-        );
-        let is_low_memory = self.is_low_memory;
-        tokio::spawn(async move {
-            let _permit = permit;
-            // Responses are small and the client waits for each.
-            let _ = stream.set_nodelay(true);
-            let conn = match Conn::accept(stream, tls.as_ref(), client_auth).await {
-                Ok(conn) => conn,
-                Err(error) => {
-                    refused.with_label_values(&[name, "tls"]).inc();
-                    tracing::info!(listener = name, %from, %error, hint = hint(client_auth), "a TLS handshake failed");
-                    return;
+/// What one connection is served with.
+struct Connection {
+    listener: &'static str,
+    routes: Router,
+    is_low_memory: bool,
+    metrics: ConnectionMetrics,
+    watcher: Watcher,
+}
+
+impl Connection {
+    async fn serve(self, incoming: Incoming) -> io::Result<()> {
+        let (name, metrics) = (self.listener, self.metrics);
+        let open = metrics.open.with_label_values(&[name]);
+        let conn = incoming.handshake().await;
+        let conn = conn.inspect_err(|_| metrics.refused.with_label_values(&[name, "tls"]).inc())?;
+        open.inc();
+        let builder = protocols(self.is_low_memory);
+        let (has_request, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
+        let routes = TowerToHyperService::new(self.routes);
+        let (held, flow) = (ConnectionUsage::default(), StallDetector::default());
+        let service = service_fn(|mut request: http::Request<hyper::body::Incoming>| {
+            has_request.store(true, Ordering::Relaxed);
+            request.extensions_mut().insert(held.clone());
+            let flow = (request.version() == Version::HTTP_2).then(|| flow.clone());
+            has_streams.store(flow.is_some(), Ordering::Relaxed);
+            let response = routes.call(request);
+            async move {
+                let mut response = response.await?;
+                let sending = flow.map(|flow| flow.begin());
+                // axum sets Content-Length from the body. On a 304 it would have to be the length of the unsent
+                // representation, and a 204 must have none (RFC 9110, section 8.6).
+                let has_no_length = [StatusCode::NOT_MODIFIED, StatusCode::NO_CONTENT];
+                if has_no_length.contains(&response.status()) {
+                    response.headers_mut().remove(header::CONTENT_LENGTH);
                 }
-            };
-            open.inc();
-            let builder = protocols(is_low_memory);
-            let (has_request, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
-            let routes = TowerToHyperService::new(routes);
-            let (turn, held, flow) = (
-                ServiceActivity::default(),
-                ConnectionUsage::default(),
-                StallDetector::default(),
-            );
-            let service = service_fn(|mut request: http::Request<Incoming>| {
-                has_request.store(true, Ordering::Relaxed);
-                request.extensions_mut().insert(held.clone());
-                let flow = (request.version() == Version::HTTP_2).then(|| flow.clone());
-                has_streams.store(flow.is_some(), Ordering::Relaxed);
-                let (activity_guard, response) = (turn.begin(), routes.call(request));
-                async move {
-                    let mut response = response.await?;
-                    let sending = flow.map(|flow| flow.begin());
-                    // axum sets Content-Length from the body. On a 304 it would have to be the length of the unsent
-                    // representation, and a 204 must have none (RFC 9110, section 8.6).
-                    let has_no_length = [StatusCode::NOT_MODIFIED, StatusCode::NO_CONTENT];
-                    if has_no_length.contains(&response.status()) {
-                        response.headers_mut().remove(header::CONTENT_LENGTH);
-                    }
-                    Ok::<_, Infallible>(
-                        response.map(|body| TrackedBody::new(body, activity_guard, sending)),
-                    )
-                }
-            });
-            let conn =
-                ParseErrorRewriter::new(WriteTimeout::new(conn, WRITE_TIMEOUT), turn.clone());
-            let served = builder.serve_connection(TokioIo::new(conn), service);
-            let served = pin!(async {
-                tokio::select! {
-                    ended = watcher.watch(served) => ended,
-                    () = flow.stalled(WRITE_TIMEOUT) => Err(std::io::Error::from(ErrorKind::TimedOut).into()),
-                }
-            });
-            let mut served = yield_to_streams(served, &has_streams);
-            // hyper-util has no timeout for the bytes that distinguish HTTP/1 from HTTP/2.
-            let ended = match timeout(FIRST_HEADER_TIMEOUT, &mut served).await {
-                Ok(ended) => ended,
-                Err(_) if has_request.load(Ordering::Relaxed) => served.await,
-                Err(late) => Err(late.into()),
-            };
-            if let Err(error) = ended {
-                tracing::debug!(listener = name, %error, "connection ended");
+                Ok::<_, Infallible>(response.map(|body| TrackedBody::new(body, sending)))
             }
-            open.dec();
         });
+        let conn = WriteTimeout::new(conn, WRITE_TIMEOUT);
+        let served = builder.serve_connection(TokioIo::new(conn), service);
+        let served = pin!(async {
+            tokio::select! {
+                ended = self.watcher.watch(served) => ended,
+                () = flow.stalled(WRITE_TIMEOUT) => Err(io::Error::from(ErrorKind::TimedOut).into()),
+            }
+        });
+        let mut served = yield_to_streams(served, &has_streams);
+        // hyper-util has no timeout for the bytes that distinguish HTTP/1 from HTTP/2.
+        let ended = match timeout(FIRST_HEADER_TIMEOUT, &mut served).await {
+            Ok(ended) => ended,
+            Err(_) if has_request.load(Ordering::Relaxed) => served.await,
+            Err(late) => Err(late.into()),
+        };
+        open.dec();
+        ended.map_err(io::Error::other)
     }
 }
 
@@ -313,16 +282,6 @@ async fn guard_request(State(guard): State<Arc<Guard>>, request: Request, next: 
         }
     };
     observed.observe(request, response).await
-}
-
-/// The likely cause of a failed handshake.
-fn hint(client_auth: ClientAuth) -> &'static str {
-    match client_auth {
-        ClientAuth::Disabled => "this listener speaks TLS; the client must trust ca.crt of tls-dir",
-        ClientAuth::Required => {
-            "clients of this listener must show a certificate of the authority in ca.crt of tls-dir"
-        }
-    }
 }
 
 /// Responds to every request with 503 `too-many-connections`.

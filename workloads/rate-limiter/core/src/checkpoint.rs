@@ -63,10 +63,11 @@ impl Checkpoint {
         }
         if end == HEADER.len() as u64 {
             self.0.remove(next)?;
-            return self.0.remove(path);
+            self.0.remove(path)?;
+        } else {
+            file.sync()?;
+            self.0.rename(next, path)?;
         }
-        file.sync()?;
-        self.0.rename(next, path)?;
         self.0.sync_dir(Path::new(""))
     }
 
@@ -159,5 +160,17 @@ mod tests {
             !read(&disk).0.unwrap(),
             "an empty checkpoint removes the file"
         );
+    }
+
+    #[test]
+    fn a_removed_checkpoint_stays_removed_after_a_crash() {
+        for seed in 0..16 {
+            let disk = Arc::new(MemFs::default());
+            let checkpoint = Checkpoint::new(Arc::clone(&disk) as Disk);
+            checkpoint.write([(1, vec![7])].into_iter()).unwrap();
+            checkpoint.write(std::iter::empty()).unwrap();
+            disk.crash(&mut fastrand::Rng::with_seed(seed));
+            assert!(!read(&disk).0.unwrap(), "{seed}");
+        }
     }
 }

@@ -4,7 +4,6 @@
 //! microsecond, which makes a request that touches several counters atomic.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod accept;
 mod batch;
 mod checkpointer;
 mod counter_store;

@@ -27,10 +27,8 @@ use quorate_node::{listen, metrics, password, telemetry, tls};
 use quorate_rate_limiter_core::ring;
 use tokio::net::TcpListener;
 use tokio::time::interval;
-use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 
-use crate::accept::accept;
 use crate::checkpointer;
 use crate::counter_store::CounterStore;
 use crate::envoy::Envoy;
@@ -152,8 +150,12 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     tokio::spawn(tick(Arc::clone(&limiter), heartbeat));
     if let Some((peers, metadata)) = &cluster {
         let bus = open(&settings, "bus", settings.bus_port).await?;
-        let (peers, cluster) = (Arc::clone(peers), settings.cluster.as_str().into());
-        tokio::spawn(serve_peers(bus, Arc::clone(&peers), tls, cluster));
+        let peers = Arc::clone(peers);
+        tokio::spawn(peers::serve_peers(
+            Arc::clone(&peers),
+            bus,
+            MAX_PEER_CONNECTIONS,
+        ));
         let checkpointer = Arc::clone(&metadata.checkpointer);
         tokio::spawn(checkpointer::run(Arc::clone(&checkpointer)));
         tokio::spawn(peers::replicate(Arc::clone(&peers)));
@@ -253,27 +255,6 @@ async fn start_metadata_group(
         routes: Admin::new(metadata.handle.group(GROUP), ADMIN_TIMEOUT).routes(),
     });
     Ok((Arc::new(peers), metadata))
-}
-
-/// Serves peer connections until the process exits.
-async fn serve_peers(
-    listener: TcpListener,
-    peers: Arc<Peers>,
-    tls: Option<Arc<Tls>>,
-    cluster: Arc<str>,
-) {
-    let stop = CancellationToken::new();
-    let serve = |stream, is_admitted| {
-        let (peers, tls) = (Arc::clone(&peers), tls.clone());
-        let (cluster, stop) = (Arc::clone(&cluster), stop.clone());
-        async move {
-            match is_admitted {
-                true => peers::serve_connection(peers, tls, cluster, stream, stop).await,
-                false => Ok(()),
-            }
-        }
-    };
-    accept(listener, MAX_PEER_CONNECTIONS, stop.clone(), serve).await;
 }
 
 /// Waits for clients to drain and then stops the Raft group. Fails if the group stops first.

@@ -7,15 +7,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::conn::{ClientAuth, Conn};
+use quorate_member::{Acceptor, Incoming};
 use quorate_node::tls::Tls;
 use quorate_node::write_timeout::WriteTimeout;
 use quorate_resp::{Limits, Parser};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::accept::accept;
 use crate::limiter::Limiter;
 use crate::password::Password;
 
@@ -23,6 +22,8 @@ use commands::Session;
 
 /// A connection is closed if the client reads no replies for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Idle time before TCP keepalive probes start.
+const KEEPALIVE: Duration = Duration::from_secs(15);
 /// The limit on arguments per command. No supported command has more than a few.
 const MAX_ARGUMENTS: usize = 64;
 /// The minimum free space in the read buffer.
@@ -46,21 +47,19 @@ pub struct Redis {
 impl Redis {
     /// Accepts connections until `stop`, then finishes the pending replies.
     pub async fn serve(self, listener: TcpListener, stop: CancellationToken) {
-        let max_connections = self.max_connections;
-        let serve =
-            |stream, is_admitted| self.clone().connection(stream, is_admitted, stop.clone());
-        accept(listener, max_connections, stop.clone(), serve).await;
+        let acceptor = Acceptor {
+            serves_overflow: true,
+            keepalive: Some(KEEPALIVE),
+            ..Acceptor::new("redis", listener, self.tls.clone(), self.max_connections)
+        };
+        let serve = |incoming| self.clone().connection(incoming, stop.clone());
+        acceptor.run(stop.cancelled(), serve).await.wait().await;
     }
 
-    async fn connection(
-        self,
-        stream: TcpStream,
-        is_admitted: bool,
-        stop: CancellationToken,
-    ) -> io::Result<()> {
-        let conn = Conn::accept(stream, self.tls.as_ref(), ClientAuth::Disabled).await?;
-        let mut conn = WriteTimeout::new(conn, WRITE_TIMEOUT);
-        if !is_admitted {
+    async fn connection(self, incoming: Incoming, stop: CancellationToken) -> io::Result<()> {
+        let is_over_limit = incoming.is_over_limit;
+        let mut conn = WriteTimeout::new(incoming.handshake().await?, WRITE_TIMEOUT);
+        if is_over_limit {
             conn.write_all(b"-ERR max number of clients reached\r\n")
                 .await?;
             return conn.shutdown().await;

@@ -14,7 +14,7 @@ use quorate_cache_core::cluster::{
     Acknowledge, Endpoint, MapStateMachine, Message, Name, ProcessId, Settings,
 };
 use quorate_member::metadata::{MetadataGroup, MetadataOptions, QUEUE_CAPACITY};
-use quorate_node::bus::PeerConfig;
+use quorate_member::peer::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::member_info::MemberInfo;
 use quorate_node::resolve::{Resolver, split};

@@ -14,7 +14,7 @@ use quorate_cache_core::cluster::{
     ClusterMap, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
 };
 use quorate_cache_core::{Engine, Millis};
-use quorate_node::bus::Bus;
+use quorate_member::bus::Bus;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::clock::Clock;

@@ -10,7 +10,6 @@ use std::task::{Context, Waker};
 use quorate_cache_core::cluster::member::Barrier;
 use quorate_cache_core::{Millis, Session};
 use quorate_resp::Version;
-use tokio::sync::Notify;
 
 /// The part of a connection's state that other connections can see.
 pub struct Client {
@@ -133,8 +132,8 @@ impl Client {
 pub struct Clients {
     by_id: BTreeMap<u64, Rc<Client>>,
     last_id: u64,
-    /// Set during shutdown, and notified when the last client has disconnected.
-    drained: Option<Rc<Notify>>,
+    /// Set during shutdown.
+    is_draining: bool,
 }
 
 impl Clients {
@@ -144,32 +143,19 @@ impl Clients {
 
     pub fn add(&mut self, from: SocketAddr, to: SocketAddr, now: Millis) -> Rc<Client> {
         self.last_id += 1;
-        let client = Rc::new(Client::new(
-            self.last_id,
-            from,
-            to,
-            now,
-            self.drained.is_some(),
-        ));
+        let client = Rc::new(Client::new(self.last_id, from, to, now, self.is_draining));
         self.by_id.insert(self.last_id, Rc::clone(&client));
         client
     }
 
     pub fn remove(&mut self, id: u64) {
         self.by_id.remove(&id);
-        if let Some(drained) = self.drained.as_ref().filter(|_| self.by_id.is_empty()) {
-            drained.notify_one();
-        }
     }
 
-    /// Closes every connection after its pending requests. The result is notified when all are closed.
-    pub fn close_all(&mut self) -> Rc<Notify> {
-        let drained = self.drained.get_or_insert_default();
-        if self.by_id.is_empty() {
-            drained.notify_one();
-        }
+    /// Closes every connection after its pending requests.
+    pub fn close_all(&mut self) {
+        self.is_draining = true;
         self.by_id.values().for_each(|client| client.close());
-        Rc::clone(drained)
     }
 
     /// Disconnects the clients that have been idle for longer than `timeout`. A client blocked in WAIT is not idle.

@@ -2,17 +2,13 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cache_core::cluster::MAX_FRAME;
 use quorate_cache_core::cluster::member::Input;
-use quorate_node::bus::{Bus, listen};
-use quorate_node::conn::{ClientAuth, Conn};
-use quorate_node::tls::Tls;
+use quorate_member::bus::Bus;
 use quorate_wire::cache::MAX_MEMBERS;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
 use super::now;
@@ -25,11 +21,7 @@ const MAX_CONNECTIONS: usize = 2 * MAX_MEMBERS;
 type Shared = Rc<RefCell<Server>>;
 
 /// Starts the node and its bus listener. Returns a receiver of its status.
-pub fn start(
-    server: &Shared,
-    context: ClusterContext,
-    tls: Option<Arc<Tls>>,
-) -> watch::Receiver<NodeStatus> {
+pub fn start(server: &Shared, context: ClusterContext) -> watch::Receiver<NodeStatus> {
     let ClusterContext {
         id,
         endpoint,
@@ -43,19 +35,19 @@ pub fn start(
         node_status,
     } = context;
     let (lost, mut disconnects) = mpsc::unbounded_channel();
-    let (status_receiver, cluster) = (node_status.subscribe(), Arc::clone(&peer_config.cluster));
-    let driver = NodeDriver::new(
-        (id, endpoint, settings),
-        clock,
-        Bus::new(peer_config, lost),
-        requests,
-        node_status,
-    );
+    let status_receiver = node_status.subscribe();
+    let (bus, receiver) = (Bus::new(peer_config, lost), Rc::clone(server));
+    bus.listen(listener, MAX_CONNECTIONS, MAX_FRAME, move |message| {
+        let server = &mut *receiver.borrow_mut();
+        match &mut server.driver {
+            Some(driver) => driver.on_bus_message(message, &mut server.engine, now()),
+            None => Ok(()),
+        }
+    });
+    let driver = NodeDriver::new((id, endpoint, settings), clock, bus, requests, node_status);
     let flush_needed = Rc::clone(&driver.flush_needed);
     server.borrow_mut().driver = Some(driver);
 
-    let open = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-    spawn_local(accept(Rc::clone(server), listener, open, tls, cluster));
     let server = Rc::clone(server);
     spawn_local(async move {
         loop {
@@ -99,55 +91,4 @@ fn with_driver<T: Default>(
     let server = &mut *server.borrow_mut();
     let driver = server.driver.as_mut();
     driver.map_or_else(T::default, |driver| act(driver, &mut server.engine))
-}
-
-async fn accept(
-    server: Shared,
-    listener: TcpListener,
-    open: Arc<Semaphore>,
-    tls: Option<Arc<Tls>>,
-    cluster: Arc<str>,
-) {
-    loop {
-        match listener.accept().await {
-            Ok((stream, from)) => {
-                let Ok(permit) = Arc::clone(&open).try_acquire_owned() else {
-                    tracing::warn!(%from, "refused a bus connection: too many are open");
-                    continue;
-                };
-                let serving = serve_peer(
-                    Rc::clone(&server),
-                    stream,
-                    tls.clone(),
-                    Arc::clone(&cluster),
-                );
-                spawn_local(async move {
-                    serving.await;
-                    drop(permit);
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept bus connections");
-                tokio::time::sleep(super::ACCEPT_BACKOFF).await;
-            }
-        }
-    }
-}
-
-async fn serve_peer(server: Shared, stream: TcpStream, tls: Option<Arc<Tls>>, cluster: Arc<str>) {
-    let _ = stream.set_nodelay(true);
-    let serving = async {
-        let conn = Conn::accept(stream, tls.as_ref(), ClientAuth::Required).await?;
-        listen(conn, &cluster, MAX_FRAME, |message| {
-            let server = &mut *server.borrow_mut();
-            match &mut server.driver {
-                Some(driver) => driver.on_bus_message(message, &mut server.engine, now()),
-                None => Ok(()),
-            }
-        })
-        .await
-    };
-    if let Err(error) = serving.await {
-        tracing::debug!(%error, "bus connection closed");
-    }
 }

@@ -20,21 +20,19 @@ mod wait;
 
 use std::cell::RefCell;
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener};
-use std::pin::pin;
+use std::net::TcpListener as StdListener;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
-use quorate_node::conn::{ClientAuth, Conn};
+use quorate_member::{Acceptor, Incoming};
 use quorate_node::health::Heartbeat;
 use quorate_node::tls::Tls;
 use quorate_wire::cache::CacheMemberStatus;
-use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle};
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::runtime::LocalOptions;
 use tokio::sync::watch;
 use tokio::task::spawn_local;
@@ -54,8 +52,6 @@ use server::Server;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// The TCP keepalive time, as in Redis.
 const KEEPALIVE: Duration = Duration::from_secs(300);
-/// The delay after a failed accept, for example when file descriptors run out.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The data thread's configuration.
 pub struct Options {
@@ -185,8 +181,15 @@ async fn serve(
     } = options;
     let mut server = Server::new(engine, limits, address, metrics);
     server.external.rss = rss;
+    let refused = server.metrics.refused.clone();
+    let acceptor = Acceptor {
+        serves_overflow: true,
+        keepalive: Some(KEEPALIVE),
+        on_over_limit: Some(Box::new(move || refused.inc())),
+        ..Acceptor::new("client", listener, tls, server.limits.clients)
+    };
     let server = Rc::new(RefCell::new(server));
-    let node_status = cluster.map(|cluster| cluster::start(&server, cluster, tls.clone()));
+    let node_status = cluster.map(|cluster| cluster::start(&server, cluster));
     let jobs = spawn_local(jobs.run(Rc::clone(&server)));
     spawn_local(tick(Rc::clone(&server), reports, heartbeat));
     // Keep accepting during the failover, so that new clients are redirected to the new primary.
@@ -196,63 +199,34 @@ async fn serve(
             cluster::shut_down(&server, node_status).await;
         }
     };
-    let mut shutdown = pin!(shutdown);
-    loop {
-        let accepted = tokio::select! {
-            () = &mut shutdown => break,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((stream, from)) => {
-                spawn_local(connection(Rc::clone(&server), stream, from, tls.clone()));
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept connections");
-                tokio::time::sleep(ACCEPT_BACKOFF).await;
-            }
-        }
-    }
-    drop(listener);
-    let drained = server.borrow_mut().clients.close_all();
-    drained.notified().await;
+    let serve = |incoming| connection(Rc::clone(&server), incoming);
+    let connections = acceptor.run_local(shutdown, serve).await;
+    server.borrow_mut().clients.close_all();
+    connections.wait().await;
     // Wait for the HTTP listener's jobs too.
     jobs.await.map_err(io::Error::other)
 }
 
-async fn connection(
-    server: Rc<RefCell<Server>>,
-    stream: TcpStream,
-    from: SocketAddr,
-    tls: Option<Arc<Tls>>,
-) {
-    // Replies are small and a client waits for each.
-    let _ = stream.set_nodelay(true);
-    let _ = set_socket_keepalive(&stream, true);
-    let _ = set_tcp_keepidle(&stream, KEEPALIVE);
-    let to = stream.local_addr().unwrap_or(server.borrow().address);
-    let client = server.borrow_mut().clients.add(from, to, now());
-    let mut conn = match Conn::accept(stream, tls.as_ref(), ClientAuth::Disabled).await {
-        Ok(conn) => conn,
-        Err(error) => {
-            tracing::info!(%from, %error, "a TLS handshake failed: this port speaks TLS, and the client must trust ca.crt of tls-dir");
-            return server.borrow_mut().clients.remove(client.id);
-        }
-    };
-    if server.borrow().is_full() {
-        let _ = conn
-            .write_all(b"-ERR max number of clients reached\r\n")
-            .await;
-        let _ = conn.shutdown().await;
-        let mut server = server.borrow_mut();
-        server.metrics.refused.inc();
-        return server.clients.remove(client.id);
+async fn connection(server: Rc<RefCell<Server>>, incoming: Incoming) -> io::Result<()> {
+    if incoming.is_over_limit {
+        let mut conn = incoming.handshake().await?;
+        conn.write_all(b"-ERR max number of clients reached\r\n")
+            .await?;
+        return conn.shutdown().await;
     }
+    // The client is added first, so that its memory is accounted for during the handshake.
+    let to = incoming.local_addr().unwrap_or(server.borrow().address);
+    let client = server.borrow_mut().clients.add(incoming.from, to, now());
     let id = client.id;
-    let connection = Connection::new(conn, client, &server.borrow());
-    if let Err(error) = connection.serve(&server).await {
-        tracing::debug!(%from, %error, "connection ended");
-    }
+    let served = match incoming.handshake().await {
+        Ok(conn) => {
+            let connection = Connection::new(conn, client, &server.borrow());
+            connection.serve(&server).await
+        }
+        Err(error) => Err(error),
+    };
     server.borrow_mut().clients.remove(id);
+    served
 }
 
 /// Runs active expiry and publishes reports.

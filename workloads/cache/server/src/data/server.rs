@@ -81,11 +81,6 @@ impl Server {
         self.has_password && !session.is_authenticated
     }
 
-    /// Whether `maxclients` is exceeded.
-    pub fn is_full(&self) -> bool {
-        self.clients.len() > self.limits.clients
-    }
-
     /// Waits until writes are no longer paused.
     pub fn poll_writable(&mut self, cx: &Context<'_>) -> Poll<()> {
         match &mut self.driver {

@@ -10,7 +10,7 @@ use prometheus::Registry;
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{Envelope, Message, MetadataMachine};
 use quorate_member::metadata::{MetadataGroup, MetadataOptions, QUEUE_CAPACITY};
-use quorate_node::bus::PeerConfig;
+use quorate_member::peer::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::member_info::MemberInfo;
 use quorate_node::resolve::{Resolver, split};

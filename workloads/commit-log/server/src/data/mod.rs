@@ -16,18 +16,18 @@ mod transport;
 
 use std::cell::RefCell;
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener};
+use std::net::TcpListener as StdListener;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
-use quorate_node::conn::{ClientAuth, Conn};
+use quorate_member::{Acceptor, Incoming};
 use quorate_node::health::Heartbeat;
 use quorate_node::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{LocalSet, spawn_local};
 use tokio_util::sync::CancellationToken;
@@ -46,8 +46,6 @@ const REPORT_INTERVAL: Millis = 250;
 /// The retry interval and the time limit of a controlled shutdown.
 const CONTROLLED_SHUTDOWN_INTERVAL: Duration = Duration::from_millis(50);
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
-/// The delay after a failed accept, for example without free file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether the broker is standalone or part of a cluster.
 pub enum Mode {
@@ -173,35 +171,33 @@ async fn serve(
         Mode::Standalone(controller) => {
             shard.borrow_mut().transport = Some(Transport::Standalone(controller))
         }
-        Mode::Cluster(links, own) => peers::connect(&shard, *links, own, options.tls.clone()),
+        Mode::Cluster(links, own) => peers::connect(&shard, *links, own),
     }
     spawn_local(tick(Rc::clone(&shard), reports, options.heartbeat.clone()));
     spawn_local(jobs.run(Rc::clone(&shard)));
-    let mut flushing = spawn_local(flush::run(Rc::clone(&shard)));
-    let mut cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
-    let mut scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
-    let options = Rc::new(options);
+    let flushing = spawn_local(flush::run(Rc::clone(&shard)));
+    let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
+    let scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
+    let refused = options.metrics.refused.clone();
+    let acceptor = Acceptor {
+        on_over_limit: Some(Box::new(move || refused.inc())),
+        ..Acceptor::new("client", listener, options.tls, options.max_clients)
+    };
     let closing = CancellationToken::new();
-    loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => break,
-            ended = &mut flushing => return ended?,
-            ended = &mut cleaning => return ended?,
-            ended = &mut scrubbing => return ended?,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((stream, from)) => {
-                let (shard, options) = (Rc::clone(&shard), Rc::clone(&options));
-                spawn_local(connection(shard, stream, from, options, closing.clone()));
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept connections");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
-    drop(listener);
+    let serve = |incoming| {
+        connection(
+            Rc::clone(&shard),
+            incoming,
+            options.max_request_bytes,
+            closing.clone(),
+        )
+    };
+    let connections = tokio::select! {
+        connections = acceptor.run_local(stop.cancelled(), serve) => connections,
+        ended = flushing => return ended?,
+        ended = cleaning => return ended?,
+        ended = scrubbing => return ended?,
+    };
     // Controlled shutdown: keep serving until leadership has moved, so that clients learn the new leaders.
     let others_lead = async {
         while !shard.borrow_mut().controlled_shutdown() {
@@ -210,40 +206,31 @@ async fn serve(
     };
     let _ = tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, others_lead).await;
     closing.cancel();
-    let gone = shard.borrow().idle();
-    gone.notified().await;
+    connections.wait().await;
     // The other tasks of this thread stop when this function returns.
     shard.borrow_mut().close()
 }
 
 async fn connection(
     shard: Rc<RefCell<Shard>>,
-    stream: TcpStream,
-    from: SocketAddr,
-    options: Rc<Options>,
+    incoming: Incoming,
+    max_request_bytes: usize,
     stop: CancellationToken,
-) {
-    // Responses are small, and clients wait for each.
-    let _ = stream.set_nodelay(true);
+) -> io::Result<()> {
+    let from = incoming.from;
+    let conn = incoming.handshake().await?;
     let (client, outbox) = shard.borrow_mut().connect(from.ip().to_string());
-    if shard.borrow().clients() > options.max_clients {
-        shard.borrow().metrics.refused.inc();
-    } else {
-        let served = async {
-            let conn = Conn::accept(stream, options.tls.as_ref(), ClientAuth::Disabled).await?;
-            let client = (client, &*outbox);
-            connection::serve(&shard, conn, client, options.max_request_bytes, &stop).await
-        };
-        match served.await {
-            // Log the reason visibly, because the client gets none.
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                tracing::info!(%from, %error, "a connection was closed");
-            }
-            Err(error) => tracing::debug!(%from, %error, "a connection failed"),
-            Ok(()) => {}
-        }
-    }
+    let served =
+        connection::serve(&shard, conn, (client, &*outbox), max_request_bytes, &stop).await;
     shard.borrow_mut().disconnect(client);
+    match served {
+        // Log the reason visibly, because the client gets none.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            tracing::info!(%from, %error, "a connection was closed");
+            Ok(())
+        }
+        served => served,
+    }
 }
 
 /// Runs the broker's timers and publishes status reports.

@@ -93,8 +93,6 @@ pub struct Shard {
     /// The number of unassigned partitions in the last report.
     unassigned: usize,
     clients: BTreeMap<ClientId, Rc<Outbox>>,
-    /// Notified when the last client disconnects.
-    idle: Rc<Notify>,
 }
 
 impl Shard {
@@ -110,7 +108,6 @@ impl Shard {
             reported: 0,
             unassigned: 0,
             clients: BTreeMap::new(),
-            idle: Rc::default(),
         }
     }
 
@@ -126,21 +123,6 @@ impl Shard {
     pub fn disconnect(&mut self, client: ClientId) {
         self.broker.disconnect(client);
         self.clients.remove(&client);
-        if self.clients.is_empty() {
-            self.idle.notify_one();
-        }
-    }
-
-    pub fn clients(&self) -> usize {
-        self.clients.len()
-    }
-
-    /// Notified when no client is connected; at once, if that is already so.
-    pub fn idle(&self) -> Rc<Notify> {
-        if self.clients.is_empty() {
-            self.idle.notify_one();
-        }
-        Rc::clone(&self.idle)
     }
 
     pub fn request(&mut self, client: ClientId, frame: Bytes) -> Result<(), BadRequest> {

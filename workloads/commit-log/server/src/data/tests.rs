@@ -1,7 +1,7 @@
 //! Tests of the data thread over TCP.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 
 use bytes::Bytes;
 use prometheus::Registry;

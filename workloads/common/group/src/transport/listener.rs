@@ -12,12 +12,12 @@ use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use quorate_group_core::{PeerMessage, decode_message};
-use quorate_node::conn::{ClientAuth, Conn};
+use quorate_node::accept::{self, Acceptor};
+use quorate_node::conn::ClientAuth;
 use quorate_node::trace::TraceContext;
 use quorate_raft::{MemberAddress, MemberId};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::task::JoinSet;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -34,8 +34,6 @@ use crate::options::Options;
 /// A connection that sends no hello within this time is closed.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_NAME_BYTES: usize = 253;
-/// Delay after a failed accept, for example when file descriptors run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The messages of a frame, and who sent it.
 #[derive(Debug)]
@@ -63,47 +61,26 @@ pub(crate) struct Call {
 }
 
 impl PeerListener {
-    /// Accepts connections until `stop` is cancelled.
+    /// Serves connections until `stop` is cancelled or this future is dropped. Both close the open connections.
     pub(crate) async fn serve(self: Arc<Self>, listener: TcpListener, stop: CancellationToken) {
-        let permits = Arc::new(Semaphore::new(self.options.transport.incoming_connections));
-        let mut connections = JoinSet::new();
-        loop {
-            let accepted = tokio::select! {
-                () = stop.cancelled() => break,
-                Some(_) = connections.join_next() => continue,
-                accepted = listener.accept() => accepted,
-            };
-            match (accepted, Arc::clone(&permits).try_acquire_owned()) {
-                (Ok((tcp, _)), Ok(permit)) => {
-                    connections.spawn(Arc::clone(&self).connection(tcp, permit));
-                }
-                (Ok((_, from)), Err(_)) => {
-                    tracing::warn!(%from, limit = self.options.transport.incoming_connections, "too many peer connections: one was closed");
-                }
-                (Err(error), _) => {
-                    tracing::warn!(%error, "the peer listener cannot accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            }
-        }
+        let max_connections = self.options.transport.incoming_connections;
+        let acceptor = Acceptor {
+            client_auth: ClientAuth::Required,
+            ..Acceptor::new("peer", listener, self.options.tls.clone(), max_connections)
+        };
+        let stop = stop.child_token();
+        let _close_on_drop = stop.drop_guard_ref();
+        let serve = |incoming| {
+            let served = Arc::clone(&self).serve_connection(incoming);
+            let served = stop.child_token().run_until_cancelled_owned(served);
+            async move { served.await.unwrap_or(Ok(())) }
+        };
+        acceptor.run(stop.cancelled(), serve).await;
     }
 
-    async fn connection(self: Arc<Self>, tcp: TcpStream, _permit: OwnedSemaphorePermit) {
-        let from = tcp
-            .peer_addr()
-            .map_or_else(|_| "?".into(), |address| address.to_string());
-        if let Err(error) = self.serve_connection(tcp).await {
-            tracing::debug!(from, %error, "a peer's connection ended");
-        }
-    }
-
-    async fn serve_connection(self: Arc<Self>, tcp: TcpStream) -> io::Result<()> {
-        tcp.set_nodelay(true)?;
+    async fn serve_connection(self: Arc<Self>, incoming: accept::Incoming) -> io::Result<()> {
         let peer_timeout = self.options.peer_timeout();
-        let from = tcp.peer_addr()?;
-        let conn = Conn::accept(tcp, self.options.tls.as_ref(), ClientAuth::Required)
-            .await
-            .inspect_err(|error| tracing::info!(%from, %error, "a peer's TLS handshake failed"))?;
+        let conn = incoming.handshake().await?;
         let greeted = Arc::new(AtomicBool::new(false));
         let max_frame = self.options.transport.max_frame_bytes;
         let window = u32::try_from(self.options.transport.frame_bytes.saturating_mul(4))

@@ -1,19 +1,17 @@
 mod over_h2;
 
+use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 use super::*;
 
 async fn start(
     max_connections: usize,
     routes: Router,
-) -> (
-    std::net::SocketAddr,
-    CancellationToken,
-    tokio::task::JoinHandle<()>,
-) {
+) -> (SocketAddr, CancellationToken, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
@@ -98,24 +96,19 @@ async fn connection_without_a_request_times_out() {
 }
 
 #[tokio::test]
-async fn unparsable_request_gets_problem_details() {
+async fn unparsable_request_gets_a_status_without_a_body() {
     let hello = Router::new().route("/", axum::routing::get(|| async { "hello" }));
     let (address, _stop, _server) = start(8, hello).await;
     let long = "a".repeat(70 << 10);
     let headers = "x: y\r\n".repeat(101);
-    for (head, status, word) in [
-        ("GET /\u{1} HTTP/1.1\r\n\r\n".into(), 400, "control byte"),
-        ("GET / HTTP/1.1\r\n: no name\r\n\r\n".into(), 400, "header"),
-        (format!("GET /{long} HTTP/1.1\r\n\r\n"), 414, "64 KiB"),
-        (
-            format!("GET / HTTP/1.1\r\n{headers}\r\n"),
-            431,
-            "100 headers",
-        ),
+    for (head, status) in [
+        ("GET /\u{1} HTTP/1.1\r\n\r\n".into(), 400),
+        ("GET / HTTP/1.1\r\n: no name\r\n\r\n".into(), 400),
+        (format!("GET /{long} HTTP/1.1\r\n\r\n"), 414),
+        (format!("GET / HTTP/1.1\r\n{headers}\r\n"), 431),
         (
             format!("GET / HTTP/1.1\r\nx: {}\r\n\r\n", long.repeat(20)),
             431,
-            "400 KiB",
         ),
     ] {
         for calls_before in [false, true] {
@@ -123,42 +116,22 @@ async fn unparsable_request_gets_problem_details() {
             if calls_before {
                 assert!(send_get(&mut stream).await.ends_with("hello"));
             }
-            stream.write_all(head.as_bytes()).await.unwrap();
-            let mut response = String::new();
-            stream.read_to_string(&mut response).await.unwrap();
-            let (head, body) = response.split_once("\r\n\r\n").unwrap();
+            // The server does not read the rest of an oversized head, so the connection may end with a reset.
+            let _ = stream.write_all(head.as_bytes()).await;
+            let mut response = Vec::new();
+            let _ = stream.read_to_end(&mut response).await;
+            let response = String::from_utf8(response).unwrap();
             assert!(
-                head.starts_with(&format!("HTTP/1.1 {status} ")),
+                response.starts_with(&format!("HTTP/1.1 {status} ")),
                 "{response}"
             );
-            for header in [
-                "content-type: application/problem+json".to_owned(),
-                format!("content-length: {}", body.len()),
-            ] {
-                assert_eq!(head.matches(&header).count(), 1, "{header} in {response}");
-            }
-            let problem: quorate_wire::Problem = serde_json::from_str(body).unwrap();
-            assert_eq!(problem.status, status);
-            assert!(problem.detail.contains(word), "{problem:?}");
+            assert!(has_empty_body(&response), "{response}");
         }
     }
-    for calls_before in [false, true] {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        if calls_before {
-            assert!(send_get(&mut stream).await.ends_with("hello"));
-        }
-        for part in ["HE", "AD / HTTP/1.1\r\n: no name\r\n\r\n"] {
-            stream.write_all(part.as_bytes()).await.unwrap();
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.unwrap();
-        assert!(response.starts_with("HTTP/1.1 400 "), "{response}");
-        assert!(
-            response.ends_with("\r\n\r\n"),
-            "HEAD has no body: {response}"
-        );
-    }
+}
+
+fn has_empty_body(response: &str) -> bool {
+    response.contains("content-length: 0\r\n") && response.ends_with("\r\n\r\n")
 }
 
 #[tokio::test]
@@ -175,61 +148,6 @@ async fn not_modified_has_no_content_length() {
             response.starts_with("HTTP/1.1 304") && !response.contains("content-length"),
             "{response}"
         );
-    }
-}
-
-#[tokio::test]
-async fn service_response_resembling_a_parse_error_is_unchanged() {
-    const ALIKE: &str = "HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n";
-    let pieces = || async {
-        let (mut sender, body) = tokio::io::duplex(1 << 10);
-        tokio::spawn(async move {
-            for _ in 0..3 {
-                tokio::time::sleep(Duration::from_millis(30)).await;
-                sender.write_all(ALIKE.as_bytes()).await.unwrap();
-            }
-        });
-        let length = [(header::CONTENT_LENGTH, (ALIKE.len() * 3).to_string())];
-        (length, axum::body::Body::new(Pieces(body)))
-    };
-    let refused = || async { StatusCode::BAD_REQUEST };
-    let routes = Router::new()
-        .route("/", axum::routing::get(pieces))
-        .route("/refused", axum::routing::get(refused));
-    let (address, _stop, _server) = start(8, routes).await;
-    for (path, end) in [("/", ALIKE.repeat(3)), ("/refused", "\r\n\r\n".to_owned())] {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
-        stream.write_all(head.as_bytes()).await.unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.unwrap();
-        assert!(
-            response.ends_with(&end) && !response.contains("problem"),
-            "{response}"
-        );
-    }
-}
-
-/// A body of what arrives, piece by piece.
-struct Pieces(tokio::io::DuplexStream);
-
-impl hyper::body::Body for Pieces {
-    type Data = hyper::body::Bytes;
-    type Error = std::io::Error;
-
-    fn poll_frame(
-        mut self: std::pin::Pin<&mut Self>,
-        cx: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<std::io::Result<hyper::body::Frame<Self::Data>>>> {
-        let mut piece = [0; 1 << 10];
-        let mut piece = tokio::io::ReadBuf::new(&mut piece);
-        std::task::ready!(tokio::io::AsyncRead::poll_read(
-            std::pin::Pin::new(&mut self.0),
-            cx,
-            &mut piece
-        ))?;
-        let piece = hyper::body::Bytes::copy_from_slice(piece.filled());
-        std::task::Poll::Ready((!piece.is_empty()).then(|| Ok(hyper::body::Frame::data(piece))))
     }
 }
 
@@ -414,9 +332,11 @@ async fn ambiguous_requests_are_rejected() {
         );
         let served = calls.load(Ordering::SeqCst) - before;
         assert_eq!(served, usize::from(*status == SERVED), "{head}");
+        // hyper rejects what it cannot parse, without a body. The other rejections have problem details.
         if *status != SERVED {
             assert!(
-                response.contains("application/problem+json"),
+                response.contains("application/problem+json")
+                    || (*status == 400 && has_empty_body(&response)),
                 "{head}\n{response}"
             );
         }

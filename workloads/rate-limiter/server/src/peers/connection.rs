@@ -5,17 +5,13 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{SinkExt, StreamExt};
-use quorate_node::bus::PeerConfig;
-use quorate_node::conn::Conn;
-use quorate_node::write_timeout::WriteTimeout;
+use quorate_member::peer::{PeerConfig, PeerLimits, PeerStream};
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Notification, Ring};
 use quorate_rate_limiter_core::{Debit, DebitResult, DecisionMode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
-use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use super::codec;
+use super::LIMITS;
 
 /// Messages queued per peer. Further requests fail at once.
 const QUEUE_CAPACITY: usize = 4096;
@@ -120,22 +116,24 @@ async fn run_connection(
     mut queue: mpsc::Receiver<Outbound>,
     state: watch::Sender<u64>,
 ) {
+    let limits = PeerLimits {
+        write_timeout: WRITE_TIMEOUT,
+        ..LIMITS
+    };
     loop {
-        let address = format!("{to}{}:{}", config.domain, config.port);
         // Requests fail at once while there is no connection.
         let dialled = tokio::select! {
-            dialled = config.dialler.dial(&address) => dialled,
+            dialled = config.connect(&to, limits) => dialled,
             () = discard_queued(&mut queue) => return,
         };
         let ended = match dialled {
-            Ok(conn) => {
-                let frames = Framed::new(WriteTimeout::new(conn, WRITE_TIMEOUT), codec());
+            Ok(stream) => {
                 state.send_modify(|state| *state += 1);
-                let ended = exchange(frames, &config.cluster, &mut queue).await;
+                let ended = exchange(stream, &mut queue).await;
                 state.send_modify(|state| *state += 1);
                 ended
             }
-            Err(error) => Err(io::Error::other(error)),
+            Err(error) => Err(error),
         };
         match ended {
             Ok(()) => return,
@@ -156,12 +154,7 @@ async fn discard_queued(queue: &mut mpsc::Receiver<Outbound>) {
 }
 
 /// Sends queued messages and dispatches responses, until all handles are gone or the connection fails.
-async fn exchange(
-    mut frames: Framed<WriteTimeout<Conn>, LengthDelimitedCodec>,
-    cluster: &str,
-    queue: &mut mpsc::Receiver<Outbound>,
-) -> io::Result<()> {
-    frames.send(cluster.as_bytes()).await?;
+async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) -> io::Result<()> {
     let (mut waiting, mut last) = (HashMap::new(), 0_u64);
     loop {
         tokio::select! {
@@ -185,14 +178,13 @@ async fn exchange(
                             question.encode().into()
                         }
                     };
-                    frames.feed(frame).await?;
+                    stream.feed(&frame).await?;
                     next = queue.try_recv().ok();
                 }
-                SinkExt::<Bytes>::flush(&mut frames).await?;
+                stream.flush().await?;
             }
-            frame = frames.next() => {
-                let frame = frame.ok_or(io::ErrorKind::UnexpectedEof)??;
-                let answer = DecideResponse::decode(&frame).map_err(io::Error::other)?;
+            frame = stream.recv() => {
+                let answer = DecideResponse::decode(&frame?).map_err(io::Error::other)?;
                 if let Some(asked) = waiting.remove(&answer.number) {
                     // The caller may have timed out.
                     let _ = asked.send(answer.results);

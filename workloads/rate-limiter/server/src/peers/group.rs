@@ -8,7 +8,7 @@ use anyhow::Context;
 use prometheus::{IntCounter, Registry};
 use quorate_group::{Handle, Options, Running, data};
 use quorate_group_core::{Config, GroupId};
-use quorate_node::bus::PeerConfig;
+use quorate_member::peer::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::tls::Tls;

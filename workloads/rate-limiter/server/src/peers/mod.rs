@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use prometheus::IntCounter;
 use quorate_group::GroupHandle;
-use quorate_node::bus::PeerConfig;
+use quorate_member::peer::{PeerConfig, PeerLimits};
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::{
@@ -30,12 +30,11 @@ use quorate_rate_limiter_core::ring::{
 };
 use tokio::sync::Notify;
 use tokio::time::timeout;
-use tokio_util::codec::LengthDelimitedCodec;
 use tokio_util::sync::CancellationToken;
 
 pub use group::{GROUP, MetadataGroup, start};
 pub use handover::hand_over;
-pub use listener::serve_connection;
+pub use listener::serve_peers;
 pub use membership::run_voter;
 pub use non_voter::run_non_voter;
 pub use notifications::run_notifier;
@@ -45,8 +44,12 @@ pub use voters::is_voter;
 use crate::counter_store::{CounterStore, uptime};
 use connection::PeerConnection;
 
-/// Large enough for 64 descriptors that each match 1,000 rules.
-const MAX_FRAME: usize = 4 << 20;
+/// The limits of peer connections. A frame fits 64 descriptors that each match 1,000 rules.
+const LIMITS: PeerLimits = PeerLimits {
+    max_frame_bytes: 4 << 20,
+    buffer_bytes: 8 << 10,
+    write_timeout: Duration::from_secs(5),
+};
 /// A process that has not joined by then assumes that it is partitioned.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -85,13 +88,6 @@ pub struct Peers {
     local_fallbacks: IntCounter,
     /// The same count as `local_fallbacks`, under its conventional metric name.
     local_fallback: Option<IntCounter>,
-}
-
-/// The framing of peer connections.
-fn codec() -> LengthDelimitedCodec {
-    LengthDelimitedCodec::builder()
-        .max_frame_length(MAX_FRAME)
-        .new_codec()
 }
 
 /// Ignores poisoning: no holder can panic halfway through a change.

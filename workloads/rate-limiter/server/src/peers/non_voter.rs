@@ -6,20 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{SinkExt, StreamExt};
 use quorate_group::GroupAccess;
-use quorate_node::conn::Conn;
+use quorate_member::peer::PeerStream;
 use quorate_rate_limiter_core::ring::{Command, ProcessId, Ring};
 use quorate_wire::Role;
 use quorate_wire::rate_limiter::VOTERS;
 use serde::{Deserialize, Serialize};
 use tokio::task::block_in_place;
 use tokio::time::timeout;
-use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::membership::{RENEW_INTERVAL, RETRY_INTERVAL, propose, read};
 use super::voters::split_ordinal;
-use super::{Peers, codec, lock};
+use super::{LIMITS, Peers, lock};
 use crate::rule_store::RuleStore;
 
 /// The first byte of a forwarded request, which is JSON. No other message starts with it.
@@ -71,7 +69,7 @@ pub async fn run_non_voter(peers: Arc<Peers>, rule_store: Arc<RuleStore>) {
     let (pool, number) = split_ordinal(&from.name).unwrap_or_default();
     // The ordinal is a lower bound on the member count, even when the ring cannot be read.
     peers.count_members(number + 1);
-    let (mut voter, mut frames, mut last_read) = (0, None, peers.now());
+    let (mut voter, mut stream, mut last_read) = (0, None, peers.now());
     let (mut agreed, mut commands) = (None::<(u64, String)>, Vec::new());
     loop {
         let request = ForwardedRequest {
@@ -80,7 +78,7 @@ pub async fn run_non_voter(peers: Arc<Peers>, rule_store: Arc<RuleStore>) {
             commands: std::mem::take(&mut commands),
         };
         let (read_started, name) = (peers.now(), format!("{pool}-{voter}"));
-        let response = timeout(REQUEST_TIMEOUT, peers.forward(&request, &name, &mut frames)).await;
+        let response = timeout(REQUEST_TIMEOUT, peers.forward(&request, &name, &mut stream)).await;
         let mut has_response = false;
         if let Ok(Ok(Some(response))) = response {
             (has_response, last_read, agreed) =
@@ -95,7 +93,7 @@ pub async fn run_non_voter(peers: Arc<Peers>, rule_store: Arc<RuleStore>) {
             peers.check_leave_timeout(last_read);
         }
         if !has_response {
-            (voter, frames) = ((voter + 1) % VOTERS, None);
+            (voter, stream) = ((voter + 1) % VOTERS, None);
         }
         let rest = match has_response && commands.is_empty() {
             true => RENEW_INTERVAL,
@@ -111,22 +109,14 @@ impl Peers {
         &self,
         request: &ForwardedRequest,
         voter: &str,
-        frames: &mut Option<Framed<Conn, LengthDelimitedCodec>>,
+        stream: &mut Option<PeerStream>,
     ) -> io::Result<Option<ForwardedResponse>> {
-        let config = &self.config;
-        let frames = match frames {
-            Some(frames) => frames,
-            None => {
-                let address = format!("{voter}{}:{}", config.domain, config.port);
-                let conn = config.dialler.dial(&address).await;
-                let frames = frames.insert(Framed::new(conn.map_err(io::Error::other)?, codec()));
-                frames.feed(config.cluster.as_bytes()).await?;
-                frames
-            }
+        let stream = match stream {
+            Some(stream) => stream,
+            None => stream.insert(self.config.connect(voter, LIMITS).await?),
         };
-        frames.send(&serde_json::to_vec(request)?[..]).await?;
-        let frame = frames.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
-        Ok(serde_json::from_slice(&frame)?)
+        stream.send(&serde_json::to_vec(request)?).await?;
+        Ok(serde_json::from_slice(&stream.recv().await?)?)
     }
 
     /// Serves a forwarded request on a voter, and returns the encoded response.

@@ -12,8 +12,8 @@ use quorate_rate_limiter_core::{
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::listener::serve_connection;
 use super::*;
-use crate::accept::accept;
 
 const LIMIT: u32 = 9;
 const MEMBERS: [&str; 3] = ["a-0", "a-1", "a-2"];
@@ -73,9 +73,14 @@ impl World {
             ));
             let shutdown = CancellationToken::new();
             let (serving, stop) = (Arc::clone(&member), shutdown.clone());
-            tokio::spawn(accept(listener, 9, stop.clone(), move |stream, _| {
-                serve_connection(Arc::clone(&serving), None, "c".into(), stream, stop.clone())
-            }));
+            let acceptor = member.config.acceptor(listener, 9);
+            tokio::spawn(
+                acceptor.run(stop.clone().cancelled_owned(), move |incoming| {
+                    let served = serve_connection(Arc::clone(&serving), incoming);
+                    let served = stop.clone().run_until_cancelled_owned(served);
+                    async move { served.await.unwrap_or(Ok(())) }
+                }),
+            );
             tokio::spawn(run_notifier(Arc::clone(&member), || true));
             tokio::spawn(hand_over(Arc::clone(&member), || {}));
             tokio::spawn(replicate(Arc::clone(&member)));

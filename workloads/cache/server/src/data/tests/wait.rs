@@ -7,7 +7,7 @@ use quorate_cache_core::cluster::{
     ClusterMap, ControllerResponse, Endpoint, Member as Node, Message, Name, ProcessId, Settings,
     Shard,
 };
-use quorate_node::bus::PeerConfig;
+use quorate_member::peer::PeerConfig;
 use quorate_node::dial::Dialler;
 use tokio::sync::mpsc;
 

@@ -1,5 +1,6 @@
 //! Tests of the server that are specific to HTTP/2.
 
+use hyper::body::Incoming;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;

@@ -1,0 +1,129 @@
+//! Best-effort message bus over the peer transport, with one connection per direction. Senders retry lost messages.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_node::accept::Incoming;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::task::spawn_local;
+use tokio::time::timeout;
+
+use crate::peer::{PeerConfig, PeerLimits};
+
+/// A member's name.
+type Name = Arc<str>;
+
+/// Messages queued per peer. On overflow the message is lost and the connection is replaced.
+const QUEUE_CAPACITY: usize = 1024;
+/// The limits of an outbound connection, which receives nothing.
+const LIMITS: PeerLimits = PeerLimits {
+    max_frame_bytes: 0,
+    buffer_bytes: 64 << 10,
+    write_timeout: Duration::from_secs(5),
+};
+/// The sender closes a connection that is idle for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The receiver closes a silent connection after this long. It exceeds `IDLE_TIMEOUT`, so the sender must be dead.
+const READ_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Connections to and from peers. Outbound ones are opened on demand. All tasks run on the current thread.
+#[derive(Debug)]
+pub struct Bus {
+    config: PeerConfig,
+    connections: BTreeMap<Name, mpsc::Sender<Bytes>>,
+    disconnected: mpsc::UnboundedSender<Name>,
+}
+
+impl Bus {
+    /// Creates a bus. `disconnected` receives the name of each peer whose connection ends.
+    pub fn new(config: PeerConfig, disconnected: mpsc::UnboundedSender<Name>) -> Self {
+        Self {
+            config,
+            connections: BTreeMap::new(),
+            disconnected,
+        }
+    }
+
+    /// Starts the listener. It passes each message of up to `max_bytes` to `on_message`, whose error closes the connection.
+    pub fn listen(
+        &self,
+        listener: TcpListener,
+        max_connections: usize,
+        max_bytes: usize,
+        on_message: impl Fn(Bytes) -> io::Result<()> + Clone + 'static,
+    ) {
+        let config = self.config.clone();
+        let acceptor = config.acceptor(listener, max_connections);
+        spawn_local(acceptor.run_local(std::future::pending(), move |incoming| {
+            read_all(config.clone(), incoming, max_bytes, on_message.clone())
+        }));
+    }
+
+    /// Queues a message. Delivery is not guaranteed.
+    pub fn send(&mut self, to: &Name, message: Bytes) {
+        self.connections.retain(|_, sender| !sender.is_closed());
+        let sender = self.connections.entry(to.clone()).or_insert_with(|| {
+            let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
+            let (config, disconnected) = (self.config.clone(), self.disconnected.clone());
+            spawn_local(run_connection(config, to.clone(), queue, disconnected));
+            sender
+        });
+        if sender.try_send(message).is_err() {
+            self.connections.remove(to);
+        }
+    }
+}
+
+async fn run_connection(
+    config: PeerConfig,
+    to: Name,
+    queue: mpsc::Receiver<Bytes>,
+    disconnected: mpsc::UnboundedSender<Name>,
+) {
+    if let Err(error) = write_all(&config, &to, queue).await {
+        tracing::debug!(%to, %error, "a connection between members ended");
+    }
+    // Fails only if the receiver has shut down.
+    let _ = disconnected.send(to);
+}
+
+async fn write_all(
+    config: &PeerConfig,
+    to: &Name,
+    mut queue: mpsc::Receiver<Bytes>,
+) -> io::Result<()> {
+    let mut stream = config.connect(to, LIMITS).await?;
+    while let Ok(Some(message)) = timeout(IDLE_TIMEOUT, queue.recv()).await {
+        stream.feed(&message).await?;
+        while let Ok(message) = queue.try_recv() {
+            stream.feed(&message).await?;
+        }
+        stream.flush().await?;
+    }
+    stream.shutdown().await
+}
+
+async fn read_all(
+    config: PeerConfig,
+    incoming: Incoming,
+    max_frame_bytes: usize,
+    on_message: impl Fn(Bytes) -> io::Result<()>,
+) -> io::Result<()> {
+    let limits = PeerLimits {
+        max_frame_bytes,
+        ..LIMITS
+    };
+    let mut stream = config.handshake(incoming, limits).await?;
+    loop {
+        let mut message = timeout(READ_TIMEOUT, stream.recv()).await??;
+        if message.len() <= limits.buffer_bytes {
+            // The receiver may keep the message, which must not pin the whole read buffer.
+            message = Bytes::copy_from_slice(&message);
+        }
+        on_message(message)?;
+    }
+}
