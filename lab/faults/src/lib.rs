@@ -7,7 +7,7 @@ mod partition;
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
-pub use disk::{DiskFault, DiskFaultGuard, FaultEffect, FaultFs, unmount_if_stale};
+pub use disk::{DiskFault, DiskFaultGuard, FaultEffect, FaultFs, Layer, unmount_if_stale};
 pub use partition::NetworkPartition;
 
 /// Sends a signal to a process.

@@ -216,7 +216,7 @@ impl Up {
             signal(*pid, Signal::KILL)?;
         }
         self.wait_gone(&pids, deadline)?;
-        let lost = disk.crash(crash);
+        let lost = disk.crash(crash)?;
         signal(up, Signal::CONT)?;
         self.wait_restarted(&members, deadline)?;
         Ok(lost)

@@ -2,11 +2,13 @@
 //! goes to the underlying folder and remains there after unmounting.
 
 mod fault;
+mod layer;
 mod mount;
 mod nodes;
 mod shared;
 
 pub use fault::{DiskFault, DiskFaultGuard, FaultEffect};
+pub use layer::Layer;
 pub use mount::{FaultFs, unmount_if_stale};
 
 #[cfg(test)]

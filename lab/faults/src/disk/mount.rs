@@ -17,9 +17,10 @@ use fuser::{
     ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen,
     ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
-use rustix::fs::{AtFlags, CWD, FallocateFlags, OFlags, fallocate, linkat, statvfs};
+use rustix::fs::{AtFlags, CWD, FallocateFlags, OFlags, linkat, statvfs};
 
 use super::fault::CONTROL_FILE;
+use super::layer::{Layer, Passthrough};
 use super::nodes::ROOT;
 use super::shared::{OpenHandle, Shared};
 
@@ -44,7 +45,15 @@ impl FaultFs {
     /// # Errors
     /// The mount fails. The folder is unchanged.
     pub fn mount(folder: &Path) -> io::Result<Self> {
-        let served = FuseHandler(Arc::new(Shared::new(folder)?));
+        Self::mount_with(folder, Arc::new(Passthrough))
+    }
+
+    /// Like [`FaultFs::mount`], with a layer between the operations and the folder's files.
+    ///
+    /// # Errors
+    /// The mount fails. The folder is unchanged.
+    pub fn mount_with(folder: &Path, layer: Arc<dyn Layer>) -> io::Result<Self> {
+        let served = FuseHandler(Arc::new(Shared::new(folder, layer)?));
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("quorate-disks".into())];
         config.n_threads = Some(THREADS);
@@ -234,17 +243,14 @@ impl Filesystem for FuseHandler {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        self.0.run_with_faults(ino.0, "setattr", move |shared| {
-            let changed = shared.and_then(|shared| {
-                let at = shared.nodes.get(ino.0)?;
+        self.0.run_with_faults(ino.0, "setattr", move |target| {
+            let changed = target.and_then(|(shared, node)| {
                 if let Some(mode) = mode {
-                    fs::set_permissions(at.proc_path(), Permissions::from_mode(mode))?;
+                    fs::set_permissions(node.proc_path(), Permissions::from_mode(mode))?;
                 }
                 if let Some(size) = size {
-                    File::options()
-                        .write(true)
-                        .open(at.proc_path())?
-                        .set_len(size)?;
+                    let file = node.open_file(true)?;
+                    shared.layer.set_len(&node.path, &file, size)?;
                 }
                 shared.attributes(ino.0)
             });
@@ -265,11 +271,11 @@ impl Filesystem for FuseHandler {
         reply: ReplyEntry,
     ) {
         let name = name.to_owned();
-        self.0.run_with_faults(parent.0, "mkdir", move |shared| {
-            let made = shared.and_then(|shared| {
-                let path = shared.path(parent.0, &name)?;
+        self.0.run_with_faults(parent.0, "mkdir", move |target| {
+            let made = target.and_then(|(shared, folder)| {
+                let path = folder.proc_path().join(&name);
                 DirBuilder::new().mode(mode & !umask).create(path)?;
-                shared.found(parent.0, &name)
+                shared.nodes.find(folder, &name)
             });
             entry(reply, made);
         });
@@ -277,16 +283,16 @@ impl Filesystem for FuseHandler {
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
-        self.0.run_with_faults(parent.0, "unlink", move |shared| {
-            let path = shared.and_then(|shared| shared.path(parent.0, &name));
+        self.0.run_with_faults(parent.0, "unlink", move |target| {
+            let path = target.map(|(_, folder)| folder.proc_path().join(&name));
             empty(reply, path.and_then(fs::remove_file));
         });
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
-        self.0.run_with_faults(parent.0, "rmdir", move |shared| {
-            let path = shared.and_then(|shared| shared.path(parent.0, &name));
+        self.0.run_with_faults(parent.0, "rmdir", move |target| {
+            let path = target.map(|(_, folder)| folder.proc_path().join(&name));
             empty(reply, path.and_then(fs::remove_dir));
         });
     }
@@ -305,9 +311,9 @@ impl Filesystem for FuseHandler {
             return reply.error(Errno::EINVAL);
         }
         let (name, newname) = (name.to_owned(), newname.to_owned());
-        self.0.run_with_faults(parent.0, "rename", move |shared| {
-            let renamed = shared.and_then(|shared| {
-                let from = shared.path(parent.0, &name)?;
+        self.0.run_with_faults(parent.0, "rename", move |target| {
+            let renamed = target.and_then(|(shared, folder)| {
+                let from = folder.proc_path().join(&name);
                 fs::rename(from, shared.path(newparent.0, &newname)?)
             });
             empty(reply, renamed);
@@ -323,9 +329,8 @@ impl Filesystem for FuseHandler {
         reply: ReplyEntry,
     ) {
         let name = newname.to_owned();
-        self.0.run_with_faults(ino.0, "link", move |shared| {
-            let linked = shared.and_then(|shared| {
-                let node = shared.nodes.get(ino.0)?;
+        self.0.run_with_faults(ino.0, "link", move |target| {
+            let linked = target.and_then(|(shared, node)| {
                 let path = shared.path(newparent.0, &name)?;
                 linkat(CWD, node.proc_path(), CWD, path, AtFlags::SYMLINK_FOLLOW)?;
                 shared.found(newparent.0, &name)
@@ -339,15 +344,10 @@ impl Filesystem for FuseHandler {
             let number = self.0.insert_handle(OpenHandle::Control(Vec::new()));
             return reply.opened(FileHandle(number), DIRECT_IO);
         }
-        self.0.run_with_faults(ino.0, "open", move |shared| {
-            let opened = shared.and_then(|shared| {
-                let writes = flags.acc_mode() != OpenAccMode::O_RDONLY;
-                let node = shared.nodes.get(ino.0)?;
-                let file = File::options()
-                    .read(true)
-                    .write(writes)
-                    .open(node.proc_path())?;
-                Ok(shared.insert_handle(OpenHandle::File(Arc::new(file))))
+        self.0.run_with_faults(ino.0, "open", move |target| {
+            let opened = target.and_then(|(shared, node)| {
+                let file = node.open_file(flags.acc_mode() != OpenAccMode::O_RDONLY)?;
+                Ok(shared.insert_handle(OpenHandle::File(file)))
             });
             match opened {
                 Ok(number) => reply.opened(FileHandle(number), DIRECT_IO),
@@ -367,15 +367,15 @@ impl Filesystem for FuseHandler {
         reply: ReplyCreate,
     ) {
         let name = name.to_owned();
-        self.0.run_with_faults(parent.0, "create", move |shared| {
-            let created = shared.and_then(|shared| {
+        self.0.run_with_faults(parent.0, "create", move |target| {
+            let created = target.and_then(|(shared, folder)| {
                 let mut options = File::options();
                 options.read(true).write(true).create(true);
                 options.mode(mode & !umask);
                 // Pass `O_EXCL` through.
                 options.custom_flags(flags & OFlags::EXCL.bits() as i32);
-                let file = options.open(shared.path(parent.0, &name)?)?;
-                let found = shared.found(parent.0, &name)?;
+                let file = options.open(folder.proc_path().join(&name))?;
+                let found = shared.nodes.find(folder, &name)?;
                 Ok((
                     found,
                     shared.insert_handle(OpenHandle::File(Arc::new(file))),
@@ -405,8 +405,8 @@ impl Filesystem for FuseHandler {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.0.run_with_faults(ino.0, "read", move |shared| {
-            let file = shared.and_then(|shared| shared.file(fh.0));
+        self.0.run_with_faults(ino.0, "read", move |target| {
+            let file = target.and_then(|(shared, _)| shared.file(fh.0));
             match file.and_then(|file| read(&file, offset, size)) {
                 Ok(data) => reply.data(&data),
                 Err(error) => reply.error(error.into()),
@@ -435,9 +435,11 @@ impl Filesystem for FuseHandler {
             return send_reply(self.0.add_fault(fh.0, data));
         }
         let data = data.to_vec();
-        self.0.run_with_faults(ino.0, "write", move |shared| {
-            let file = shared.and_then(|shared| shared.file(fh.0));
-            send_reply(file.and_then(|file| file.write_all_at(&data, offset)));
+        self.0.run_with_faults(ino.0, "write", move |target| {
+            send_reply(target.and_then(|(shared, node)| {
+                let file = shared.file(fh.0)?;
+                shared.layer.write(&node.path, &file, offset, &data)
+            }));
         });
     }
 
@@ -464,12 +466,9 @@ impl Filesystem for FuseHandler {
     }
 
     fn fsync(&self, _: &Request, ino: INodeNo, fh: FileHandle, data: bool, reply: ReplyEmpty) {
-        self.0.run_with_faults(ino.0, "fsync", move |shared| {
-            let file = shared.and_then(|shared| shared.file(fh.0));
-            let synced = file.and_then(|file| match data {
-                true => file.sync_data(),
-                false => file.sync_all(),
-            });
+        self.0.run_with_faults(ino.0, "fsync", move |target| {
+            let synced =
+                target.and_then(|(shared, _)| shared.layer.sync(&*shared.file(fh.0)?, data));
             empty(reply, synced);
         });
     }
@@ -484,10 +483,12 @@ impl Filesystem for FuseHandler {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        self.0.run_with_faults(ino.0, "fallocate", move |shared| {
+        self.0.run_with_faults(ino.0, "fallocate", move |target| {
             let mode = FallocateFlags::from_bits_retain(mode as u32);
-            let file = shared.and_then(|shared| shared.file(fh.0));
-            let allocated = file.and_then(|file| Ok(fallocate(&file, mode, offset, length)?));
+            let allocated = target.and_then(|(shared, node)| {
+                let (layer, file) = (&shared.layer, shared.file(fh.0)?);
+                layer.allocate(&node.path, &file, mode, offset, length)
+            });
             empty(reply, allocated);
         });
     }
@@ -530,16 +531,23 @@ impl Filesystem for FuseHandler {
     }
 
     fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.0.run_with_faults(ino.0, "fsyncdir", move |shared| {
-            let node = shared.and_then(|shared| shared.nodes.get(ino.0));
-            let synced = node.and_then(|node| File::open(node.proc_path())?.sync_all());
+        self.0.run_with_faults(ino.0, "fsyncdir", move |target| {
+            let synced = target
+                .and_then(|(shared, node)| shared.layer.sync(&*node.open_file(false)?, false));
             empty(reply, synced);
         });
     }
 
     fn statfs(&self, _: &Request, ino: INodeNo, reply: ReplyStatfs) {
-        let node = self.0.nodes.get(ino.0);
-        match node.and_then(|node| Ok(statvfs(node.proc_path())?)) {
+        let stats = self.0.nodes.get(ino.0).and_then(|node| {
+            let mut of = statvfs(node.proc_path())?;
+            if let Some((total, free)) = self.0.layer.space(&node.path) {
+                of.f_blocks = total / of.f_frsize;
+                (of.f_bfree, of.f_bavail) = (free / of.f_frsize, free / of.f_frsize);
+            }
+            Ok(of)
+        });
+        match stats {
             Ok(of) => reply.statfs(
                 of.f_blocks,
                 of.f_bfree,

@@ -37,6 +37,13 @@ impl Node {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
 
+    /// Opens the node for reading, and optionally for writing.
+    pub fn open_file(&self, writes: bool) -> io::Result<Arc<File>> {
+        let mut options = File::options();
+        let file = options.read(true).write(writes).open(self.proc_path())?;
+        Ok(Arc::new(file))
+    }
+
     pub fn metadata(&self) -> io::Result<Metadata> {
         self.file.metadata()
     }

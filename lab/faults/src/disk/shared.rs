@@ -12,7 +12,8 @@ use fuser::FileType;
 use rustix::io::Errno;
 
 use super::fault::{DiskFault, FaultEffect};
-use super::nodes::Nodes;
+use super::layer::Layer;
+use super::nodes::{Node, Nodes};
 
 /// An open handle.
 #[derive(Debug)]
@@ -27,6 +28,7 @@ pub(super) enum OpenHandle {
 #[derive(Debug)]
 pub(super) struct Shared {
     pub nodes: Nodes,
+    pub layer: Arc<dyn Layer>,
     open: Mutex<HandleTable>,
 }
 
@@ -39,9 +41,10 @@ struct HandleTable {
 }
 
 impl Shared {
-    pub fn new(folder: &Path) -> io::Result<Self> {
+    pub fn new(folder: &Path, layer: Arc<dyn Layer>) -> io::Result<Self> {
         Ok(Self {
             nodes: Nodes::new(folder)?,
+            layer,
             open: Mutex::default(),
         })
     }
@@ -92,18 +95,17 @@ impl Shared {
         Ok(())
     }
 
-    fn effect(&self, number: u64, method: &str) -> Option<FaultEffect> {
+    fn effect(&self, path: &Path, method: &str) -> Option<FaultEffect> {
         let opened = self.opened();
         if opened.active_faults == 0 {
             return None;
         }
-        let node = self.nodes.get(number).ok()?;
         let faults = opened.all.values().filter_map(|open| match open {
             OpenHandle::Control(faults) => Some(faults),
             _ => None,
         });
         let mut faults = faults.flatten();
-        let fault = faults.find(|fault| fault.applies_to(&node.path, method));
+        let fault = faults.find(|fault| fault.applies_to(path, method));
         fault.map(|fault| fault.symptom)
     }
 
@@ -113,16 +115,22 @@ impl Shared {
         self: &Arc<Self>,
         number: u64,
         method: &str,
-        act: impl FnOnce(io::Result<&Self>) + Send + 'static,
+        act: impl FnOnce(io::Result<(&Self, &Node)>) + Send + 'static,
     ) {
-        match self.effect(number, method) {
-            None => act(Ok(self)),
+        let node = match self.nodes.get(number) {
+            Ok(node) => node,
+            Err(error) => return act(Err(error)),
+        };
+        let injected = self.effect(&node.path, method);
+        match injected.or_else(|| self.layer.effect(&node.path, method)) {
+            None => act(Ok((self, &node))),
             Some(FaultEffect::Fails(error)) => act(Err(io::Error::from_raw_os_error(error))),
             Some(FaultEffect::Slow(time)) => {
                 let shared = Arc::clone(self);
                 thread::spawn(move || {
                     thread::sleep(time);
-                    act(Ok(&shared));
+                    shared.layer.after_delay(&node.path);
+                    act(Ok((&shared, &node)));
                 });
             }
         }

@@ -1,5 +1,5 @@
-//! An in-memory FUSE file system that simulates power loss. It tracks written and synced data separately, so that a test can
-//! drop every byte that no fsync covered.
+//! A file system that simulates power loss: a layer of the FUSE file system in `quorate-faults`. It keeps an undo log per file,
+//! so that a test can drop every byte that no fsync covered.
 //!
 //! It models file contents and lengths. Directory operations (create, rename, unlink) are durable at once, which is more
 //! forgiving than a real disk. The simulator's file system covers those.
@@ -7,10 +7,10 @@
 //! A folder can also be given a [`Fault`]: frozen, slow, full or broken.
 
 mod fault;
+mod layer;
 mod mount;
-mod shared;
-mod tree;
+mod undo;
 
 pub use fault::Fault;
 pub use mount::CrashFs;
-pub use tree::Crash;
+pub use undo::Crash;
