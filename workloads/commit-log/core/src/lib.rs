@@ -9,24 +9,31 @@
 mod broker;
 mod clients;
 pub mod cluster;
+mod dedup;
 mod document;
+mod group_coordinator;
 mod groups;
+mod lifecycle;
 pub mod log;
+mod log_dirs;
+mod offsets_topic;
 mod partition;
 mod planted;
+mod replica_manager;
 mod settings;
 mod standalone;
+mod standalone_metadata;
 mod topic_configs;
 
-pub use broker::{
-    BadRequest, Broker, ConsumerPosition, Flushes, GroupOverview, IsrStats, PageEnd, PartitionId,
-    ProduceOutcome, RecordPage, supported_apis,
-};
+pub use broker::{BadRequest, Broker, IsrStats, supported_apis};
 pub use clients::{ClientId, Frame};
+pub use cluster::PartitionId;
+pub use group_coordinator::{ConsumerPosition, GroupOverview};
 pub use log::{CleanJob, Flush, Scrub};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
+pub use replica_manager::{Flushes, PageEnd, ProduceOutcome, RecordPage};
 pub use settings::{Settings, TopicSettings};
 pub use standalone::StandaloneController;
 

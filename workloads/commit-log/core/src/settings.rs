@@ -6,60 +6,12 @@ use quorate_kafka::apis::ConfigEntry;
 
 use crate::Millis;
 use crate::log::{Compaction, Retention};
-use crate::topic_configs::{self, CONFIGS};
+use crate::topic_configs::{self, APPEND_TIME, CONFIGS, UNFLUSHED};
 
 /// The default replication factor, reached once there are enough brokers.
 pub const DEFAULT_REPLICATION_FACTOR: i32 = 3;
-
-/// A topic config with a default and one alternative value.
-pub struct Switch {
-    name: &'static str,
-    default: &'static str,
-    alternative: &'static str,
-}
-
-/// Acknowledge without an fsync. It uses Kafka's name and value, because Kafka's tools reject unknown configs.
-pub const UNFLUSHED: Switch = Switch {
-    name: "flush.messages",
-    default: "1",
-    alternative: "9223372036854775807",
-};
-
-/// Records get the log append time.
-pub const APPEND_TIME: Switch = Switch {
-    name: "message.timestamp.type",
-    default: "CreateTime",
-    alternative: "LogAppendTime",
-};
-
-impl Switch {
-    /// Whether the last value for this config is the alternative one.
-    pub fn is_on(&self, settings: &[ConfigEntry]) -> bool {
-        let matching = settings.iter().filter(|one| one.name == self.name);
-        matching.filter_map(|one| one.value.as_deref()).next_back() == Some(self.alternative)
-    }
-
-    fn read(&self, value: &str) -> Result<bool, String> {
-        let Self {
-            name,
-            default: usual,
-            alternative: other,
-        } = *self;
-        match value == usual || value == other {
-            true => Ok(value == other),
-            false => Err(format!("{name}={value}: must be {usual} or {other}")),
-        }
-    }
-
-    fn entry(&self, is_on: bool) -> (&'static str, String) {
-        let value = if is_on {
-            self.alternative
-        } else {
-            self.default
-        };
-        (self.name, value.into())
-    }
-}
+/// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
+pub const RETENTION_CHECK_INTERVAL: Millis = 30_000;
 
 /// The static settings of a broker.
 #[derive(Clone, Debug)]

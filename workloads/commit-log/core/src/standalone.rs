@@ -8,10 +8,10 @@ use bytes::Bytes;
 use quorate_group_core::metadata::{Controller as _, Outcome};
 use quorate_store::{Disk, LogError};
 
-use crate::broker::{Broker, standalone_metadata};
+use crate::broker::Broker;
 use crate::cluster::control::{Controller, Effect, Input};
 use crate::cluster::{ClusterMetadata, FEATURE_LEVEL, MetadataMachine};
-use crate::{Millis, document};
+use crate::{Millis, document, standalone_metadata};
 
 /// The controller's clock is frozen, so no broker session ever expires.
 const NOW: Duration = Duration::ZERO;

@@ -1,11 +1,11 @@
-//! The topic configs of Kafka 4 that have no field in [`crate::TopicSettings`]: names, defaults and valid values.
+//! The names, defaults and valid values of topic configs: the switches, and those of Kafka 4 that have no field in
+//! [`crate::TopicSettings`].
 
 use std::ops::RangeInclusive;
 
 use quorate_kafka::apis::ConfigEntry;
 
 use crate::Millis;
-use crate::settings::UNFLUSHED;
 
 /// The default of `segment.ms`.
 pub const SEGMENT_MS: Millis = 604_800_000;
@@ -15,6 +15,60 @@ pub const TIMESTAMP_AFTER_MAX_MS: Millis = 3_600_000;
 const LONG_MAX: &str = "9223372036854775807";
 const INT_MAX: i64 = i32::MAX as i64;
 const BOOLEAN: Valid = Valid::OneOf(&["true", "false"]);
+
+/// A topic config with a default and one alternative value.
+pub struct Switch {
+    /// Its name in Kafka.
+    pub name: &'static str,
+    default: &'static str,
+    /// The value that turns it on.
+    pub alternative: &'static str,
+}
+
+/// Acknowledge without an fsync. It uses Kafka's name and value, because Kafka's tools reject unknown configs.
+pub const UNFLUSHED: Switch = Switch {
+    name: "flush.messages",
+    default: "1",
+    alternative: "9223372036854775807",
+};
+
+/// Records get the log append time.
+pub const APPEND_TIME: Switch = Switch {
+    name: "message.timestamp.type",
+    default: "CreateTime",
+    alternative: "LogAppendTime",
+};
+
+impl Switch {
+    /// Whether the last value for this config is the alternative one.
+    pub fn is_on(&self, settings: &[ConfigEntry]) -> bool {
+        let matching = settings.iter().filter(|one| one.name == self.name);
+        matching.filter_map(|one| one.value.as_deref()).next_back() == Some(self.alternative)
+    }
+
+    /// Parses a value.
+    pub fn read(&self, value: &str) -> Result<bool, String> {
+        let Self {
+            name,
+            default: usual,
+            alternative: other,
+        } = *self;
+        match value == usual || value == other {
+            true => Ok(value == other),
+            false => Err(format!("{name}={value}: must be {usual} or {other}")),
+        }
+    }
+
+    /// The name and value to report.
+    pub fn entry(&self, is_on: bool) -> (&'static str, String) {
+        let value = if is_on {
+            self.alternative
+        } else {
+            self.default
+        };
+        (self.name, value.into())
+    }
+}
 
 /// A topic config.
 pub struct Config {

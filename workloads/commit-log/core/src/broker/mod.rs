@@ -1,139 +1,60 @@
-//! The broker: dispatches client requests, runs the delayed operations and takes part in the cluster.
+//! The broker, which composes these parts:
+//!
+//! | part | owns | calls |
+//! |---|---|---|
+//! | [`Clients`] | connections and the order of their responses | nothing |
+//! | [`ClusterChannel`] | peer messages and controller requests | nothing |
+//! | [`BrokerLifecycle`] | registration, heartbeats and the metadata | the channel |
+//! | [`ReplicaManager`] | partitions, replication, delayed produces and fetches | nothing; it queues effects |
+//! | [`GroupCoordinator`] | consumer groups and committed offsets | the replica manager and the clients |
+//!
+//! A coordinator gets its requests from the table in `apis`, its acknowledgements and leadership changes from
+//! `Broker::run_effects`, and the time from [`Broker::tick`].
 
-mod browse;
-mod cleaner;
-mod configs;
-mod delete_offsets;
-mod delete_records;
-mod describe_cluster;
-mod describe_groups;
-mod dispatch;
-mod fetch;
-mod group_coordinator;
-mod group_store;
-mod identity;
-mod isolation;
-mod lifecycle;
-mod list_offsets;
-mod metadata;
-mod offsets;
-mod partitions;
-mod produce;
-mod producer_id;
-mod replica_manager;
-mod replication;
-mod scrub;
-mod shutdown_marker;
-pub(crate) mod standalone_metadata;
-mod stats;
+mod apis;
+mod cluster;
+mod queries;
 #[cfg(test)]
-mod tests;
-mod topics;
-mod unassigned;
+pub(crate) mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_kafka::apis::{OffsetCommitRequest, ProduceRequest};
-use quorate_kafka::{ErrorCode, Request, encode_response};
+use quorate_kafka::Request;
+use quorate_kafka::apis::{MetadataRequest, OffsetCommitRequest, ProduceRequest};
 use quorate_store::{Disk, LogError};
 
 use crate::Millis;
-use crate::clients::{ClientId, Clients, Frame, RequestContext, RequestId};
-use crate::cluster::ClusterMetadata;
-use crate::groups::Group;
-use crate::log::Flush;
-use crate::partition::{Partition, ResponseSlot};
+use crate::clients::{ClientId, Clients, Frame, RequestContext};
+use crate::cluster::{Outcome, PartitionId};
+use crate::group_coordinator::GroupCoordinator;
+use crate::lifecycle::{BrokerLifecycle, ClusterChannel};
+use crate::log::{CleanJob, Flush, Scrub};
+use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReplicaManager};
 use crate::settings::Settings;
 
-pub use browse::{ConsumerPosition, GroupOverview, PageEnd, RecordPage};
-pub use dispatch::{BadRequest, supported_apis};
-pub use produce::ProduceOutcome;
-pub use stats::IsrStats;
+pub use apis::{BadRequest, supported_apis};
+pub use queries::IsrStats;
 
-/// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
-const RETENTION_CHECK_INTERVAL: Millis = 30_000;
-
-/// A topic id and partition index. It is never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PartitionId {
-    topic: u128,
-    index: i32,
-}
-
-impl PartitionId {
-    /// The id range of a topic's partitions.
-    fn all_of(topic: u128) -> RangeInclusive<Self> {
-        let [first, last] = [0, i32::MAX].map(|index| Self { topic, index });
-        first..=last
-    }
-}
-
-/// One round of flush jobs. They run off the event loop, and may run in parallel.
-pub type Flushes = Vec<(PartitionId, Flush)>;
+/// The callback of a controller request. It gets `None` on a timeout.
+type ControllerCallback = Box<dyn FnOnce(&mut Broker, Option<Vec<Outcome>>, Millis) + Send>;
 
 /// A sans-I/O Kafka broker.
 pub struct Broker {
-    disk: Disk,
     settings: Settings,
-    identity: identity::Identity,
-    shutdown_marker: shutdown_marker::ShutdownMarker,
-    rng: fastrand::Rng,
     clients: Clients,
-    lifecycle: lifecycle::BrokerLifecycle,
-    isolation: isolation::Isolation,
-    /// The standalone metadata, with which broker 0 bootstraps a cluster.
-    bootstrap_metadata: ClusterMetadata,
-    partitions: BTreeMap<PartitionId, Partition>,
-    /// Whether some assigned replicas have no log yet.
-    has_missing_logs: bool,
-    /// The partitions that may need a flush.
-    dirty: BTreeSet<PartitionId>,
-    followers: BTreeMap<i32, replication::Follower>,
-    leaders: BTreeMap<i32, replication::Leader>,
-    last_request: i64,
-    resend_at: Millis,
-    /// Offline replicas that have been reported to the controller.
-    repairing: BTreeSet<PartitionId>,
+    channel: ClusterChannel<ControllerCallback>,
+    lifecycle: BrokerLifecycle,
+    replicas: ReplicaManager,
+    groups: GroupCoordinator,
+    /// Generates topic ids.
+    rng: fastrand::Rng,
     /// The unused part of this broker's producer id block.
     producer_ids: Range<i64>,
-    delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
-    produce_outcomes: Vec<ProduceOutcome>,
-    /// The error of the `acks=0` request being served, which closes its connection.
-    acks0_error: Option<ErrorCode>,
-    /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
-    clock_skew: Millis,
-    delayed_fetches: BTreeMap<RequestId, fetch::DelayedFetch>,
-    /// See [`Broker::set_fetch_budget`].
-    fetch_budget: usize,
-    delayed_commits: BTreeMap<RequestId, offsets::DelayedCommit>,
-    delayed_offset_deletes: BTreeMap<RequestId, delete_offsets::DelayedOffsetDelete>,
-    group_writes: BTreeMap<RequestId, group_store::PendingWrite>,
-    delayed_delete_records: BTreeMap<RequestId, delete_records::DelayedDeleteRecords>,
-    /// The deadlines of all delayed operations.
-    deadlines: BTreeSet<(Millis, RequestId)>,
-    groups: BTreeMap<String, Group>,
-    /// The estimated memory use of the groups.
-    group_bytes: usize,
-    /// The offsets partitions that this coordinator has loaded, with the leader epoch.
-    loaded: BTreeMap<i32, (PartitionId, i32)>,
-    /// The committed offsets, by group.
-    offsets: BTreeMap<String, offsets::Offsets>,
-    /// An upper estimate of their memory use.
-    offset_bytes: usize,
-    /// When each group was last active.
-    group_active_at: BTreeMap<String, Millis>,
-    /// Subscribed partitions that no member is assigned to.
-    unassigned: unassigned::Unassigned,
-    retention_check_at: Millis,
-    /// Partitions whose active segment is still to be checked against `segment.ms`.
-    to_roll: BTreeSet<PartitionId>,
-    /// The partition that was compacted last.
-    last_cleaned: Option<PartitionId>,
-    scrubbing: scrub::ScrubProgress,
+    /// The requests that wait for the first metadata, with their deadlines.
+    awaiting_metadata: Vec<(Millis, RequestContext, MetadataRequest)>,
 }
 
 impl Broker {
@@ -144,54 +65,30 @@ impl Broker {
     /// An I/O error, or a corrupt identity or manifest file.
     pub fn open(disk: Disk, settings: Settings, now: Millis) -> Result<Self, LogError> {
         let mut rng = fastrand::Rng::with_seed(settings.seed);
-        let beginning = match settings.brokers {
-            1 => ClusterMetadata::default(),
-            _ => standalone_metadata::load(&*disk, settings.broker)?,
-        };
-        let mut broker = Self {
-            bootstrap_metadata: beginning,
-            identity: identity::Identity::open(&disk, &settings, rng.i64(1..))?,
-            shutdown_marker: shutdown_marker::ShutdownMarker::open(&disk, settings.boot_id)?,
-            lifecycle: lifecycle::BrokerLifecycle::new(rng.i64(1..), now),
-            isolation: isolation::Isolation::default(),
-            rng,
-            disk,
-            settings,
+        let lifecycle = BrokerLifecycle::open(Arc::clone(&disk), settings.clone(), &mut rng, now)?;
+        Ok(Self {
             clients: Clients::default(),
-            partitions: BTreeMap::new(),
-            has_missing_logs: false,
-            dirty: BTreeSet::new(),
-            followers: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            last_request: 0,
-            resend_at: now,
-            repairing: BTreeSet::new(),
+            channel: ClusterChannel::new(now),
+            replicas: ReplicaManager::open(disk, settings.clone(), lifecycle.session(), now)?,
+            groups: GroupCoordinator::new(settings.initial_rebalance_delay, rng.fork(), now),
+            lifecycle,
+            settings,
+            rng,
             producer_ids: 0..0,
-            delayed_produces: BTreeMap::new(),
-            produce_outcomes: Vec::new(),
-            acks0_error: None,
-            clock_skew: 0,
-            delayed_fetches: BTreeMap::new(),
-            fetch_budget: usize::MAX,
-            delayed_commits: BTreeMap::new(),
-            delayed_offset_deletes: BTreeMap::new(),
-            group_writes: BTreeMap::new(),
-            delayed_delete_records: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
-            groups: BTreeMap::new(),
-            group_bytes: 0,
-            loaded: BTreeMap::new(),
-            offsets: BTreeMap::new(),
-            offset_bytes: 0,
-            group_active_at: BTreeMap::new(),
-            unassigned: BTreeMap::new(),
-            retention_check_at: now + RETENTION_CHECK_INTERVAL,
-            to_roll: BTreeSet::new(),
-            last_cleaned: None,
-            scrubbing: scrub::ScrubProgress::default(),
-        };
-        broker.open_partitions(now)?;
-        Ok(broker)
+            awaiting_metadata: Vec::new(),
+        })
+    }
+
+    /// Closes all logs cleanly, so that the next start is fast. Later metadata no longer applies to this process.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn close(&mut self) -> Result<(), LogError> {
+        self.lifecycle.end_session();
+        match self.replicas.close()? {
+            true => self.lifecycle.mark_clean_shutdown(),
+            false => Ok(()),
+        }
     }
 
     /// Registers a connection with no host.
@@ -207,7 +104,11 @@ impl Broker {
     /// Removes a connection.
     pub fn disconnect(&mut self, client: ClientId) {
         self.clients.disconnect(client);
-        self.isolation.remove(client);
+    }
+
+    /// Takes the clients whose connections must be closed.
+    pub fn clients_to_disconnect(&mut self) -> Vec<ClientId> {
+        self.clients.take_stalled()
     }
 
     /// Whether a request may start while earlier ones of its connection are in flight. All others run one at a time, as in Kafka:
@@ -232,7 +133,9 @@ impl Broker {
         frame: Bytes,
         now: Millis,
     ) -> Result<(), BadRequest> {
-        dispatch::request(self, client, frame, now)
+        let served = apis::request(self, client, frame, now);
+        self.run_effects(now);
+        served
     }
 
     /// Takes the responses that are ready to send.
@@ -242,19 +145,28 @@ impl Broker {
 
     /// Takes the outcomes of the produce requests completed since the last call, for metrics.
     pub fn take_produce_outcomes(&mut self) -> Vec<ProduceOutcome> {
-        std::mem::take(&mut self.produce_outcomes)
+        self.replicas.take_produce_outcomes()
+    }
+
+    /// Sets how far the machine's clock is ahead of `now`. A record timestamp is valid if it is valid by either clock.
+    pub fn set_clock_skew(&mut self, skew: Millis) {
+        self.replicas.set_clock_skew(skew);
+    }
+
+    /// Sets how many more record bytes responses may use until the next call. At 0, fetches wait.
+    pub fn set_fetch_budget(&mut self, bytes: usize) {
+        self.replicas.set_fetch_budget(bytes);
+    }
+
+    /// Whether any partition may need a flush.
+    pub fn is_dirty(&self) -> bool {
+        self.replicas.is_dirty()
     }
 
     /// Starts a flush of every partition with new records.
     pub fn begin_flush(&mut self, now: Millis) -> Flushes {
-        let mut flushes = Flushes::new();
-        for id in std::mem::take(&mut self.dirty) {
-            let partition = self.partitions.get_mut(&id);
-            match partition.and_then(Partition::begin_flush) {
-                Some(flush) => flushes.push((id, flush)),
-                None => self.complete_delayed(id, now),
-            }
-        }
+        let flushes = self.replicas.begin_flush(now);
+        self.run_effects(now);
         flushes
     }
 
@@ -266,173 +178,79 @@ impl Broker {
         result: io::Result<()>,
         now: Millis,
     ) {
-        // The topic may have been deleted in the meantime.
-        if let Some(partition) = self.partitions.get_mut(&id) {
-            partition.end_flush(flush, result);
-            if partition
-                .log()
-                .is_ok_and(|log| log.flushed() < log.end_offset())
-            {
-                self.dirty.insert(id);
-            }
-            self.schedule_replication(id);
-            self.complete_delayed(id, now);
-        }
+        self.replicas.end_flush(id, flush, result, now);
+        self.run_effects(now);
     }
 
-    /// Whether any partition may need a flush.
-    pub fn is_dirty(&self) -> bool {
-        !self.dirty.is_empty()
+    /// Starts a compaction of the next partition that needs one. [`CleanJob::run`] does the work.
+    pub fn begin_clean(&mut self, now: Millis) -> Option<(PartitionId, CleanJob)> {
+        self.replicas.begin_clean(now)
+    }
+
+    /// Applies the result of a compaction step. Returns the job if more steps remain.
+    pub fn end_clean(
+        &mut self,
+        id: PartitionId,
+        clean: CleanJob,
+        result: Result<(), LogError>,
+        now: Millis,
+    ) -> Option<CleanJob> {
+        let next = self.replicas.end_clean(id, clean, result, now);
+        self.run_effects(now);
+        next
+    }
+
+    /// Starts the next scrub step if one is due. [`Scrub::run`] does the work.
+    pub fn begin_scrub(&mut self, now: Millis) -> Option<(PartitionId, Scrub)> {
+        self.replicas.begin_scrub(now)
+    }
+
+    /// Applies the result of a scrub step. Returns the error if the replica is offline.
+    pub fn end_scrub(&mut self, id: PartitionId, scrub: &Scrub, now: Millis) -> Option<&LogError> {
+        self.replicas.end_scrub(id, scrub, now);
+        self.run_effects(now);
+        self.replicas.partitions().get(&id)?.fault()
     }
 
     /// Runs the timers that are due. Returns the next deadline.
     pub fn tick(&mut self, now: Millis) -> Millis {
-        while let Some((_, request_id)) = self
-            .deadlines
-            .first()
-            .filter(|(due, _)| *due <= now)
-            .copied()
-        {
-            self.deadlines.pop_first();
-            self.expire_produce(request_id);
-            self.complete_delete_records(request_id);
-            self.finish_group_write(request_id, ErrorCode::REQUEST_TIMED_OUT);
-            self.retry_delayed_fetch(request_id, now);
+        self.replicas.expire_delayed(now);
+        self.groups.expire_delayed(&mut self.clients, now);
+        self.run_effects(now);
+        if self.replicas.has_missing_logs() {
+            self.reconcile_replicas(now);
         }
-        if self.has_missing_logs {
-            self.reconcile_replicas(&Arc::clone(&self.lifecycle.metadata), now);
+        if self.lifecycle.begin_heartbeat(now) {
+            self.heartbeat(now);
         }
-        self.tick_lifecycle(now);
-        self.resend_positions(now);
-        if self.retention_check_at <= now {
-            self.apply_retention(now);
-            self.expire_offsets(now);
-            self.recount_offset_bytes();
-            self.update_unassigned(now);
-            self.repairing.clear();
-            self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
-        }
-        self.roll_segments(now);
-        let next = self.tick_groups(now).min(self.retention_check_at);
-        let next = next.min(self.lifecycle.deadline()).min(self.resend_at);
-        let has_work = self.has_missing_logs || !self.to_roll.is_empty();
-        let next = if has_work { now } else { next };
-        self.deadlines
-            .first()
-            .map_or(next, |(due, _)| next.min(*due))
-    }
-
-    /// Closes all logs cleanly, so that the next start is fast. Later metadata no longer applies to this process.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn close(&mut self) -> Result<(), LogError> {
-        self.lifecycle.session = 0;
-        let mut is_healthy = true;
-        for partition in std::mem::take(&mut self.partitions).into_values() {
-            if partition.fault().is_some() {
-                is_healthy = false;
-            } else {
-                partition.close()?;
-            }
-        }
-        match is_healthy {
-            true => self.shutdown_marker.mark_clean(&self.disk),
-            false => Ok(()),
-        }
-    }
-
-    /// The unique id of its disk.
-    pub fn incarnation(&self) -> i64 {
-        self.identity.incarnation
-    }
-
-    /// The number of topics, and of local replicas.
-    pub fn size(&self) -> (usize, usize) {
-        (self.lifecycle.metadata.topics.len(), self.partitions.len())
+        let replicas_due = self.replicas.tick(now);
+        let groups_due = self.groups.tick(&mut self.replicas, &mut self.clients, now);
+        let next = self.lifecycle.deadline().min(replicas_due).min(groups_due);
+        self.deadline().map_or(next, |due| next.min(due))
     }
 
     /// The earliest deadline of a delayed operation.
     pub fn deadline(&self) -> Option<Millis> {
-        self.deadlines.first().map(|(due, _)| *due)
+        let deadlines = [self.replicas.deadline(), self.groups.deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
-    /// The offline local replicas: topic, partition index and error.
-    pub fn offline_replicas(&self) -> impl Iterator<Item = (&str, i32, &LogError)> {
-        self.partitions.iter().filter_map(|(id, partition)| {
-            let fault = partition.fault()?;
-            let (name, _) = self.lifecycle.metadata.topic(id.topic)?;
-            Some((name.as_str(), id.index, fault))
-        })
-    }
-
-    /// Whether the disk belongs to the cluster metadata with this uid.
-    fn belongs_to(&mut self, cluster_uid: i64) -> bool {
-        self.identity.belongs_to(&self.disk, cluster_uid)
-    }
-
-    fn respond<R: Request>(&mut self, call: &RequestContext, with: &R::Response) {
-        let frame = encode_response::<R>(call.correlation, call.version, with);
-        self.clients.respond(call.request_id, frame);
-    }
-
-    /// Schedules flush and replication after an append.
-    fn on_append(&mut self, id: PartitionId) {
-        self.dirty.insert(id);
-        self.schedule_replication(id);
-    }
-
-    /// Advances a partition's high watermark and completes its delayed operations.
-    fn complete_delayed(&mut self, id: PartitionId, now: Millis) {
-        let Some(partition) = self.partitions.get_mut(&id) else {
-            return;
-        };
-        let progress = partition.complete_delayed();
-        for (request_id, slot, error) in progress.acknowledged {
-            self.acknowledge(request_id, slot, error);
+    /// Delivers the replica manager's effects to the other parts. It must follow every call that can queue one.
+    fn run_effects(&mut self, now: Millis) {
+        while let Some(effect) = self.replicas.next_effect() {
+            match effect {
+                Effect::Respond(request_id, frame) => self.clients.respond(request_id, frame),
+                Effect::Progress(request_id) => self.clients.record_progress(request_id),
+                Effect::Acknowledged(request_id, slot, error) => {
+                    self.groups
+                        .acknowledge(&mut self.clients, request_id, slot, error)
+                }
+                Effect::PartitionChanged(id) => {
+                    self.groups
+                        .on_partition_changed(&mut self.replicas, &mut self.clients, id, now)
+                }
+                Effect::Heartbeat => self.lifecycle.heartbeat_now(now),
+            }
         }
-        self.update_coordinator(id, now);
-        for request_id in progress.readers {
-            self.retry_delayed_fetch(request_id, now);
-        }
-    }
-
-    fn complete_all_delayed(&mut self, now: Millis) {
-        for id in self.partitions.keys().copied().collect::<Vec<_>>() {
-            self.complete_delayed(id, now);
-        }
-    }
-
-    fn acknowledge(&mut self, request_id: RequestId, slot: ResponseSlot, error: ErrorCode) {
-        self.isolation.record_progress(request_id);
-        if self.delayed_commits.contains_key(&request_id) {
-            self.acknowledge_commit(request_id, error);
-        } else if self.group_writes.contains_key(&request_id) {
-            self.finish_group_write(request_id, error);
-        } else if self.delayed_offset_deletes.contains_key(&request_id) {
-            self.acknowledge_offset_delete(request_id, slot, error);
-        } else {
-            self.acknowledge_produce(request_id, slot, error);
-        }
-    }
-
-    /// Resolves a topic name and partition index, whether or not the replica is local.
-    fn partition_id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
-        let topic = self.lifecycle.metadata.topics.get(topic);
-        let has_partition = |partitions: usize| (0..partitions as i32).contains(&index);
-        let topic = topic.filter(|topic| has_partition(topic.partitions.len()));
-        let topic = topic.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?.id;
-        Ok(PartitionId { topic, index })
-    }
-
-    /// Looks up a local replica.
-    fn partition(
-        &mut self,
-        topic: &str,
-        index: i32,
-    ) -> Result<(PartitionId, &mut Partition), ErrorCode> {
-        let id = self.partition_id(topic, index)?;
-        let found = self.partitions.get_mut(&id).map(|found| (id, found));
-        found.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 }

@@ -9,14 +9,14 @@ mod isolation;
 mod produce;
 mod scrub;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
 use quorate_kafka::{
-    Batch, NewRecord, ProducerStamp, Reader, build_batch, encode_request, read_response,
+    Batch, ErrorCode, NewRecord, ProducerStamp, Reader, build_batch, encode_request, read_response,
 };
 use quorate_store::{FileSystem, MemFs};
 
@@ -24,9 +24,9 @@ use super::*;
 use crate::{Offset, StandaloneController, TopicSettings};
 
 /// A standalone broker with a fake clock, an in-memory disk and its unread responses.
-pub(super) struct Harness {
+pub(crate) struct Harness {
     disk: MemFs,
-    pub(super) broker: Broker,
+    pub(crate) broker: Broker,
     controller: StandaloneController,
     now: Millis,
     responses: BTreeMap<ClientId, VecDeque<Bytes>>,
@@ -42,7 +42,7 @@ impl Harness {
         Self::open(&self.disk, self.now)
     }
 
-    pub(super) fn settings() -> Settings {
+    pub(crate) fn settings() -> Settings {
         Settings {
             cluster: "c".into(),
             broker: 7,
@@ -68,12 +68,12 @@ impl Harness {
         }
     }
 
-    pub(super) fn open(disk: &MemFs, now: Millis) -> Self {
+    pub(crate) fn open(disk: &MemFs, now: Millis) -> Self {
         Self::with(disk, disk, Self::settings(), now)
     }
 
     /// Stores the metadata on a separate disk, as a Raft group would.
-    pub(super) fn with(disk: &MemFs, agreed: &MemFs, settings: Settings, now: Millis) -> Self {
+    pub(crate) fn with(disk: &MemFs, agreed: &MemFs, settings: Settings, now: Millis) -> Self {
         let settings = Settings {
             // Each process needs different random ids.
             seed: disk.counters().written,
@@ -164,7 +164,7 @@ impl Harness {
         (lab, client)
     }
 
-    pub(super) fn fetch(&mut self, client: ClientId, offset: Offset) -> FetchedPartition {
+    pub(crate) fn fetch(&mut self, client: ClientId, offset: Offset) -> FetchedPartition {
         let mut response = self.request(client, 12, &fetch(offset, 0));
         response.topics.remove(0).partitions.remove(0)
     }
@@ -305,7 +305,8 @@ fn a_delayed_fetch_expires_or_is_woken() {
         ["a"]
     );
     assert_eq!(lab.fetch(reader, 2).error, ErrorCode::OFFSET_OUT_OF_RANGE);
-    assert!(lab.broker.deadlines.is_empty() && lab.broker.delayed_fetches.is_empty());
+    assert_eq!(lab.broker.deadline(), None);
+    assert_eq!(lab.broker.replicas.delayed_requests().count(), 0);
 }
 
 #[test]

@@ -33,8 +33,8 @@ pub use message::*;
 pub use state::{
     AddPartitions, AllocateProducerIds, AlterIsr, AlterTopic, BrokerRegistration, BrokerSession,
     ClusterMetadata, Command, CreateTopic, Delete, Elect, FEATURE_LEVEL, LogEnd, Outcome,
-    PRODUCER_ID_BLOCK_SIZE, PartitionLogEnd, PartitionState, Register, ReplicaFailed, TargetSize,
-    Topic,
+    PRODUCER_ID_BLOCK_SIZE, PartitionId, PartitionLogEnd, PartitionState, Register, ReplicaFailed,
+    TargetSize, Topic,
 };
 
 /// The controller, with its inputs and effects.

@@ -10,7 +10,7 @@ use quorate_store::{Disk, File, LogError, Position, RecoveryPointFile};
 use super::bounds::Bounds;
 use super::recovery_point::RecoveryPoint;
 use super::tail::Tail;
-use super::{Log, cleaner, corrupt, io_error, position, segment, tail};
+use super::{Log, corrupt, io_error, position, segment, tail};
 use crate::{Millis, Offset};
 
 /// Bytes per rewrite.
@@ -96,7 +96,8 @@ fn segments(disk: &Disk, dir: &Path, bounds: &Bounds) -> Result<Vec<Offset>, Log
     let io = |source| io_error(dir, source);
     // Directory entries that one crash left unsynced must survive the next.
     disk.sync_dir(dir).map_err(io)?;
-    cleaner::remove_unfinished(disk, dir).map_err(io)?;
+    // A crash may have interrupted a compaction.
+    disk.remove(&dir.join(segment::CLEANED_FILE)).map_err(io)?;
     let names = disk.list(dir).map_err(io)?;
     let mut bases: Vec<Offset> = names
         .iter()

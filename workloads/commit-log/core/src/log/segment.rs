@@ -10,6 +10,8 @@ use quorate_store::File;
 use super::index::Index;
 use crate::Offset;
 
+/// The temporary file in which a compaction writes a segment.
+pub const CLEANED_FILE: &str = "clean";
 const SUFFIX: &str = ".log";
 /// Bytes per read, unless a batch is larger.
 const CHUNK_BYTES: u64 = 1 << 20;

@@ -2,6 +2,7 @@
 
 use super::groups::{heartbeat, join};
 use super::*;
+use crate::settings::RETENTION_CHECK_INTERVAL;
 
 fn commit(lab: &mut Harness, client: ClientId, group: &str, offset: Offset) {
     let partition = CommitPartition {

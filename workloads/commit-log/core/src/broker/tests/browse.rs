@@ -1,6 +1,7 @@
 //! Browsing records and groups.
 
 use super::*;
+use crate::ConsumerPosition;
 
 /// A page of offsets and values, and the next offset.
 fn browse(
@@ -98,7 +99,9 @@ fn the_leader_counts_partitions_whose_isr_has_shrunk() {
     lab.request(client, 9, &produce("a", ProducerStamp::NONE));
     let own = lab.broker.settings.broker;
     let mut counts = |leader: i32, isr: &[i32]| {
-        let state = std::sync::Arc::make_mut(&mut lab.broker.lifecycle.metadata);
+        let mut metadata = Arc::clone(lab.broker.cluster_metadata());
+        let state = Arc::make_mut(&mut metadata);
+        state.version += 1;
         let topic = state.topics.get_mut("t").unwrap();
         topic.min_isr = 2;
         topic.partitions.truncate(1);
@@ -106,6 +109,9 @@ fn the_leader_counts_partitions_whose_isr_has_shrunk() {
         partition.replicas = vec![own, 8, 9];
         partition.leader = leader;
         partition.isr = isr.iter().copied().collect();
+        lab.broker
+            .lifecycle
+            .update_metadata(metadata, &mut lab.broker.channel, Vec::new);
         let stats = lab.broker.isr_stats();
         (stats.under_replicated, stats.under_min_isr)
     };

@@ -15,8 +15,6 @@ pub(super) fn write_keys(lab: &mut Harness, client: ClientId, keys: &[u8], stamp
 }
 
 pub(super) fn compact(lab: &mut Harness) {
-    // Each call resumes after the partition that was cleaned last.
-    lab.broker.last_cleaned = None;
     while let Some((id, first)) = lab.broker.begin_clean(lab.now) {
         let mut next = Some(first);
         while let Some(mut clean) = next {
@@ -111,7 +109,7 @@ fn the_max_timestamp_query_ignores_deleted_and_uncommitted_records() {
     let mut uncommitted = produce("", ProducerStamp::NONE);
     uncommitted.topics[0].partitions[0].records = Some(at(20).into());
     lab.send(client, 9, &uncommitted);
-    let (_, partition) = lab.broker.partition("t", 0).unwrap();
+    let (_, partition) = lab.broker.replicas.partition("t", 0).unwrap();
     for (start, expected) in [
         (0, Some((1, 9))),
         (2, Some((3, 7))),

@@ -2,6 +2,15 @@
 
 use super::*;
 
+/// Whether the coordinator holds the membership of any group, not only its offsets.
+fn has_live_group(broker: &Broker) -> bool {
+    broker
+        .groups
+        .known_groups()
+        .iter()
+        .any(|(_, group)| group.is_some())
+}
+
 /// Joins, and rejoins with the assigned member id.
 pub(super) fn join(lab: &mut Harness, client: ClientId) -> JoinGroupRequest {
     // A subscription to `t`.
@@ -111,7 +120,7 @@ fn a_group_rebalances_when_a_member_expires() {
     let deleted = lab.request(a, 2, &DeleteGroupsRequest { groups });
     assert_eq!(deleted.groups[0].error, ErrorCode::NONE);
     lab.advance(0);
-    assert!(lab.broker.groups.is_empty());
+    assert!(!has_live_group(&lab.broker));
 }
 
 #[test]
@@ -220,8 +229,8 @@ fn the_offsets_topic_is_compacted() {
     assert!(kept < 100_000, "{kept}");
     lab.disk.kill();
     let lab = lab.restart();
-    let last = lab.broker.offsets.values().flat_map(BTreeMap::values);
-    let last: Vec<_> = last.map(|committed| committed.offset).collect();
+    let last = lab.broker.committed_offsets();
+    let last: Vec<_> = last.map(|(.., offset)| offset).collect();
     assert_eq!(last, [299; 3]);
 }
 
@@ -349,5 +358,5 @@ fn a_new_coordinator_continues_the_generation() {
     // Its session expires, and a tombstone removes the group.
     lab.advance(1000);
     lab.flush();
-    assert!(restart(lab).0.broker.groups.is_empty());
+    assert!(!has_live_group(&restart(lab).0.broker));
 }

@@ -1,5 +1,7 @@
 //! A broker that cannot reach an active controller.
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 /// Runs for two seconds, calling `meanwhile` every 100 ms. Returns the clients to disconnect.

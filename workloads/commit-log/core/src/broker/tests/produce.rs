@@ -47,7 +47,7 @@ fn flush_messages_decides_whether_acks_wait_for_fsync() {
     assert_eq!(outcome(&response), (ErrorCode::NONE, 0));
     assert_eq!(values(&lab.fetch(client, 0).records.unwrap()), ["a"]);
     let flushed = |lab: &mut Harness| {
-        let (_, partition) = lab.broker.partition("t", 0).unwrap();
+        let (_, partition) = lab.broker.replicas.partition("t", 0).unwrap();
         partition.log().unwrap().flushed()
     };
     assert_eq!(flushed(&mut lab), 0);
@@ -191,7 +191,7 @@ fn a_failed_acks0_produce_closes_the_connection_and_is_counted() {
         (Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION), true)
     );
     assert_eq!(send(&mut lab, 1), (None, true));
-    lab.broker.partition("t", 1).unwrap().1.resign();
+    lab.broker.replicas.partition("t", 1).unwrap().1.resign();
     assert_eq!(
         send(&mut lab, 1),
         (Some(ErrorCode::NOT_LEADER_OR_FOLLOWER), false)

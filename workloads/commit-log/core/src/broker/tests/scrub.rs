@@ -35,7 +35,7 @@ fn with_segments() -> (Harness, ClientId, u64) {
         let text = format!("{number:500}");
         lab.request(client, 9, &produce(&text, ProducerStamp::NONE));
     }
-    let (_, partition) = lab.broker.partition("t", 0).unwrap();
+    let (_, partition) = lab.broker.replicas.partition("t", 0).unwrap();
     let bytes = partition.log().unwrap().bytes();
     assert!(lab.segments().len() > 5);
     (lab, client, bytes)
@@ -84,7 +84,7 @@ fn an_unreadable_sector_takes_the_partition_offline() {
 fn a_segment_deleted_during_a_scrub_is_not_corruption() {
     let (mut lab, _, bytes) = with_segments();
     let (id, mut scrub) = lab.broker.begin_scrub(lab.now).unwrap();
-    let (_, partition) = lab.broker.partition("t", 0).unwrap();
+    let (_, partition) = lab.broker.replicas.partition("t", 0).unwrap();
     let all = partition.log().unwrap().end_offset();
     partition.advance_start_offset(all / 2);
     scrub.run();

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::ConfigEntry;
 
+use super::outcome::{NO_CHANGE, Outcome, refuse};
 use super::{
     AddPartitions, AlterTopic, BrokerRegistration, ClusterMetadata, Elect, LogEnd,
     PRODUCER_ID_BLOCK_SIZE, PartitionState, TargetSize, Topic,
 };
 use crate::cluster::wire::choice;
 use crate::planted::planted;
-use crate::settings::UNFLUSHED;
+use crate::topic_configs::UNFLUSHED;
 
 choice! {
     /// A change to the cluster metadata.
@@ -135,31 +136,6 @@ quorate_kafka::message! {
 
     /// Allocates a block of ids for idempotent producers.
     struct AllocateProducerIds {}
-
-    /// The result of a command.
-    struct Outcome {
-        /// The error code.
-        error: ErrorCode,
-        /// The error message.
-        message: Option<String>,
-        /// The first allocated producer id, or the partition's new revision.
-        number: i64,
-    }
-}
-
-/// A no-op: the command is already applied or stale.
-pub(super) const NO_CHANGE: Result<i64, Outcome> = Err(Outcome {
-    error: ErrorCode::NONE,
-    message: None,
-    number: 0,
-});
-
-pub(super) fn refuse(error: ErrorCode, reason: String) -> Result<i64, Outcome> {
-    Err(Outcome {
-        error,
-        message: Some(reason),
-        number: 0,
-    })
 }
 
 impl ClusterMetadata {

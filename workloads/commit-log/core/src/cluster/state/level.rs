@@ -4,8 +4,7 @@
 use quorate_kafka::ErrorCode;
 
 use super::{AlterTopic, Command, CreateTopic, Outcome};
-use crate::settings::{APPEND_TIME, UNFLUSHED};
-use crate::topic_configs::needs_level_4;
+use crate::topic_configs::{APPEND_TIME, UNFLUSHED, needs_level_4};
 
 /// The highest feature level that this build knows (DESIGN, section 4).
 pub const FEATURE_LEVEL: u32 = 4;

@@ -3,6 +3,8 @@
 mod alter;
 mod apply;
 mod level;
+mod outcome;
+mod partition_id;
 mod partition_state;
 mod placement;
 mod preferred_leader;
@@ -16,10 +18,12 @@ use quorate_kafka::apis::ConfigEntry;
 
 pub use alter::{AddPartitions, AlterTopic, Elect};
 pub use apply::{
-    AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateTopic, Delete, Outcome,
-    PartitionLogEnd, Register, ReplicaFailed,
+    AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateTopic, Delete, PartitionLogEnd,
+    Register, ReplicaFailed,
 };
 pub use level::{FEATURE_LEVEL, level_of};
+pub use outcome::Outcome;
+pub use partition_id::PartitionId;
 pub use partition_state::{LogEnd, PartitionState};
 pub use reassignment::TargetSize;
 

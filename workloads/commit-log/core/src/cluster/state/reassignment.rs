@@ -3,7 +3,7 @@
 
 use quorate_kafka::ErrorCode;
 
-use super::apply::{NO_CHANGE, Outcome, refuse};
+use super::outcome::{NO_CHANGE, Outcome, refuse};
 use super::{ClusterMetadata, PartitionState};
 
 quorate_kafka::message! {

@@ -14,7 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_kafka::{Batch, Filtered};
@@ -27,8 +27,6 @@ use crate::planted::planted;
 use crate::{Millis, Offset};
 use segment_writer::SegmentWriter;
 
-/// The temporary file of the segment being rewritten.
-const FILE: &str = "clean";
 /// Memory limit of the offset map. Later records wait for the next compaction.
 const MAX_OFFSET_MAP_BYTES: usize = 64 << 20;
 /// Estimated memory per offset map entry, excluding the key.
@@ -243,8 +241,10 @@ impl Log {
         // The old segment's summary must not be applied to the new file.
         let tombstone_horizon = tail::remove_summary(&*self.disk, &self.dir, base);
         let path = segment::path(&self.dir, base);
-        let renamed =
-            tombstone_horizon.and_then(|()| self.disk.rename(&self.dir.join(FILE), &path));
+        let renamed = tombstone_horizon.and_then(|()| {
+            self.disk
+                .rename(&self.dir.join(segment::CLEANED_FILE), &path)
+        });
         let renamed = renamed.and_then(|()| self.disk.sync_dir(&self.dir));
         self.poison_on_error(renamed)?;
         if let Some(summary) = written.summary {
@@ -321,7 +321,7 @@ impl CleanJob {
         latest: &OffsetMap,
         until: Offset,
     ) -> Result<Option<CleanedSegment>, LogError> {
-        let path = self.dir.join(FILE);
+        let path = self.dir.join(segment::CLEANED_FILE);
         let io = |source| io_error(&path, source);
         self.disk.remove(&path).map_err(io)?;
         let mut writer = SegmentWriter::new(self.disk.create(&path).map_err(io)?);
@@ -407,9 +407,4 @@ fn proceed(written: io::Result<()>) -> ControlFlow<io::Result<()>> {
         Ok(()) => ControlFlow::Continue(()),
         refused => ControlFlow::Break(refused),
     }
-}
-
-/// Removes the temporary file of an interrupted compaction.
-pub fn remove_unfinished(disk: &Disk, dir: &Path) -> io::Result<()> {
-    disk.remove(&dir.join(FILE))
 }

@@ -1,5 +1,7 @@
 //! Tests of log compaction.
 
+use std::path::Path;
+
 use quorate_kafka::{BatchHeader, NewRecord, ProducerStamp, build_batch};
 use quorate_store::{FileSystem, MemFs};
 

@@ -1,0 +1,76 @@
+//! DescribeCluster and DescribeLogDirs.
+
+use std::collections::BTreeMap;
+
+use quorate_kafka::apis::*;
+
+use crate::broker::Broker;
+use crate::log_dirs::TOPICS_DIR;
+
+/// Handles DescribeCluster.
+pub fn describe_cluster(
+    broker: &Broker,
+    request: DescribeClusterRequest,
+) -> DescribeClusterResponse {
+    let brokers = broker.cluster_metadata().brokers.iter();
+    let brokers = brokers.filter(|(_, member)| request.include_fenced || !member.is_fenced);
+    let brokers = brokers.map(|(id, member)| ClusterBroker {
+        id: *id,
+        host: member.host.clone(),
+        port: member.port,
+        rack: Some(member.zone.clone()).filter(|zone| !zone.is_empty()),
+        is_fenced: member.is_fenced,
+    });
+    DescribeClusterResponse {
+        endpoint: request.endpoint,
+        cluster: broker.settings.cluster.clone(),
+        // Any broker accepts admin requests and forwards them to the controller.
+        controller: broker.settings.broker,
+        brokers: brokers.collect(),
+        ..DescribeClusterResponse::default()
+    }
+}
+
+/// Handles DescribeLogDirs.
+pub fn describe_log_dirs(
+    broker: &Broker,
+    request: DescribeLogDirsRequest,
+) -> DescribeLogDirsResponse {
+    let is_requested = |name: &str, index: i32| {
+        let topics = request.topics.as_ref();
+        topics.is_none_or(|topics| {
+            let mut topics = topics.iter();
+            topics.any(|topic| topic.name == name && topic.partitions.contains(&index))
+        })
+    };
+    let mut topics = BTreeMap::<&str, Vec<LogDirPartition>>::new();
+    for (id, partition) in broker.replicas.partitions() {
+        let name = broker
+            .cluster_metadata()
+            .topic(id.topic)
+            .map(|(name, _)| name);
+        if let Some(name) = name
+            && is_requested(name, id.index)
+            && let Ok(log) = partition.log()
+        {
+            topics.entry(name).or_default().push(LogDirPartition {
+                index: id.index,
+                bytes: log.bytes() as i64,
+                ..LogDirPartition::default()
+            });
+        }
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| LogDirTopic {
+        name: name.to_owned(),
+        partitions,
+    });
+    let dir = LogDir {
+        path: TOPICS_DIR.to_owned(),
+        topics: topics.collect(),
+        ..LogDir::default()
+    };
+    DescribeLogDirsResponse {
+        dirs: vec![dir],
+        ..DescribeLogDirsResponse::default()
+    }
+}

@@ -1,0 +1,174 @@
+//! Request dispatch, as in Kafka's `KafkaApis`. The table of supported APIs routes each request to the replica manager or a
+//! coordinator. The submodules handle the APIs that only read the metadata or are forwarded to the controller.
+
+mod configs;
+mod describe_cluster;
+mod find_coordinator;
+mod metadata;
+mod outcome;
+mod partitions;
+mod producer_id;
+mod topics;
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use quorate_kafka::apis::*;
+use quorate_kafka::{DecodeError, ErrorCode, Reader, Request, RequestHeader, read_request};
+
+use super::Broker;
+use crate::Millis;
+use crate::clients::{ClientId, RequestContext};
+
+pub use metadata::complete_awaiting_metadata;
+
+/// Limit on the array elements in one request.
+const MAX_ELEMENTS: usize = 100_000;
+
+/// Why a request closes its connection.
+#[derive(Debug, thiserror::Error)]
+pub enum BadRequest {
+    /// The request cannot be decoded.
+    #[error("malformed request: {0}")]
+    Malformed(#[from] DecodeError),
+    /// The API or its version is not supported.
+    #[error("version {version} of API {api} is not supported")]
+    Unsupported {
+        /// The API key.
+        api: i16,
+        /// The version.
+        version: i16,
+    },
+    /// A produce request with `acks=0` failed. It has no response, so only the closed connection makes the client refresh its metadata.
+    #[error("a produce request with acks=0 failed with {0}, and its records were dropped")]
+    Acks0Failed(ErrorCode),
+}
+
+struct ApiHandler {
+    api: i16,
+    type_name: fn() -> &'static str,
+    versions: RangeInclusive<i16>,
+    serve: fn(&mut Broker, &mut Reader, &RequestContext, Millis) -> Result<(), DecodeError>,
+}
+
+/// The table entry of a request type. Its handler returns the response, or `None` if it responds later.
+macro_rules! api {
+    ($request:ty, $handler:expr) => {
+        ApiHandler {
+            api: <$request>::KEY,
+            type_name: std::any::type_name::<$request>,
+            versions: <$request>::VERSIONS,
+            serve: |broker, reader, call, now| {
+                serve::<$request>(broker, reader, call, now, $handler)
+            },
+        }
+    };
+}
+
+#[rustfmt::skip]
+static HANDLERS: [ApiHandler; 28] = [
+    api!(ProduceRequest, |b, request, call, now| b.replicas.produce(request, call, now)),
+    api!(FetchRequest, |b, request, call, now| b.replicas.fetch(request, call, now)),
+    api!(ListOffsetsRequest, |b, request, _, _| Some(b.replicas.list_offsets(request))),
+    api!(MetadataRequest, metadata::metadata),
+    api!(OffsetCommitRequest, |b, request, call, now| b.groups.offset_commit(&mut b.replicas, &mut b.clients, request, call, now)),
+    api!(OffsetFetchRequest, |b, request, call, _| Some(b.groups.offset_fetch(&b.replicas, request, call))),
+    api!(FindCoordinatorRequest, find_coordinator::find_coordinator),
+    api!(JoinGroupRequest, |b, request, call, now| b.groups.join_group(&mut b.replicas, &mut b.clients, request, call, now)),
+    api!(HeartbeatRequest, |b, request, _, now| Some(b.groups.heartbeat(&b.replicas, request, now))),
+    api!(LeaveGroupRequest, |b, request, call, now| Some(b.groups.leave_group(&mut b.replicas, &mut b.clients, request, call, now))),
+    api!(SyncGroupRequest, |b, request, call, now| b.groups.sync_group(&mut b.replicas, &mut b.clients, request, call, now)),
+    api!(ApiVersionsRequest, |_, _, _, _| Some(api_versions(ErrorCode::NONE))),
+    api!(CreateTopicsRequest, topics::create_topics),
+    api!(DeleteTopicsRequest, topics::delete_topics),
+    api!(InitProducerIdRequest, producer_id::init_producer_id),
+    api!(OffsetForLeaderEpochRequest, |b, request, _, _| Some(b.replicas.offset_for_leader_epoch(request))),
+    api!(ListGroupsRequest, |b, request, _, _| Some(b.groups.list_groups(&b.replicas, request))),
+    api!(DescribeGroupsRequest, |b, request, _, _| Some(b.groups.describe_groups(&b.replicas, &b.clients, request))),
+    api!(DeleteGroupsRequest, |b, request, call, now| b.groups.delete_groups(&mut b.replicas, &mut b.clients, request, call, now)),
+    api!(OffsetDeleteRequest, |b, request, call, now| b.groups.offset_delete(&mut b.replicas, &mut b.clients, request, call, now)),
+    api!(DescribeConfigsRequest, |b, request, _, _| Some(configs::describe_configs(b, request))),
+    api!(AlterConfigsRequest, configs::alter_configs),
+    api!(IncrementalAlterConfigsRequest, configs::incremental_alter_configs),
+    api!(CreatePartitionsRequest, partitions::create_partitions),
+    api!(DeleteRecordsRequest, |b, request, call, now| b.replicas.delete_records(request, call, now)),
+    api!(ElectLeadersRequest, partitions::elect_leaders),
+    api!(DescribeClusterRequest, |b, request, _, _| Some(describe_cluster::describe_cluster(b, request))),
+    api!(DescribeLogDirsRequest, |b, request, _, _| Some(describe_cluster::describe_log_dirs(b, request))),
+];
+
+/// The key, name and accepted versions of each supported API. `cargo xtask gen` lists them in the docs.
+pub fn supported_apis() -> impl Iterator<Item = (i16, &'static str, RangeInclusive<i16>)> {
+    HANDLERS.iter().map(|handler| {
+        let path = (handler.type_name)();
+        let request = path.rsplit_once("::").map_or(path, |(_, name)| name);
+        let name = request.trim_end_matches("Request");
+        (handler.api, name, handler.versions.clone())
+    })
+}
+
+fn serve<R: Request>(
+    broker: &mut Broker,
+    reader: &mut Reader,
+    call: &RequestContext,
+    now: Millis,
+    handler: impl FnOnce(&mut Broker, R, &RequestContext, Millis) -> Option<R::Response>,
+) -> Result<(), DecodeError> {
+    let request: R = read_request(reader, call.version)?;
+    if let Some(response) = handler(broker, request, call, now) {
+        broker.clients.respond_with::<R>(call, &response);
+    }
+    Ok(())
+}
+
+/// Decodes a request and dispatches it to its handler.
+pub fn request(
+    broker: &mut Broker,
+    client: ClientId,
+    frame: Bytes,
+    now: Millis,
+) -> Result<(), BadRequest> {
+    let mut reader = Reader::new(frame, MAX_ELEMENTS);
+    let header = RequestHeader::read(&mut reader)?;
+    let (api, version) = (header.api, header.version);
+    let served = HANDLERS.iter().find(|served| served.api == api);
+    let mut call = RequestContext {
+        request_id: broker.clients.begin_request(client),
+        version,
+        correlation: header.correlation,
+        client: header.client.unwrap_or_default(),
+    };
+    match served {
+        Some(served) if served.versions.contains(&version) => {
+            (served.serve)(broker, &mut reader, &call, now)?;
+            let failed = broker.replicas.take_acks0_error();
+            failed.map_or(Ok(()), |error| Err(BadRequest::Acks0Failed(error)))
+        }
+        Some(_) if api == ApiVersionsRequest::KEY => {
+            call.version = 0;
+            broker.clients.respond_with::<ApiVersionsRequest>(
+                &call,
+                &api_versions(ErrorCode::UNSUPPORTED_VERSION),
+            );
+            Ok(())
+        }
+        _ => Err(BadRequest::Unsupported { api, version }),
+    }
+}
+
+fn api_versions(error: ErrorCode) -> ApiVersionsResponse {
+    let apis = HANDLERS.iter().map(|served| ApiVersion {
+        key: served.api,
+        // Produce versions below 3 are rejected, but must be advertised or librdkafka does not compress (KAFKA-18659).
+        min_version: match served.api {
+            ProduceRequest::KEY => 0,
+            _ => *served.versions.start(),
+        },
+        max_version: *served.versions.end(),
+    });
+    ApiVersionsResponse {
+        error,
+        apis: apis.collect(),
+        throttle_ms: 0,
+    }
+}

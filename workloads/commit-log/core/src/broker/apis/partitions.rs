@@ -1,0 +1,164 @@
+//! CreatePartitions and ElectLeaders.
+
+use quorate_kafka::ErrorCode;
+use quorate_kafka::apis::*;
+
+use super::outcome::{rejected, timed_out};
+use crate::broker::Broker;
+use crate::clients::RequestContext;
+use crate::cluster::{AddPartitions, Command, Elect, Outcome};
+use crate::{Millis, offsets_topic};
+
+/// Handles CreatePartitions.
+pub fn create_partitions(
+    broker: &mut Broker,
+    request: CreatePartitionsRequest,
+    call: &RequestContext,
+    now: Millis,
+) -> Option<CreatePartitionsResponse> {
+    let (mut growth, mut refused) = (Vec::new(), Vec::new());
+    for topic in &request.topics {
+        let validated = validate_add_partitions(broker, topic, request.validate_only);
+        refused.push(validated.as_ref().err().cloned());
+        growth.extend(validated.map(Command::AddPartitions));
+    }
+    let call = call.clone();
+    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+        let mut outcomes = outcomes.into_iter().flatten();
+        let topics = request.topics.into_iter().zip(refused);
+        let topics = topics.map(|(topic, refused)| {
+            let outcome = match refused {
+                Some((error, reason)) => rejected(error, Some(reason)),
+                None => outcomes.next().unwrap_or_else(timed_out),
+            };
+            CreatePartitionsTopicResult {
+                name: topic.name,
+                error: outcome.error,
+                message: outcome.message,
+            }
+        });
+        let response = CreatePartitionsResponse {
+            throttle_ms: 0,
+            topics: topics.collect(),
+        };
+        broker
+            .clients
+            .respond_with::<CreatePartitionsRequest>(&call, &response);
+    };
+    broker.call_controller(growth, now, Box::new(then));
+    None
+}
+
+/// Handles ElectLeaders.
+pub fn elect_leaders(
+    broker: &mut Broker,
+    request: ElectLeadersRequest,
+    call: &RequestContext,
+    now: Millis,
+) -> Option<ElectLeadersResponse> {
+    let election = match request.kind {
+        ElectLeadersRequest::PREFERRED => Command::ElectPreferred,
+        ElectLeadersRequest::UNCLEAN => Command::ElectUnclean,
+        _ => {
+            return Some(ElectLeadersResponse {
+                error: ErrorCode::INVALID_REQUEST,
+                ..ElectLeadersResponse::default()
+            });
+        }
+    };
+    let is_everywhere = request.topics.is_none();
+    let topics = request.topics.unwrap_or_else(|| all_partitions(broker));
+    let (mut elections, mut known) = (Vec::new(), Vec::new());
+    for topic in &topics {
+        for index in &topic.partitions {
+            let id = broker.cluster_metadata().partition_id(&topic.name, *index);
+            known.push(id.is_ok());
+            elections.extend(id.map(|id| {
+                election(Elect {
+                    topic: id.topic,
+                    index: id.index,
+                })
+            }));
+        }
+    }
+    let call = call.clone();
+    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+        let (mut outcomes, mut known) = (outcomes.into_iter().flatten(), known.into_iter());
+        let topics = topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.into_iter().map(|index| {
+                let outcome = match known.next() {
+                    Some(true) => outcomes.next().unwrap_or_else(timed_out),
+                    _ => rejected(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
+                };
+                ElectedPartition {
+                    index,
+                    error: outcome.error,
+                    message: outcome.message,
+                }
+            });
+            let mut partitions: Vec<_> = partitions.collect();
+            // An election of all partitions reports only those that needed one.
+            let should_report =
+                |one: &ElectedPartition| one.error != ErrorCode::ELECTION_NOT_NEEDED;
+            partitions.retain(|one| !is_everywhere || should_report(one));
+            ElectedTopic {
+                name: topic.name,
+                partitions,
+            }
+        });
+        let mut topics: Vec<_> = topics.collect();
+        topics.retain(|topic| !is_everywhere || !topic.partitions.is_empty());
+        let response = ElectLeadersResponse {
+            topics,
+            ..ElectLeadersResponse::default()
+        };
+        broker
+            .clients
+            .respond_with::<ElectLeadersRequest>(&call, &response);
+    };
+    broker.call_controller(elections, now, Box::new(then));
+    None
+}
+
+fn validate_add_partitions(
+    broker: &Broker,
+    wanted: &CreatePartitionsTopic,
+    validate_only: bool,
+) -> Result<AddPartitions, (ErrorCode, String)> {
+    let topic = broker.cluster_metadata().topics.get(&wanted.name);
+    let Some(topic) = topic else {
+        let reason = "the topic does not exist".into();
+        return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, reason));
+    };
+    if wanted.name == offsets_topic::NAME {
+        let reason =
+            "the partition count of the offsets topic is fixed, because groups are hashed onto it"
+                .into();
+        return Err((ErrorCode::INVALID_PARTITIONS, reason));
+    }
+    if wanted.assignments.is_some() {
+        let reason = "manual replica assignment is not supported".into();
+        return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason));
+    }
+    let has = topic.partitions.len();
+    if wanted.partitions <= has as i32 {
+        let reason = format!("the topic has {has} partitions; the new count must be higher");
+        return Err((ErrorCode::INVALID_PARTITIONS, reason));
+    }
+    Ok(AddPartitions {
+        topic: topic.id,
+        partitions: wanted.partitions,
+        max_partitions_per_broker: i32::try_from(broker.settings.max_partitions)
+            .unwrap_or(i32::MAX),
+        validate_only,
+    })
+}
+
+fn all_partitions(broker: &Broker) -> Vec<TopicPartitions> {
+    let topics = broker.cluster_metadata().topics.iter();
+    let topics = topics.map(|(name, topic)| TopicPartitions {
+        name: name.clone(),
+        partitions: (0..topic.partitions.len() as i32).collect(),
+    });
+    topics.collect()
+}

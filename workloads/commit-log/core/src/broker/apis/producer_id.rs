@@ -1,0 +1,55 @@
+//! InitProducerId: allocates unique ids to idempotent producers. A broker gets them in blocks, and unused ids are never reused.
+
+use quorate_kafka::ErrorCode;
+use quorate_kafka::apis::{InitProducerIdRequest, InitProducerIdResponse};
+
+use crate::Millis;
+use crate::broker::Broker;
+use crate::clients::RequestContext;
+use crate::cluster::{AllocateProducerIds, Command, Outcome, PRODUCER_ID_BLOCK_SIZE};
+
+/// Handles InitProducerId.
+pub fn init_producer_id(
+    broker: &mut Broker,
+    request: InitProducerIdRequest,
+    call: &RequestContext,
+    now: Millis,
+) -> Option<InitProducerIdResponse> {
+    if request.transaction.is_some() {
+        return Some(failure(ErrorCode::INVALID_REQUEST));
+    }
+    if let Some(producer) = broker.producer_ids.next() {
+        return Some(success(producer));
+    }
+    let call = call.clone();
+    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+        let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
+        if let Some(outcome) = outcome.filter(|outcome| outcome.error == ErrorCode::NONE) {
+            // A concurrent request may have fetched a block too. The rest of that one is discarded.
+            broker.producer_ids = outcome.number..outcome.number + PRODUCER_ID_BLOCK_SIZE;
+        }
+        let next = broker.producer_ids.next();
+        let response = next.map_or(failure(ErrorCode::COORDINATOR_NOT_AVAILABLE), success);
+        broker
+            .clients
+            .respond_with::<InitProducerIdRequest>(&call, &response);
+    };
+    let take = Command::AllocateProducerIds(AllocateProducerIds {});
+    broker.call_controller(vec![take], now, Box::new(then));
+    None
+}
+
+fn success(producer: i64) -> InitProducerIdResponse {
+    InitProducerIdResponse {
+        producer,
+        epoch: 0,
+        ..InitProducerIdResponse::default()
+    }
+}
+
+fn failure(error: ErrorCode) -> InitProducerIdResponse {
+    InitProducerIdResponse {
+        error,
+        ..InitProducerIdResponse::default()
+    }
+}

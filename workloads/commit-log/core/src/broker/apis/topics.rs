@@ -1,0 +1,223 @@
+//! CreateTopics and DeleteTopics, which any broker forwards to the controller.
+
+use quorate_kafka::ErrorCode;
+use quorate_kafka::apis::*;
+
+use super::configs::{check_lengths, check_max_message_bytes, created_settings};
+use super::outcome::{rejected, timed_out};
+use crate::broker::Broker;
+use crate::clients::RequestContext;
+use crate::cluster::{Command, CreateTopic, Delete, Outcome};
+use crate::settings::DEFAULT_REPLICATION_FACTOR;
+use crate::{Millis, offsets_topic};
+
+const MAX_NAME_LENGTH: usize = 249;
+
+/// A topic to create. Unset fields use the broker's defaults.
+#[derive(Clone, Debug, Default)]
+pub struct TopicSpec {
+    /// The name.
+    pub name: String,
+    /// The partition count.
+    pub partitions: Option<i32>,
+    /// The replication factor.
+    pub replicas: Option<i32>,
+    /// The topic configs.
+    pub settings: Vec<ConfigEntry>,
+    /// Validate without applying.
+    pub validate_only: bool,
+}
+
+impl TopicSpec {
+    /// A topic with all defaults.
+    pub fn named(name: String) -> Self {
+        Self {
+            name,
+            ..Self::default()
+        }
+    }
+}
+
+/// The command that creates a topic.
+pub fn create_topic_command(broker: &mut Broker, spec: TopicSpec) -> Command {
+    let own = &broker.settings;
+    let settings = own.topic.with_overrides(&spec.settings);
+    let settings = settings.unwrap_or_else(|_| own.topic.clone());
+    Command::CreateTopic(CreateTopic {
+        id: broker.rng.u128(1..),
+        name: spec.name,
+        partitions: spec.partitions.unwrap_or(own.partitions),
+        replicas: spec.replicas.unwrap_or(DEFAULT_REPLICATION_FACTOR),
+        allows_fewer_replicas: spec.replicas.is_none(),
+        min_isr: settings.min_isr,
+        max_partitions_per_broker: i32::try_from(own.max_partitions).unwrap_or(i32::MAX),
+        settings: spec.settings,
+        validate_only: spec.validate_only,
+    })
+}
+
+/// The command that creates the offsets topic.
+pub fn create_offsets_topic_command(broker: &mut Broker) -> Command {
+    create_topic_command(
+        broker,
+        TopicSpec {
+            partitions: Some(offsets_topic::PARTITIONS),
+            settings: offsets_topic::settings(),
+            ..TopicSpec::named(offsets_topic::NAME.into())
+        },
+    )
+}
+
+/// The checks of a new topic that need no controller.
+fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
+    if !is_valid_topic_name(&topic.name) {
+        let reason =
+            "a name has 1 to 249 letters, digits, `.`, `_` or `-`, and is neither `.` nor `..`";
+        return Err((ErrorCode::INVALID_TOPIC, reason.into()));
+    }
+    if !topic.assignments.is_empty() {
+        let reason = "manual replica assignment is not supported";
+        return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason.into()));
+    }
+    check_lengths(&topic.settings)?;
+    check_max_message_bytes(broker, &topic.settings)?;
+    let known = broker.settings.topic.with_overrides(&topic.settings);
+    known.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
+    Ok(())
+}
+
+/// Fills in the name and id of a topic to delete, or the error.
+fn resolve_deletion(broker: &Broker, DeleteTopic { name, id }: DeleteTopic) -> DeletedTopic {
+    let state = broker.cluster_metadata();
+    let found = match &name {
+        None => state.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
+        Some(name) if id == 0 => state
+            .topics
+            .get_key_value(name)
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        Some(_) => Err(ErrorCode::INVALID_REQUEST),
+    };
+    let (name, id, error) = match found {
+        Ok((name, topic)) => (Some(name.clone()), topic.id, ErrorCode::NONE),
+        Err(error) => (name, id, error),
+    };
+    DeletedTopic {
+        name,
+        id,
+        error,
+        message: None,
+    }
+}
+
+fn created(broker: &Broker, topic: &NewTopic, outcome: Outcome) -> CreatedTopic {
+    let new_topic = broker.cluster_metadata().topics.get(&topic.name);
+    let new_topic = new_topic.filter(|_| outcome.error == ErrorCode::NONE);
+    let replicas = new_topic.and_then(|new_topic| new_topic.partitions.first());
+    CreatedTopic {
+        name: topic.name.clone(),
+        id: new_topic.map_or(0, |new_topic| new_topic.id),
+        error: outcome.error,
+        message: outcome.message,
+        partitions: new_topic.map_or(-1, |new_topic| new_topic.partitions.len() as i32),
+        replicas: replicas.map_or(-1, |partition_state| partition_state.replicas.len() as i16),
+        // The Java client fails without the configs.
+        settings: Some(created_settings(broker, &topic.name)),
+    }
+}
+
+/// Handles CreateTopics.
+pub fn create_topics(
+    broker: &mut Broker,
+    request: CreateTopicsRequest,
+    call: &RequestContext,
+    now: Millis,
+) -> Option<CreateTopicsResponse> {
+    let some = |number: i32| Some(number).filter(|number| *number != -1);
+    let (mut creations, mut refused) = (Vec::new(), Vec::new());
+    for topic in &request.topics {
+        let validated = validate_new_topic(broker, topic);
+        if validated.is_ok() {
+            creations.push(create_topic_command(
+                broker,
+                TopicSpec {
+                    name: topic.name.clone(),
+                    partitions: some(topic.partitions),
+                    replicas: some(topic.replicas.into()),
+                    settings: topic.settings.clone(),
+                    validate_only: request.validate_only,
+                },
+            ));
+        }
+        refused.push(validated.err());
+    }
+    let call = call.clone();
+    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+        let mut outcomes = outcomes.into_iter().flatten();
+        let topics = request.topics.iter().zip(refused).map(|(topic, refused)| {
+            let outcome = match refused {
+                Some((error, reason)) => rejected(error, Some(reason)),
+                None => outcomes.next().unwrap_or_else(timed_out),
+            };
+            created(broker, topic, outcome)
+        });
+        let response = CreateTopicsResponse {
+            throttle_ms: 0,
+            topics: topics.collect(),
+        };
+        broker
+            .clients
+            .respond_with::<CreateTopicsRequest>(&call, &response);
+    };
+    broker.call_controller(creations, now, Box::new(then));
+    None
+}
+
+/// Handles DeleteTopics.
+pub fn delete_topics(
+    broker: &mut Broker,
+    request: DeleteTopicsRequest,
+    call: &RequestContext,
+    now: Millis,
+) -> Option<DeleteTopicsResponse> {
+    let named = request.names.into_iter().map(|name| DeleteTopic {
+        name: Some(name),
+        id: 0,
+    });
+    let requested = named.chain(request.topics);
+    let topics: Vec<_> = requested
+        .map(|topic| resolve_deletion(broker, topic))
+        .collect();
+    let known = topics.iter().filter(|topic| topic.error == ErrorCode::NONE);
+    let deletions = known
+        .map(|topic| Command::DeleteTopic(Delete { id: topic.id }))
+        .collect();
+    let call = call.clone();
+    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+        let mut outcomes = outcomes.into_iter().flatten();
+        let topics = topics.into_iter().map(|mut topic| {
+            if topic.error == ErrorCode::NONE {
+                let outcome = outcomes.next().unwrap_or_else(timed_out);
+                (topic.error, topic.message) = (outcome.error, outcome.message);
+            }
+            topic
+        });
+        let response = DeleteTopicsResponse {
+            throttle_ms: 0,
+            topics: topics.collect(),
+        };
+        broker
+            .clients
+            .respond_with::<DeleteTopicsRequest>(&call, &response);
+    };
+    broker.call_controller(deletions, now, Box::new(then));
+    None
+}
+
+/// Whether a topic name is valid.
+pub fn is_valid_topic_name(name: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    (1..=MAX_NAME_LENGTH).contains(&name.len())
+        && name.chars().all(is_allowed)
+        && name != "."
+        && name != ".."
+}

@@ -1,0 +1,188 @@
+//! Connects the broker's parts to the cluster: routes peer messages, publishes new metadata and runs the heartbeat.
+
+use std::sync::Arc;
+
+use quorate_kafka::ErrorCode;
+
+use super::{Broker, ControllerCallback, apis};
+use crate::Millis;
+use crate::cluster::{
+    ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome, ReplicaFailed,
+};
+
+impl Broker {
+    /// The latest metadata that this broker has.
+    pub fn cluster_metadata(&self) -> &Arc<ClusterMetadata> {
+        self.lifecycle.metadata()
+    }
+
+    /// The version of that metadata.
+    pub fn version(&self) -> i64 {
+        self.lifecycle.metadata().version
+    }
+
+    /// The unique id of its disk.
+    pub fn incarnation(&self) -> i64 {
+        self.lifecycle.incarnation()
+    }
+
+    /// Whether this process is registered.
+    pub fn is_registered(&self) -> bool {
+        self.lifecycle.is_registered()
+    }
+
+    /// Whether another process has registered with this broker id. This process must then exit.
+    pub fn is_replaced(&self) -> bool {
+        self.lifecycle.is_replaced()
+    }
+
+    /// Whether the disk belongs to different cluster metadata. The broker then keeps its topics but serves none.
+    pub fn has_cluster_id_mismatch(&self) -> bool {
+        self.lifecycle.has_cluster_id_mismatch()
+    }
+
+    /// Whether this broker is fenced or unregistered, which completes a controlled shutdown.
+    pub fn is_fenced(&self) -> bool {
+        self.lifecycle.is_fenced()
+    }
+
+    /// Starts a controlled shutdown: asks to be fenced, so that leadership moves away.
+    pub fn begin_controlled_shutdown(&mut self, now: Millis) {
+        self.lifecycle.begin_controlled_shutdown(now);
+    }
+
+    /// Handles a message from another broker. The caller routes messages for the controller separately.
+    pub fn handle_message(&mut self, envelope: Envelope, now: Millis) {
+        if !self.channel.is_new(&envelope) {
+            return;
+        }
+        let Envelope {
+            from,
+            session,
+            message,
+            ..
+        } = envelope;
+        match message {
+            Message::ControllerHint(ControllerHint { broker }) => {
+                if self.channel.update_controller(from, broker, now) {
+                    // Resend the pending requests to the new controller.
+                    self.lifecycle.heartbeat_now(now);
+                }
+            }
+            Message::Metadata(state) => self.update_metadata(state, now),
+            Message::Response(response) => {
+                if let Some(callback) = self.channel.complete_request(response.number) {
+                    callback(self, Some(response.outcomes), now);
+                }
+            }
+            // Ignore an unregistered process, because its disk incarnation is unknown.
+            _ if !self.lifecycle.metadata().is_registered(from, session) => {}
+            Message::ReplicaFetch(fetch) => self
+                .replicas
+                .handle_replica_fetch(from, session, fetch, now),
+            Message::ReplicaFetchResponse(response) => self
+                .replicas
+                .handle_replica_fetch_response(from, response, now),
+            Message::Heartbeat(_) | Message::Request(_) => {}
+        }
+        self.run_effects(now);
+    }
+
+    /// Queues a message under this broker's identity. The local controller sends through it.
+    pub fn send_message(&mut self, to: i32, message: Message) {
+        self.channel.send(to, message);
+    }
+
+    /// Takes the outgoing messages, including those for the local controller.
+    pub fn take_messages(&mut self) -> Vec<(i32, Envelope)> {
+        for (to, message) in self.replicas.take_messages() {
+            self.channel.send(to, message);
+        }
+        self.channel
+            .take_messages(self.settings.broker, self.lifecycle.session())
+    }
+
+    /// Sends commands to the controller, and retries until it responds or the request times out.
+    pub(super) fn call_controller(
+        &mut self,
+        commands: Vec<Command>,
+        now: Millis,
+        then: ControllerCallback,
+    ) {
+        match commands.is_empty() {
+            true => then(self, Some(Vec::new()), now),
+            false => self.channel.call_controller(commands, then, now),
+        }
+    }
+
+    /// Sends a heartbeat, proposes ISR changes, retries controller requests and reports failed replicas.
+    pub(super) fn heartbeat(&mut self, now: Millis) {
+        if self.channel.check_controller(&self.settings, now) {
+            self.clients.clear_stalls();
+        } else {
+            let delayed = self
+                .replicas
+                .delayed_requests()
+                .chain(self.groups.delayed_requests());
+            self.clients
+                .check_stalls(delayed, self.settings.heartbeat_interval, now);
+        }
+        self.lifecycle
+            .send_heartbeat(&mut self.channel, || self.replicas.log_ends());
+        let isr_changes = self.replicas.isr_proposals(now);
+        if !isr_changes.is_empty() {
+            self.channel.notify_controller(isr_changes);
+        }
+        for callback in self.channel.retry_requests(now) {
+            callback(self, None, now);
+        }
+        apis::complete_awaiting_metadata(self, now);
+        if self.is_registered() {
+            self.report_failed_replicas(now);
+        }
+    }
+
+    /// Applies the current metadata to the local replicas.
+    pub(super) fn reconcile_replicas(&mut self, now: Millis) {
+        let is_member = self.lifecycle.join_cluster();
+        let metadata = Arc::clone(self.lifecycle.metadata());
+        self.replicas.apply_metadata(metadata, is_member, now);
+        self.run_effects(now);
+    }
+
+    fn update_metadata(&mut self, metadata: Arc<ClusterMetadata>, now: Millis) {
+        let log_ends = || self.replicas.log_ends();
+        let Some(before) = self
+            .lifecycle
+            .update_metadata(metadata, &mut self.channel, log_ends)
+        else {
+            return;
+        };
+        self.reconcile_replicas(now);
+        self.groups
+            .delete_offsets_of_deleted_topics(&mut self.replicas, &before, now);
+        apis::complete_awaiting_metadata(self, now);
+    }
+
+    /// Reports offline replicas to the controller. If another replica has all acknowledged records, the log is emptied and
+    /// replicated again.
+    fn report_failed_replicas(&mut self, now: Millis) {
+        for id in self.replicas.take_failed_replicas() {
+            let report = Command::ReplicaFailed(ReplicaFailed {
+                topic: id.topic,
+                index: id.index,
+                broker: self.settings.broker,
+                session: self.lifecycle.session(),
+            });
+            let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, now| {
+                let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
+                let is_given_up = outcome
+                    .is_some_and(|outcome| outcome.error == ErrorCode::NONE && outcome.number > 0);
+                if is_given_up && broker.replicas.reset_replica(id, now) {
+                    broker.reconcile_replicas(now);
+                }
+            };
+            self.call_controller(vec![report], now, Box::new(then));
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Client connections and their in-flight requests. Each connection gets its responses in request order.
+
+mod isolation;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorate_kafka::{Request, encode_response};
+
+use crate::Millis;
+
+/// Identifies a connection.
+pub type ClientId = u64;
+
+/// An encoded response, as a sequence of chunks.
+pub type Frame = Vec<Bytes>;
+
+/// Identifies an in-flight request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestId {
+    client: ClientId,
+    /// The request's sequence number on its connection.
+    number: u64,
+}
+
+/// The context that a handler needs to respond to a request.
+#[derive(Clone, Debug)]
+pub struct RequestContext {
+    /// The request's slot in the response order.
+    pub request_id: RequestId,
+    /// The API version.
+    pub version: i16,
+    /// The correlation id.
+    pub correlation: i32,
+    /// `client.id`.
+    pub client: String,
+}
+
+impl RequestContext {
+    /// Encodes the response to this request.
+    pub fn encode<R: Request>(&self, response: &R::Response) -> Frame {
+        encode_response::<R>(self.correlation, self.version, response)
+    }
+}
+
+/// All open connections.
+#[derive(Debug, Default)]
+pub struct Clients {
+    by_id: BTreeMap<ClientId, ResponseQueue>,
+    last: ClientId,
+    /// Responses that are ready to send.
+    ready: Vec<(ClientId, Frame)>,
+    /// Since when each client has had neither a record nor an acknowledgement, while no active controller responds.
+    stalled_since: BTreeMap<ClientId, Millis>,
+    to_disconnect: Vec<ClientId>,
+}
+
+#[derive(Debug, Default)]
+struct ResponseQueue {
+    /// The client's host.
+    host: String,
+    /// The sequence number of the oldest in-flight request.
+    first: u64,
+    /// One slot per request, starting at `first`.
+    responses: VecDeque<Option<Frame>>,
+}
+
+impl Clients {
+    /// Registers a connection from a host.
+    pub fn connect(&mut self, host: String) -> ClientId {
+        self.last += 1;
+        let queue = ResponseQueue {
+            host,
+            ..ResponseQueue::default()
+        };
+        self.by_id.insert(self.last, queue);
+        self.last
+    }
+
+    /// The host that sent a request; empty if the connection is closed.
+    pub fn host(&self, request_id: RequestId) -> String {
+        let known = self.by_id.get(&request_id.client);
+        known.map_or_else(String::new, |known| known.host.clone())
+    }
+
+    /// Removes a connection.
+    pub fn disconnect(&mut self, client: ClientId) {
+        self.by_id.remove(&client);
+        self.stalled_since.remove(&client);
+    }
+
+    /// The number of in-flight requests on a connection.
+    pub fn in_flight(&self, client: ClientId) -> usize {
+        self.by_id
+            .get(&client)
+            .map_or(0, |queue| queue.responses.len())
+    }
+
+    /// Reserves the response slot for a new request.
+    pub fn begin_request(&mut self, client: ClientId) -> RequestId {
+        let queue = self.by_id.entry(client).or_default();
+        queue.responses.push_back(None);
+        let number = queue.first + queue.responses.len() as u64 - 1;
+        RequestId { client, number }
+    }
+
+    /// Completes a request. The response is held until all earlier ones are complete. An empty frame is not sent.
+    pub fn respond(&mut self, request_id: RequestId, frame: Frame) {
+        let Some(queue) = self.by_id.get_mut(&request_id.client) else {
+            return;
+        };
+        let index = request_id.number.checked_sub(queue.first);
+        if let Some(response) = index.and_then(|index| queue.responses.get_mut(index as usize)) {
+            *response = Some(frame);
+        }
+        while let Some(response) = queue.responses.front_mut().and_then(Option::take) {
+            queue.responses.pop_front();
+            queue.first += 1;
+            if !response.is_empty() {
+                self.ready.push((request_id.client, response));
+            }
+        }
+    }
+
+    /// Encodes a response and completes its request.
+    pub fn respond_with<R: Request>(&mut self, call: &RequestContext, response: &R::Response) {
+        self.respond(call.request_id, call.encode::<R>(response));
+    }
+
+    /// Takes the responses that are ready to send.
+    pub fn take_responses(&mut self) -> Vec<(ClientId, Frame)> {
+        std::mem::take(&mut self.ready)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_are_sent_in_request_order() {
+        let mut clients = Clients::default();
+        let [a, b] = ["a", "b"].map(|host| clients.connect(host.into()));
+        let frame = |byte: u8| vec![Bytes::from(vec![byte])];
+        let requested = [a, a, b, a, a].map(|client| clients.begin_request(client));
+        clients.respond(requested[1], frame(1));
+        clients.respond(requested[3], Frame::new());
+        clients.respond(requested[2], frame(2));
+        assert_eq!(clients.take_responses(), [(b, frame(2))]);
+        clients.respond(requested[0], frame(0));
+        assert_eq!(clients.take_responses(), [(a, frame(0)), (a, frame(1))]);
+        assert_eq!((clients.in_flight(a), clients.in_flight(b)), (1, 0));
+        clients.disconnect(a);
+        clients.respond(requested[4], frame(4));
+        assert_eq!(clients.take_responses(), []);
+    }
+}

@@ -1,0 +1,31 @@
+//! The result of a metadata command.
+
+use quorate_kafka::ErrorCode;
+
+quorate_kafka::message! {
+    /// The result of a command.
+    struct Outcome {
+        /// The error code.
+        error: ErrorCode,
+        /// The error message.
+        message: Option<String>,
+        /// The first allocated producer id, or the partition's new revision.
+        number: i64,
+    }
+}
+
+/// A no-op: the command is already applied or stale.
+pub const NO_CHANGE: Result<i64, Outcome> = Err(Outcome {
+    error: ErrorCode::NONE,
+    message: None,
+    number: 0,
+});
+
+/// A command that is rejected with a reason.
+pub fn refuse(error: ErrorCode, reason: String) -> Result<i64, Outcome> {
+    Err(Outcome {
+        error,
+        message: Some(reason),
+        number: 0,
+    })
+}

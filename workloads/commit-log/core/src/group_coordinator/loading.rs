@@ -1,0 +1,141 @@
+//! Loads and unloads offsets partitions as their leadership moves. A coordinator serves a group only after it has loaded the
+//! group's partition.
+
+use quorate_kafka::{Batch, DecodeError, ErrorCode, Record};
+
+use super::records::{OffsetCommitKey, decode};
+use super::{GroupCoordinator, group_store, reply};
+use crate::clients::Clients;
+use crate::cluster::PartitionId;
+use crate::groups::Replies;
+use crate::log::Log;
+use crate::offsets_topic::{self, partition_for};
+use crate::partition::Partition;
+use crate::planted::planted;
+use crate::replica_manager::ReplicaManager;
+use crate::{Millis, Offset};
+
+/// Bytes per read.
+const LOAD_CHUNK_BYTES: usize = 1 << 20;
+
+impl GroupCoordinator {
+    /// Loads an offsets partition once this broker leads it and the high watermark covers all earlier epochs. Unloads it when the
+    /// leader epoch changes.
+    pub fn on_partition_changed(
+        &mut self,
+        replicas: &mut ReplicaManager,
+        clients: &mut Clients,
+        id: PartitionId,
+        now: Millis,
+    ) {
+        if replicas
+            .metadata()
+            .partition_id(offsets_topic::NAME, id.index)
+            != Ok(id)
+        {
+            return;
+        }
+        let partition = replicas.partitions().get(&id);
+        let epoch = partition.and_then(|partition| partition.epoch().ok());
+        let served = epoch.map(|epoch| (id, epoch));
+        if self.loaded.get(&id.index).copied() == served {
+            return;
+        }
+        if self.loaded.remove(&id.index).is_some() {
+            self.offsets
+                .retain(|group, _| partition_for(group) != id.index);
+            let moved = self
+                .groups
+                .extract_if(.., |group, _| partition_for(group) == id.index);
+            let replies: Replies = moved.flat_map(|(_, group)| group.unload()).collect();
+            reply(clients, replies);
+        }
+        if partition.is_some_and(Partition::has_committed_previous_epochs)
+            && let Some(served) = served
+        {
+            self.load_offsets(replicas, id, now);
+            self.loaded.insert(id.index, served);
+        }
+    }
+
+    /// Checks that this broker is a group's coordinator and has loaded it.
+    pub(super) fn check_coordinator(
+        &self,
+        replicas: &ReplicaManager,
+        group: &str,
+    ) -> Result<(), ErrorCode> {
+        let partition = replicas.replica(offsets_topic::NAME, partition_for(group));
+        let partition = partition.ok_or(ErrorCode::NOT_COORDINATOR)?;
+        let leads = partition.epoch();
+        leads.map_err(|_| ErrorCode::NOT_COORDINATOR)?;
+        let log = partition.log();
+        log.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        match self.loaded.contains_key(&partition_for(group)) || planted!(OffsetsBeforeLoaded) {
+            true => Ok(()),
+            false => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+        }
+    }
+
+    /// Whether an offsets partition led by this broker is not loaded yet.
+    pub(super) fn is_loading(&self, replicas: &ReplicaManager) -> bool {
+        let is_led = |index| {
+            let partition = replicas.replica(offsets_topic::NAME, index);
+            partition.is_some_and(|partition| partition.epoch().is_ok())
+        };
+        (0..offsets_topic::PARTITIONS)
+            .any(|index| is_led(index) && !self.loaded.contains_key(&index))
+    }
+
+    /// Replays an offsets partition.
+    fn load_offsets(&mut self, replicas: &mut ReplicaManager, id: PartitionId, now: Millis) {
+        let log = replicas
+            .partitions()
+            .get(&id)
+            .and_then(|one| one.log().ok());
+        let mut next = log.map_or(0, Log::start_offset);
+        // A read error takes the partition offline, and its groups with it.
+        while let Ok((_, partition)) = replicas.partition(offsets_topic::NAME, id.index)
+            && let Ok(bytes) = partition.read(next, LOAD_CHUNK_BYTES, true)
+            && let Some(end) = self.load(&bytes, now)
+        {
+            next = end;
+        }
+        // Topics may have been deleted while these groups had no coordinator.
+        let topics = &replicas.metadata().topics;
+        self.offsets.retain(|group, known| {
+            if partition_for(group) == id.index {
+                known.retain(|(topic, _), _| topics.contains_key(topic));
+            }
+            !known.is_empty()
+        });
+        self.recount_offset_bytes();
+    }
+
+    /// Replays batches. Returns the offset after the last one, if there is any.
+    fn load(&mut self, mut bytes: &[u8], now: Millis) -> Option<Offset> {
+        let mut end = None;
+        while let Ok(batch) = Batch::parse(bytes) {
+            for record in batch.records().map_while(Result::ok) {
+                // Records with unknown keys are skipped.
+                let _ = match record.key.and_then(|key| decode(key).ok()) {
+                    Some(group_store::KEY_VERSION) => self.load_group(&record, now),
+                    _ => self.load_record(&record),
+                };
+            }
+            end = Some(batch.header.last_offset() + 1);
+            bytes = &bytes[batch.bytes.len()..];
+        }
+        end
+    }
+
+    fn load_record(&mut self, record: &Record<'_>) -> Result<(), DecodeError> {
+        let key: OffsetCommitKey = decode(record.key.unwrap_or_default())?;
+        let topic_partition = (key.topic, key.partition);
+        let offsets = self.offsets.entry(key.group).or_default();
+        match record.value {
+            Some(value) => drop(offsets.insert(topic_partition, decode(value)?)),
+            None => drop(offsets.remove(&topic_partition)),
+        }
+        Ok(())
+    }
+}

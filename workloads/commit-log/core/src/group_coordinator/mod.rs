@@ -1,0 +1,121 @@
+//! The group coordinator: consumer group membership and committed offsets. It serves the groups whose `__consumer_offsets`
+//! partition this broker leads, and stores their state there through the replica manager.
+
+mod delete_offsets;
+mod describe;
+mod group_store;
+mod loading;
+mod membership;
+mod offsets;
+mod records;
+mod unassigned;
+
+use std::collections::BTreeMap;
+
+use quorate_kafka::ErrorCode;
+use quorate_kafka::apis::{JoinGroupRequest, SyncGroupRequest};
+
+use crate::Millis;
+use crate::clients::{Clients, RequestId};
+use crate::cluster::PartitionId;
+use crate::groups::{Group, Replies, Reply};
+use crate::partition::ResponseSlot;
+use crate::replica_manager::ReplicaManager;
+use crate::settings::RETENTION_CHECK_INTERVAL;
+
+pub use delete_offsets::OFFSETS_RETENTION;
+pub use describe::{ConsumerPosition, GroupOverview};
+
+/// The groups that this broker coordinates, and their offsets.
+pub struct GroupCoordinator {
+    /// `group.initial.rebalance.delay.ms`.
+    initial_rebalance_delay: Millis,
+    /// Generates member ids.
+    rng: fastrand::Rng,
+    groups: BTreeMap<String, Group>,
+    /// The estimated memory use of the groups.
+    group_bytes: usize,
+    /// The offsets partitions that this coordinator has loaded, with the leader epoch.
+    loaded: BTreeMap<i32, (PartitionId, i32)>,
+    /// The committed offsets, by group.
+    offsets: BTreeMap<String, records::Offsets>,
+    /// An upper estimate of their memory use.
+    offset_bytes: usize,
+    /// When each group was last active.
+    group_active_at: BTreeMap<String, Millis>,
+    /// Subscribed partitions that no member is assigned to.
+    unassigned: unassigned::Unassigned,
+    retention_check_at: Millis,
+    delayed_commits: BTreeMap<RequestId, offsets::DelayedCommit>,
+    delayed_offset_deletes: BTreeMap<RequestId, delete_offsets::DelayedOffsetDelete>,
+    group_writes: BTreeMap<RequestId, group_store::PendingWrite>,
+}
+
+impl GroupCoordinator {
+    /// A coordinator that has loaded no partition yet.
+    pub fn new(initial_rebalance_delay: Millis, rng: fastrand::Rng, now: Millis) -> Self {
+        Self {
+            initial_rebalance_delay,
+            rng,
+            groups: BTreeMap::new(),
+            group_bytes: 0,
+            loaded: BTreeMap::new(),
+            offsets: BTreeMap::new(),
+            offset_bytes: 0,
+            group_active_at: BTreeMap::new(),
+            unassigned: BTreeMap::new(),
+            retention_check_at: now + RETENTION_CHECK_INTERVAL,
+            delayed_commits: BTreeMap::new(),
+            delayed_offset_deletes: BTreeMap::new(),
+            group_writes: BTreeMap::new(),
+        }
+    }
+
+    /// Handles the commit or failure of a write. A write that this coordinator does not wait for is ignored.
+    pub fn acknowledge(
+        &mut self,
+        clients: &mut Clients,
+        request_id: RequestId,
+        slot: ResponseSlot,
+        error: ErrorCode,
+    ) {
+        self.acknowledge_commit(clients, request_id, error);
+        self.finish_group_write(clients, request_id, error);
+        self.acknowledge_offset_delete(clients, request_id, slot, error);
+    }
+
+    /// The OffsetCommit requests that are waiting.
+    pub fn delayed_requests(&self) -> impl Iterator<Item = RequestId> {
+        self.delayed_commits.keys().copied()
+    }
+
+    /// Expires offsets, sessions and rebalances. Returns when more work is due.
+    pub fn tick(
+        &mut self,
+        replicas: &mut ReplicaManager,
+        clients: &mut Clients,
+        now: Millis,
+    ) -> Millis {
+        if self.retention_check_at <= now {
+            self.expire_offsets(replicas, now);
+            self.recount_offset_bytes();
+            self.update_unassigned(replicas.metadata(), now);
+            self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
+        }
+        self.tick_groups(replicas, clients, now)
+            .min(self.retention_check_at)
+    }
+}
+
+fn reply(clients: &mut Clients, replies: Replies) {
+    for reply in replies {
+        match reply {
+            Reply::Join(call, response) => {
+                clients.respond_with::<JoinGroupRequest>(&call, &response)
+            }
+            Reply::Sync(call, response) => {
+                clients.respond_with::<SyncGroupRequest>(&call, &response)
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The offset records in `__consumer_offsets`, in Kafka's format, and appending records to that topic.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quorate_kafka::{
+    DecodeError, ErrorCode, NewRecord, ProducerStamp, Reader, Value, Version, Writer, build_batch,
+};
+
+use crate::clients::RequestId;
+use crate::partition::{Acks, ResponseSlot};
+use crate::replica_manager::ReplicaManager;
+use crate::{Millis, Offset, offsets_topic};
+
+/// Keys and values use the non-flexible encoding.
+const FORMAT: Version = Version::new(0, 1);
+
+quorate_kafka::message! {
+    /// Kafka's `OffsetCommitKey`.
+    struct OffsetCommitKey {
+        /// The key version. 0 and 1 mark an offset commit.
+        format: i16 = 1,
+        /// The group id.
+        group: String,
+        /// The topic name.
+        topic: String,
+        /// The partition index.
+        partition: i32,
+    }
+
+    /// A committed offset: Kafka's `OffsetCommitValue`.
+    struct CommittedOffset {
+        /// The schema version.
+        format: i16 = 3,
+        /// The next offset to consume.
+        offset: i64,
+        /// The leader epoch of the last consumed record.
+        leader_epoch: i32,
+        /// The client's metadata.
+        metadata: String,
+        /// The commit timestamp.
+        time: i64,
+    }
+}
+
+/// A group's committed offsets, by topic and partition.
+pub type Offsets = BTreeMap<(String, i32), CommittedOffset>;
+
+/// A set of topic names and partition indexes.
+pub type PartitionSet = BTreeSet<(String, i32)>;
+
+/// An encoded key and value. A value of `None` is a tombstone.
+pub type Encoded = (Vec<u8>, Option<Vec<u8>>);
+
+/// Encodes a group's offsets as records.
+pub fn offset_records(group: &str, offsets: &Offsets) -> Vec<Encoded> {
+    let records = offsets.iter();
+    records
+        .map(move |(topic_partition, committed)| {
+            (key(group, topic_partition), Some(encode(committed)))
+        })
+        .collect()
+}
+
+/// The tombstones for a group's offsets in these partitions.
+pub fn tombstones(group: &str, places: &PartitionSet) -> Vec<Encoded> {
+    places
+        .iter()
+        .map(|topic_partition| (key(group, topic_partition), None))
+        .collect()
+}
+
+fn key(group: &str, (topic, partition): &(String, i32)) -> Vec<u8> {
+    encode(&OffsetCommitKey {
+        group: group.to_owned(),
+        topic: topic.clone(),
+        partition: *partition,
+        ..OffsetCommitKey::default()
+    })
+}
+
+/// Encodes the key or value of a record.
+pub fn encode(value: &impl Value) -> Vec<u8> {
+    let mut writer = Writer::default();
+    value.write(&mut writer, FORMAT);
+    writer.content()
+}
+
+/// Decodes the key or value of a record.
+pub fn decode<T: Value>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(Bytes::copy_from_slice(bytes), bytes.len());
+    T::read(&mut reader, FORMAT)
+}
+
+/// Appends records to a group's offsets partition. Returns the offset after them.
+pub fn append(
+    replicas: &mut ReplicaManager,
+    group: &str,
+    records: &[Encoded],
+    now: Millis,
+) -> Result<Offset, ErrorCode> {
+    let records = records.iter().map(|(key, value)| NewRecord {
+        timestamp: now,
+        key: Some(key),
+        value: value.as_deref(),
+    });
+    let batch = build_batch(&records.collect::<Vec<_>>(), ProducerStamp::NONE);
+    replicas.append_internal(
+        offsets_topic::NAME,
+        offsets_topic::partition_for(group),
+        &batch,
+        now,
+    )
+}
+
+/// Asks for an acknowledgement when a group's offsets partition is committed up to `end`. Returns false if it already is.
+pub fn await_commit(
+    replicas: &mut ReplicaManager,
+    group: &str,
+    end: Offset,
+    request_id: RequestId,
+    slot: ResponseSlot,
+) -> Result<bool, ErrorCode> {
+    let (_, partition) =
+        replicas.partition(offsets_topic::NAME, offsets_topic::partition_for(group))?;
+    Ok(partition.delay_until_acked(end, Acks::All, request_id, slot))
+}

@@ -1,0 +1,279 @@
+//! Opens, creates, deletes and repairs local replicas as the metadata requires.
+//!
+//! The `kept` file in a topic's directory lists its local partitions. It is written after their logs exist, so a log that goes
+//! missing is detected.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_store::LogError;
+
+use super::replication::Announcements;
+use super::{Effect, ReplicaManager};
+use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, Topic};
+use crate::log::Log;
+use crate::log_dirs::{TOPICS_DIR, log_dir, topic_dir};
+use crate::partition::Partition;
+use crate::settings::TopicSettings;
+use crate::{Millis, document, standalone_metadata};
+
+const MANIFEST_FILE: &str = "kept";
+/// Logs created per tick. Each needs several fsyncs, and a thousand at once would delay heartbeats until the broker is fenced.
+const MAX_LOGS_CREATED_PER_TICK: usize = 16;
+
+quorate_kafka::message! {
+    /// The `kept` file of a topic.
+    struct Manifest {
+        /// The partitions with a local replica.
+        partitions: BTreeSet<i32>,
+    }
+}
+
+impl ReplicaManager {
+    /// Opens all local logs. They get their roles when the metadata arrives.
+    pub(super) fn open_partitions(&mut self, now: Millis) -> Result<(), LogError> {
+        let io = |source| LogError::Io {
+            file: TOPICS_DIR.into(),
+            source,
+        };
+        self.disk
+            .create_dir_all(Path::new(TOPICS_DIR))
+            .map_err(io)?;
+        for name in self.disk.list(Path::new(TOPICS_DIR)).map_err(io)? {
+            let Ok(topic) = u128::from_str_radix(&name, 16) else {
+                continue;
+            };
+            let kept =
+                document::read::<Manifest>(&*self.disk, &topic_dir(topic).join(MANIFEST_FILE))?;
+            let kept = kept.map_or_else(|| self.migrate_manifest(topic), |kept| Ok(Some(kept)))?;
+            // Without the manifest, no log in the directory was ever used.
+            let Some(kept) = kept else {
+                self.disk.remove_dir_all(&topic_dir(topic)).map_err(io)?;
+                continue;
+            };
+            for index in kept.partitions {
+                let id = PartitionId { topic, index };
+                let segment_bytes = self.settings.topic.segment_bytes;
+                let log = Log::open(Arc::clone(&self.disk), log_dir(id), segment_bytes, now);
+                let partition = Partition::new(log.map(|(log, _)| log));
+                self.partitions.insert(id, partition);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the manifest of a format 1 topic, which has all partitions locally. A topic that was being deleted is removed again
+    /// when the metadata arrives.
+    fn migrate_manifest(&self, topic: u128) -> Result<Option<Manifest>, LogError> {
+        let Some(partitions) =
+            standalone_metadata::legacy_partition_count(&*self.disk, &topic_dir(topic))?
+        else {
+            return Ok(None);
+        };
+        if self.settings.broker != 0 && self.settings.brokers > 1 {
+            let reason = "this disk belongs to a standalone broker, and the cluster would not know its topics: only broker 0 can \
+                       bring existing topics";
+            return Err(LogError::Io {
+                file: TOPICS_DIR.into(),
+                source: std::io::Error::other(reason),
+            });
+        }
+        let kept = Manifest {
+            partitions: (0..partitions).collect(),
+        };
+        document::write(&*self.disk, &topic_dir(topic).join(MANIFEST_FILE), &kept)?;
+        Ok(Some(kept))
+    }
+
+    /// Applies the metadata to the local replicas and deletes those no longer assigned. Deleting is safe because metadata that
+    /// contains this process's registration is newer than anything on the disk. Unless `is_member`, all replicas only resign.
+    pub fn apply_metadata(&mut self, state: Arc<ClusterMetadata>, is_member: bool, now: Millis) {
+        let before = std::mem::replace(&mut self.metadata, Arc::clone(&state));
+        let own = self.settings.broker;
+        self.has_missing_logs = false;
+        if !is_member {
+            self.partitions.values_mut().for_each(Partition::resign);
+            return self.complete_all_delayed(now);
+        }
+
+        let mut kept = BTreeSet::new();
+        let (mut announcements, mut to_make) = (Announcements::new(), MAX_LOGS_CREATED_PER_TICK);
+        for topic in state.topics.values() {
+            // Stored configs were validated. If an older build cannot parse them, it uses the defaults.
+            let settings = self.settings.topic.with_overrides(&topic.settings);
+            let settings = settings.unwrap_or_else(|_| self.settings.topic.clone());
+            let of_topic = (0..).zip(&topic.partitions);
+            let here =
+                of_topic.filter(|(_, partition_state)| partition_state.replicas.contains(&own));
+            let here: Vec<_> = here.collect();
+            let ids = here.iter().map(|(index, _)| PartitionId {
+                topic: topic.id,
+                index: *index,
+            });
+            let ids: Vec<_> = ids.collect();
+            to_make -= self.create_logs(topic, &ids, &settings, to_make, now);
+            for (id, (_, partition_state)) in ids.iter().zip(here) {
+                let min_isr = topic.min_isr as usize;
+                let Some(partition) = self.partitions.get_mut(id) else {
+                    continue;
+                };
+                let led = partition.epoch();
+                let is_changed = partition.assign(own, partition_state, min_isr, &settings);
+                if partition.needs_flush() {
+                    self.dirty.insert(*id);
+                }
+                if let Ok(epoch) = partition.epoch() {
+                    let others = partition_state
+                        .replicas
+                        .iter()
+                        .filter(|other| **other != own);
+                    let is_new = |other: &&i32| {
+                        led != Ok(epoch)
+                            || !has_same_session(before.brokers.get(other), &state, **other)
+                    };
+                    for other in others.filter(is_new) {
+                        announcements.entry(*other).or_default().push((*id, epoch));
+                    }
+                }
+                if partition.has_candidates_outside_isr() {
+                    self.effects.push_back(Effect::Heartbeat);
+                }
+                if is_changed {
+                    self.schedule_replication(*id);
+                    self.complete_delayed(*id, now);
+                }
+            }
+            kept.extend(ids);
+        }
+        self.announce_leadership(announcements);
+        let gone = self.partitions.keys().filter(|id| !kept.contains(id));
+        let gone: Vec<_> = gone.copied().collect();
+        for id in &gone {
+            if let Some(partition) = self.partitions.get_mut(id) {
+                partition.resign();
+                self.complete_delayed(*id, now);
+            }
+            self.partitions.remove(id);
+        }
+        let topics: BTreeSet<_> = gone.iter().map(|id| id.topic).collect();
+        // The next start removes whatever cannot be removed now.
+        topics
+            .iter()
+            .for_each(|topic| drop(self.delete_unassigned_logs(*topic)));
+    }
+
+    /// Whether some assigned replicas have no log yet. Applying the metadata again creates more of them.
+    pub fn has_missing_logs(&self) -> bool {
+        self.has_missing_logs
+    }
+
+    /// Creates a limited number of a topic's missing logs. Returns how many.
+    fn create_logs(
+        &mut self,
+        topic: &Topic,
+        ids: &[PartitionId],
+        settings: &TopicSettings,
+        max: usize,
+        now: Millis,
+    ) -> usize {
+        let missing = ids.iter().filter(|id| !self.partitions.contains_key(id));
+        let mut missing: Vec<_> = missing.copied().collect();
+        let later: BTreeSet<_> = missing.drain(max.min(missing.len())..).collect();
+        self.has_missing_logs |= !later.is_empty();
+        if missing.is_empty() {
+            return 0;
+        }
+        let (count, mut created) = (missing.len(), Vec::new());
+        for id in missing {
+            let disk = Arc::clone(&self.disk);
+            // An earlier attempt may have left files behind.
+            let log = Log::replace(disk, log_dir(id), 0, settings.segment_bytes, now);
+            created.push((id, log));
+        }
+        let there = ids.iter().filter(|id| !later.contains(id));
+        let kept = Manifest {
+            partitions: there.map(|id| id.index).collect(),
+        };
+        let written = document::write(&*self.disk, &topic_dir(topic.id).join(MANIFEST_FILE), &kept);
+        let written = written.map_err(|error| error.to_string());
+        for (id, log) in created {
+            let log = written.clone().map_err(manifest_error).and(log);
+            self.partitions.insert(id, Partition::new(log));
+        }
+        count
+    }
+
+    /// Deletes the directories of a topic's partitions that are no longer assigned.
+    fn delete_unassigned_logs(&self, topic: u128) -> std::io::Result<()> {
+        let folder = topic_dir(topic);
+        let rest = self.partitions.range(PartitionId::all_of(topic));
+        let partitions: BTreeSet<_> = rest.map(|(id, _)| id.index).collect();
+        if partitions.is_empty() {
+            self.disk.remove(&folder.join(MANIFEST_FILE))?;
+            self.disk.sync_dir(&folder)?;
+            return self.disk.remove_dir_all(&folder);
+        }
+        let names: BTreeSet<_> = partitions.iter().map(i32::to_string).collect();
+        let written = document::write(
+            &*self.disk,
+            &folder.join(MANIFEST_FILE),
+            &Manifest { partitions },
+        );
+        written.map_err(std::io::Error::other)?;
+        let old = self.disk.list(&folder)?.into_iter();
+        let mut old = old.filter(|name| name != MANIFEST_FILE && !names.contains(name));
+        old.try_for_each(|name| self.disk.remove_dir_all(&folder.join(name)))
+    }
+
+    /// The offline replicas that have not been reported to the controller. They now count as reported.
+    pub fn take_failed_replicas(&mut self) -> Vec<PartitionId> {
+        let failed = self
+            .partitions
+            .iter()
+            .filter(|(id, partition)| partition.fault().is_some() && self.repairing.insert(**id));
+        failed.map(|(id, _)| *id).collect()
+    }
+
+    /// Empties a failed replica that the controller has given up, unless it may hold the only copy of a record. Returns whether
+    /// it did; the metadata must then be applied again.
+    pub fn reset_replica(&mut self, id: PartitionId, now: Millis) -> bool {
+        // Allow another report: the log may fail again, or the new metadata may not have arrived yet.
+        self.repairing.remove(&id);
+        if self.is_leader_candidate(id) {
+            return false;
+        }
+        let Some(partition) = self.partitions.get_mut(&id) else {
+            return false;
+        };
+        let segment_bytes = self.settings.topic.segment_bytes;
+        let disk = Arc::clone(&self.disk);
+        partition.replace_log(Log::replace(disk, log_dir(id), 0, segment_bytes, now));
+        partition.resign();
+        true
+    }
+
+    /// Whether this broker may hold the only copy of a record of this partition.
+    fn is_leader_candidate(&self, id: PartitionId) -> bool {
+        let topic = self.metadata.topic(id.topic);
+        let partition_state = topic.and_then(|(_, topic)| topic.partitions.get(id.index as usize));
+        partition_state
+            .is_none_or(|partition_state| partition_state.is_leader_candidate(self.settings.broker))
+    }
+}
+
+/// Whether a broker still has the session that it had before.
+fn has_same_session(
+    before: Option<&BrokerRegistration>,
+    state: &ClusterMetadata,
+    broker: i32,
+) -> bool {
+    before.is_some_and(|before| state.is_registered(broker, before.session))
+}
+
+fn manifest_error(reason: String) -> LogError {
+    LogError::Io {
+        file: MANIFEST_FILE.into(),
+        source: std::io::Error::other(reason),
+    }
+}

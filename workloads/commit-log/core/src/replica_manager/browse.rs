@@ -1,0 +1,120 @@
+//! Read-only access to records, for the HTTP API. Any replica serves the records that it knows to be committed.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use quorate_kafka::{Batch, ErrorCode, Record};
+
+use super::ReplicaManager;
+use crate::Offset;
+use crate::partition::Partition;
+
+/// A batch that decompresses to more than this is not shown.
+const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
+
+/// A page of batches from a partition.
+#[derive(Debug)]
+pub struct RecordPage {
+    /// The partition's committed offset range.
+    pub committed: Range<Offset>,
+    from: Offset,
+    batches: Vec<Bytes>,
+}
+
+/// The result of iterating over a page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PageEnd {
+    /// The offset to continue from.
+    pub next: Offset,
+    /// The number of records skipped because they cannot be decompressed.
+    pub unreadable: usize,
+}
+
+impl RecordPage {
+    /// Visits the records until `takes` returns false.
+    pub fn records(&self, mut takes: impl FnMut(&Record<'_>) -> bool) -> PageEnd {
+        let mut page_end = PageEnd {
+            next: self.from,
+            unreadable: 0,
+        };
+        for batch in self
+            .batches
+            .iter()
+            .flat_map(|batches| iter_batches(batches))
+        {
+            let mut left = None;
+            let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+                let is_wanted = left.is_none() && record.offset >= self.from;
+                if is_wanted && !takes(record) {
+                    left = Some(record.offset);
+                }
+            });
+            if let Some(left) = left {
+                page_end.next = left;
+                return page_end;
+            }
+            if !is_read {
+                page_end.unreadable += batch.header.count as usize;
+            }
+            page_end.next = batch.header.last_offset() + 1;
+        }
+        page_end
+    }
+}
+
+impl ReplicaManager {
+    /// The committed offset range of a local replica.
+    pub fn committed_range(&self, topic: &str, index: i32) -> Option<Range<Offset>> {
+        self.replica(topic, index)?.committed_range().ok()
+    }
+
+    /// Reads batches that cover `offsets` offsets, up to about `bytes`. Starts at `from`, or else reads the last records.
+    pub fn browse(
+        &mut self,
+        topic: &str,
+        index: i32,
+        from: Option<Offset>,
+        offsets: Offset,
+        bytes: usize,
+    ) -> Result<RecordPage, ErrorCode> {
+        let (_, partition) = self.partition(topic, index)?;
+        let there = partition.committed_range()?;
+        let from = from.unwrap_or(there.end.saturating_sub(offsets));
+        let from = from.clamp(there.start, there.end);
+        let end = from.saturating_add(offsets).min(there.end);
+        let batches = read(partition, from..end, bytes)?;
+        Ok(RecordPage {
+            committed: there,
+            from,
+            batches,
+        })
+    }
+}
+
+/// Reads batches that cover these offsets, and possibly more. It loops because one read stays within a segment.
+fn read(
+    partition: &mut Partition,
+    mut offsets: Range<Offset>,
+    mut bytes: usize,
+) -> Result<Vec<Bytes>, ErrorCode> {
+    let mut batches = Vec::new();
+    while !offsets.is_empty() && bytes > 0 {
+        let read = partition.read_committed(offsets.start, bytes)?;
+        let Some(last) = iter_batches(&read).last() else {
+            break;
+        };
+        offsets.start = last.header.last_offset() + 1;
+        bytes = bytes.saturating_sub(read.len());
+        batches.push(read);
+    }
+    Ok(batches)
+}
+
+/// Iterates over consecutive batches.
+fn iter_batches(mut batches: &[u8]) -> impl Iterator<Item = Batch<'_>> {
+    std::iter::from_fn(move || {
+        let batch = Batch::parse(batches).ok()?;
+        batches = &batches[batch.bytes.len()..];
+        Some(batch)
+    })
+}

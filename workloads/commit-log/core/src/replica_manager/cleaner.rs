@@ -1,0 +1,37 @@
+//! Schedules log compaction, one partition at a time. The rewriting runs off the event loop.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use quorate_store::LogError;
+
+use super::ReplicaManager;
+use crate::Millis;
+use crate::cluster::PartitionId;
+use crate::log::CleanJob;
+
+impl ReplicaManager {
+    /// Starts a compaction of the next partition that needs one. [`CleanJob::run`] does the work.
+    pub fn begin_clean(&mut self, now: Millis) -> Option<(PartitionId, CleanJob)> {
+        let after = self.last_cleaned.take().map_or(Unbounded, Excluded);
+        let later = self.partitions.range_mut((after, Unbounded));
+        // Earlier partitions get their turn in the next pass.
+        let mut started = later.filter_map(|(id, one)| Some((*id, one.begin_clean(now)?)));
+        let started = started.next()?;
+        self.last_cleaned = Some(started.0);
+        Some(started)
+    }
+
+    /// Applies the result of a compaction step. Returns the job if more steps remain.
+    pub fn end_clean(
+        &mut self,
+        id: PartitionId,
+        clean: CleanJob,
+        result: Result<(), LogError>,
+        now: Millis,
+    ) -> Option<CleanJob> {
+        let next = self.partitions.get_mut(&id)?.end_clean(clean, result);
+        // Fails the delayed operations if the step found corruption.
+        self.complete_delayed(id, now);
+        next
+    }
+}

@@ -1,0 +1,322 @@
+//! The replica manager: owns the local partitions, appends to and reads from them, replicates them, and holds the requests that
+//! wait for them.
+//!
+//! It calls no other part of the broker. What concerns them is queued as an [`Effect`].
+
+mod assignment;
+mod browse;
+mod cleaner;
+mod delete_records;
+mod fetch;
+mod list_offsets;
+mod produce;
+mod replication;
+mod retention;
+mod scrub;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::sync::Arc;
+
+use quorate_kafka::{ErrorCode, Request};
+use quorate_store::{Disk, LogError};
+
+use crate::clients::{Frame, RequestContext, RequestId};
+use crate::cluster::{ClusterMetadata, LogEnd, Message, PartitionId, PartitionLogEnd};
+use crate::log::Flush;
+use crate::partition::{Acks, Partition, ResponseSlot};
+use crate::settings::{RETENTION_CHECK_INTERVAL, Settings};
+use crate::{Millis, Offset};
+
+pub use browse::{PageEnd, RecordPage};
+pub use produce::ProduceOutcome;
+
+/// One round of flush jobs. They run off the event loop, and may run in parallel.
+pub type Flushes = Vec<(PartitionId, Flush)>;
+
+/// An output of the replica manager for another part of the broker.
+pub enum Effect {
+    /// Complete a client's request.
+    Respond(RequestId, Frame),
+    /// A client's request got records or an acknowledgement.
+    Progress(RequestId),
+    /// A write that no delayed produce waits for has committed or failed. It may be a coordinator's.
+    Acknowledged(RequestId, ResponseSlot, ErrorCode),
+    /// A partition's role or high watermark may have changed.
+    PartitionChanged(PartitionId),
+    /// Send a heartbeat now, because the controller must learn of an ISR change or a failed replica.
+    Heartbeat,
+}
+
+/// The local replicas and their delayed operations.
+pub struct ReplicaManager {
+    disk: Disk,
+    settings: Settings,
+    /// The metadata that was applied last.
+    metadata: Arc<ClusterMetadata>,
+    partitions: BTreeMap<PartitionId, Partition>,
+    /// Whether some assigned replicas have no log yet.
+    has_missing_logs: bool,
+    /// The partitions that may need a flush.
+    dirty: BTreeSet<PartitionId>,
+    followers: BTreeMap<i32, replication::Follower>,
+    leaders: BTreeMap<i32, replication::Leader>,
+    last_request: i64,
+    resend_at: Millis,
+    /// Offline replicas that have been reported to the controller.
+    repairing: BTreeSet<PartitionId>,
+    delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
+    produce_outcomes: Vec<ProduceOutcome>,
+    /// The error of the `acks=0` request being served, which closes its connection.
+    acks0_error: Option<ErrorCode>,
+    /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
+    clock_skew: Millis,
+    delayed_fetches: BTreeMap<RequestId, fetch::DelayedFetch>,
+    /// See [`ReplicaManager::set_fetch_budget`].
+    fetch_budget: usize,
+    delayed_delete_records: BTreeMap<RequestId, delete_records::DelayedDeleteRecords>,
+    /// The deadlines of all delayed operations.
+    deadlines: BTreeSet<(Millis, RequestId)>,
+    retention_check_at: Millis,
+    /// Partitions whose active segment is still to be checked against `segment.ms`.
+    to_roll: BTreeSet<PartitionId>,
+    /// The partition that was compacted last.
+    last_cleaned: Option<PartitionId>,
+    scrubbing: scrub::ScrubProgress,
+    messages: Vec<(i32, Message)>,
+    effects: VecDeque<Effect>,
+}
+
+impl ReplicaManager {
+    /// Opens the logs on the disk. They get their roles when the metadata arrives.
+    pub fn open(
+        disk: Disk,
+        settings: Settings,
+        session: i64,
+        now: Millis,
+    ) -> Result<Self, LogError> {
+        let mut replicas = Self {
+            disk,
+            settings,
+            metadata: Arc::default(),
+            partitions: BTreeMap::new(),
+            has_missing_logs: false,
+            dirty: BTreeSet::new(),
+            followers: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            last_request: 0,
+            resend_at: now,
+            repairing: BTreeSet::new(),
+            delayed_produces: BTreeMap::new(),
+            produce_outcomes: Vec::new(),
+            acks0_error: None,
+            clock_skew: 0,
+            delayed_fetches: BTreeMap::new(),
+            fetch_budget: usize::MAX,
+            delayed_delete_records: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            retention_check_at: now + RETENTION_CHECK_INTERVAL,
+            to_roll: BTreeSet::new(),
+            last_cleaned: None,
+            scrubbing: scrub::ScrubProgress::new(session),
+            messages: Vec::new(),
+            effects: VecDeque::new(),
+        };
+        replicas.open_partitions(now)?;
+        Ok(replicas)
+    }
+
+    /// Closes the healthy logs cleanly. Returns whether all logs were healthy.
+    pub fn close(&mut self) -> Result<bool, LogError> {
+        let mut is_healthy = true;
+        for partition in std::mem::take(&mut self.partitions).into_values() {
+            if partition.fault().is_some() {
+                is_healthy = false;
+            } else {
+                partition.close()?;
+            }
+        }
+        Ok(is_healthy)
+    }
+
+    /// Takes the oldest queued effect.
+    pub fn next_effect(&mut self) -> Option<Effect> {
+        self.effects.pop_front()
+    }
+
+    /// The metadata that was applied last.
+    pub fn metadata(&self) -> &ClusterMetadata {
+        &self.metadata
+    }
+
+    /// All local replicas.
+    pub fn partitions(&self) -> &BTreeMap<PartitionId, Partition> {
+        &self.partitions
+    }
+
+    /// Looks up a local replica.
+    pub fn replica(&self, topic: &str, index: i32) -> Option<&Partition> {
+        self.partitions
+            .get(&self.metadata.partition_id(topic, index).ok()?)
+    }
+
+    /// Looks up a local replica for a request.
+    pub fn partition(
+        &mut self,
+        topic: &str,
+        index: i32,
+    ) -> Result<(PartitionId, &mut Partition), ErrorCode> {
+        let id = self.metadata.partition_id(topic, index)?;
+        let found = self.partitions.get_mut(&id).map(|found| (id, found));
+        found.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+    }
+
+    /// The ends of all online logs.
+    pub fn log_ends(&self) -> Vec<PartitionLogEnd> {
+        let logs = self.partitions.iter();
+        let ends = logs.filter_map(|(id, partition)| {
+            let log = partition.log().ok()?;
+            let log_end = LogEnd {
+                last_epoch: log.last_epoch().unwrap_or(-1),
+                end: log.end_offset(),
+            };
+            Some(PartitionLogEnd {
+                topic: id.topic,
+                index: id.index,
+                log_end,
+            })
+        });
+        ends.collect()
+    }
+
+    /// Appends a coordinator's batch to an internal topic with `acks=all`. Returns the offset after it.
+    pub fn append_internal(
+        &mut self,
+        topic: &str,
+        index: i32,
+        batch: &[u8],
+        now: Millis,
+    ) -> Result<Offset, ErrorCode> {
+        let (id, partition) = self.partition(topic, index)?;
+        let appended = partition.append(batch, Acks::All, now);
+        self.on_append(id);
+        appended.map(|(_, end)| end)
+    }
+
+    /// Starts a flush of every partition with new records.
+    pub fn begin_flush(&mut self, now: Millis) -> Flushes {
+        let mut flushes = Flushes::new();
+        for id in std::mem::take(&mut self.dirty) {
+            let partition = self.partitions.get_mut(&id);
+            match partition.and_then(Partition::begin_flush) {
+                Some(flush) => flushes.push((id, flush)),
+                None => self.complete_delayed(id, now),
+            }
+        }
+        flushes
+    }
+
+    /// Applies the result of a flush from [`ReplicaManager::begin_flush`].
+    pub fn end_flush(
+        &mut self,
+        id: PartitionId,
+        flush: Flush,
+        result: io::Result<()>,
+        now: Millis,
+    ) {
+        // The topic may have been deleted in the meantime.
+        if let Some(partition) = self.partitions.get_mut(&id) {
+            partition.end_flush(flush, result);
+            if partition
+                .log()
+                .is_ok_and(|log| log.flushed() < log.end_offset())
+            {
+                self.dirty.insert(id);
+            }
+            self.schedule_replication(id);
+            self.complete_delayed(id, now);
+        }
+    }
+
+    /// Whether any partition may need a flush.
+    pub fn is_dirty(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
+    /// Completes the delayed operations that have timed out.
+    pub fn expire_delayed(&mut self, now: Millis) {
+        while let Some((_, request_id)) = self
+            .deadlines
+            .first()
+            .filter(|(due, _)| *due <= now)
+            .copied()
+        {
+            self.deadlines.pop_first();
+            self.expire_produce(request_id);
+            self.complete_delete_records(request_id);
+            self.retry_delayed_fetch(request_id, now);
+        }
+    }
+
+    /// The earliest deadline of a delayed operation.
+    pub fn deadline(&self) -> Option<Millis> {
+        self.deadlines.first().map(|(due, _)| *due)
+    }
+
+    /// The produce and fetch requests that are waiting.
+    pub fn delayed_requests(&self) -> impl Iterator<Item = RequestId> {
+        self.delayed_produces
+            .keys()
+            .chain(self.delayed_fetches.keys())
+            .copied()
+    }
+
+    /// Runs the periodic work that is due. Returns when more is due.
+    pub fn tick(&mut self, now: Millis) -> Millis {
+        self.resend_positions(now);
+        if self.retention_check_at <= now {
+            self.apply_retention(now);
+            self.repairing.clear();
+            self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
+        }
+        self.roll_segments(now);
+        match self.has_missing_logs || !self.to_roll.is_empty() {
+            true => now,
+            false => self.retention_check_at.min(self.resend_at),
+        }
+    }
+
+    fn respond<R: Request>(&mut self, call: &RequestContext, response: &R::Response) {
+        let frame = call.encode::<R>(response);
+        self.effects
+            .push_back(Effect::Respond(call.request_id, frame));
+    }
+
+    /// Schedules flush and replication after an append.
+    fn on_append(&mut self, id: PartitionId) {
+        self.dirty.insert(id);
+        self.schedule_replication(id);
+    }
+
+    /// Advances a partition's high watermark and completes its delayed operations.
+    fn complete_delayed(&mut self, id: PartitionId, now: Millis) {
+        let Some(partition) = self.partitions.get_mut(&id) else {
+            return;
+        };
+        let progress = partition.complete_delayed();
+        for (request_id, slot, error) in progress.acknowledged {
+            self.effects.push_back(Effect::Progress(request_id));
+            self.acknowledge(request_id, slot, error);
+        }
+        self.effects.push_back(Effect::PartitionChanged(id));
+        for request_id in progress.readers {
+            self.retry_delayed_fetch(request_id, now);
+        }
+    }
+
+    fn complete_all_delayed(&mut self, now: Millis) {
+        for id in self.partitions.keys().copied().collect::<Vec<_>>() {
+            self.complete_delayed(id, now);
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Replication: the replica fetch protocol between followers and leaders. A follower reports its positions and asks for more, and
+//! the leader responds when it has data. One fetch per follower is in flight, for all partitions. A follower reports each flush
+//! at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::ReplicaManager;
+use crate::Millis;
+use crate::cluster::{
+    AlterIsr, Command, Message, PartitionData, PartitionId, ReplicaAction, ReplicaFetch,
+    ReplicaFetchResponse,
+};
+
+/// The size after which a replica fetch response is closed.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+/// The size limit per partition, unless a batch is larger.
+const MAX_PARTITION_BYTES: usize = 1 << 20;
+/// Followers resend all positions at this interval, because messages may be lost.
+const RESEND_INTERVAL: Millis = 1000;
+
+/// The leader's state for one follower broker.
+#[derive(Debug, Default)]
+pub struct Follower {
+    /// The number of its pending fetch, or 0.
+    request: i64,
+    /// The partitions in which it is behind.
+    behind: BTreeSet<PartitionId>,
+    /// The partition served last, for round-robin.
+    last: Option<PartitionId>,
+}
+
+/// The follower's state for one leader broker.
+#[derive(Debug, Default)]
+pub struct Leader {
+    /// The number of the in-flight fetch, or 0.
+    request: i64,
+    /// The partitions whose position has not been reported yet.
+    changed: BTreeSet<PartitionId>,
+}
+
+/// Partitions and epochs to announce, by follower. Its earlier fetch may have arrived before this broker led or knew it.
+pub type Announcements = BTreeMap<i32, Vec<(PartitionId, i32)>>;
+
+impl ReplicaManager {
+    /// Asks followers to report their positions. One that does not know this leader yet reports once it does.
+    pub(super) fn announce_leadership(&mut self, announcements: Announcements) {
+        for (to, partitions) in announcements {
+            let partition_data = partitions.into_iter().map(|(id, epoch)| PartitionData {
+                topic: id.topic,
+                index: id.index,
+                epoch,
+                ..PartitionData::default()
+            });
+            let partition_data = partition_data.collect();
+            let response = ReplicaFetchResponse {
+                request: 0,
+                partitions: partition_data,
+            };
+            self.messages
+                .push((to, Message::ReplicaFetchResponse(response)));
+        }
+    }
+
+    /// Schedules replication messages after a partition's log or leader changed.
+    pub(super) fn schedule_replication(&mut self, id: PartitionId) {
+        let Some(partition) = self.partitions.get(&id) else {
+            return;
+        };
+        if let Some(leader) = partition.leader() {
+            self.leaders.entry(leader).or_default().changed.insert(id);
+        }
+        for follower in partition.lagging_followers() {
+            self.followers
+                .entry(follower)
+                .or_default()
+                .behind
+                .insert(id);
+        }
+    }
+
+    /// Handles a follower's fetch.
+    pub fn handle_replica_fetch(
+        &mut self,
+        from: i32,
+        session: i64,
+        fetch: ReplicaFetch,
+        now: Millis,
+    ) {
+        for position in fetch.positions {
+            let id = PartitionId {
+                topic: position.topic,
+                index: position.index,
+            };
+            let Some(partition) = self.partitions.get_mut(&id) else {
+                continue;
+            };
+            let is_behind = partition.update_follower(from, session, position, now);
+            let follower = self.followers.entry(from).or_default();
+            match is_behind {
+                true => follower.behind.insert(id),
+                false => follower.behind.remove(&id),
+            };
+            self.complete_delayed(id, now);
+        }
+        if !self.delayed_delete_records.is_empty() {
+            self.try_complete_delete_records();
+        }
+        if fetch.request != 0 {
+            self.followers.entry(from).or_default().request = fetch.request;
+        }
+    }
+
+    /// Handles a leader's fetch response.
+    pub fn handle_replica_fetch_response(
+        &mut self,
+        from: i32,
+        response: ReplicaFetchResponse,
+        now: Millis,
+    ) {
+        let leader = self.leaders.entry(from).or_default();
+        // An announcement means that the leader has no pending fetch from this broker.
+        if response.request == 0 || leader.request == response.request {
+            leader.request = 0;
+        }
+        for data in response.partitions {
+            let id = PartitionId {
+                topic: data.topic,
+                index: data.index,
+            };
+            let partition = self.partitions.get_mut(&id);
+            if partition.is_some_and(|partition| partition.apply_from_leader(from, data, now)) {
+                self.dirty.insert(id);
+                self.schedule_replication(id);
+            }
+        }
+    }
+
+    /// Takes the messages for other brokers.
+    pub fn take_messages(&mut self) -> impl Iterator<Item = (i32, Message)> {
+        self.respond_to_followers();
+        self.fetch_from_leaders();
+        self.messages.drain(..)
+    }
+
+    /// Responds to the pending fetches for which there is data.
+    fn respond_to_followers(&mut self) {
+        let waiting = self.followers.iter_mut();
+        let waiting = waiting.filter(|(_, one)| one.request != 0 && !one.behind.is_empty());
+        for (to, follower) in waiting {
+            let (mut partition_data, mut bytes) = (Vec::new(), 0);
+            while bytes < MAX_RESPONSE_BYTES
+                && let Some(id) = follower.next()
+            {
+                let partition = self.partitions.get_mut(&id);
+                let fed = partition
+                    .and_then(|partition| partition.read_for_follower(*to, MAX_PARTITION_BYTES));
+                let Some(data) = fed else {
+                    // Leadership moved or the log is offline. The next flush round fails its delayed operations.
+                    self.dirty.insert(id);
+                    continue;
+                };
+                if let ReplicaAction::Append(batches) = &data.action {
+                    bytes += batches.len();
+                }
+                partition_data.push(PartitionData {
+                    topic: id.topic,
+                    index: id.index,
+                    ..data
+                });
+            }
+            if !partition_data.is_empty() {
+                let request = std::mem::take(&mut follower.request);
+                let response = ReplicaFetchResponse {
+                    request,
+                    partitions: partition_data,
+                };
+                self.messages
+                    .push((*to, Message::ReplicaFetchResponse(response)));
+            }
+        }
+    }
+
+    /// Reports changed positions to the leaders and fetches more.
+    fn fetch_from_leaders(&mut self) {
+        for (to, leader) in &mut self.leaders {
+            if leader.changed.is_empty() {
+                continue;
+            }
+            let changed = std::mem::take(&mut leader.changed).into_iter();
+            let positions = changed.filter_map(|id| {
+                let partition = self.partitions.get(&id)?;
+                let is_followed = partition.leader() == Some(*to);
+                partition
+                    .position(id.topic, id.index)
+                    .filter(|_| is_followed)
+            });
+            let positions: Vec<_> = positions.collect();
+            if positions.is_empty() {
+                continue;
+            }
+            let mut request = 0;
+            if leader.request == 0 {
+                self.last_request += 1;
+                (request, leader.request) = (self.last_request, self.last_request);
+            }
+            let fetch = ReplicaFetch { request, positions };
+            self.messages.push((*to, Message::ReplicaFetch(fetch)));
+        }
+    }
+
+    /// Resends all positions periodically.
+    pub(super) fn resend_positions(&mut self, now: Millis) {
+        if now < self.resend_at {
+            return;
+        }
+        self.resend_at = now + RESEND_INTERVAL;
+        self.leaders = BTreeMap::new();
+        let followed = self.partitions.iter();
+        let followed = followed.filter_map(|(id, partition)| Some((*id, partition.leader()?)));
+        for (id, leader) in followed {
+            self.leaders.entry(leader).or_default().changed.insert(id);
+        }
+    }
+
+    /// The ISR changes that this broker proposes as a leader.
+    pub fn isr_proposals(&mut self, now: Millis) -> Vec<Command> {
+        let (state, lag) = (&self.metadata, self.settings.max_replica_lag);
+        let proposals = self.partitions.iter_mut().filter_map(|(id, partition)| {
+            let is_live = |broker: i32| state.is_live(broker);
+            let proposal = partition.propose_isr(lag, now, is_live);
+            if partition.needs_flush() {
+                self.dirty.insert(*id);
+            }
+            let (epoch, revision, isr) = proposal?;
+            Some(Command::AlterIsr(AlterIsr {
+                topic: id.topic,
+                index: id.index,
+                epoch,
+                revision,
+                isr,
+            }))
+        });
+        proposals.collect()
+    }
+}
+
+impl Follower {
+    /// The next partition to serve, in round-robin order.
+    fn next(&mut self) -> Option<PartitionId> {
+        let after = self.last.map_or(Unbounded, Excluded);
+        let mut later = self.behind.range((after, Unbounded));
+        let next = *later.next().or_else(|| self.behind.first())?;
+        self.behind.remove(&next);
+        self.last = Some(next);
+        Some(next)
+    }
+}

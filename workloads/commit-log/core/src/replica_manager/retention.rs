@@ -1,0 +1,31 @@
+//! The periodic retention check, which also applies `segment.ms`.
+
+use super::ReplicaManager;
+use crate::Millis;
+use crate::cluster::PartitionId;
+
+/// Each roll syncs several files on the event loop, which must keep sending heartbeats.
+const MAX_ROLLS_PER_TICK: usize = 16;
+
+impl ReplicaManager {
+    /// Applies retention to all local partitions.
+    pub(super) fn apply_retention(&mut self, now: Millis) {
+        for topic in self.metadata.topics.values() {
+            let Ok(settings) = self.settings.topic.with_overrides(&topic.settings) else {
+                continue;
+            };
+            let of_topic = self.partitions.range_mut(PartitionId::all_of(topic.id));
+            for (id, partition) in of_topic {
+                self.to_roll.insert(*id);
+                partition.delete_old_segments(settings.effective_retention(), now);
+            }
+        }
+    }
+
+    /// Applies `segment.ms` to some of the partitions that are due for a check.
+    pub(super) fn roll_segments(&mut self, now: Millis) {
+        let due = std::iter::from_fn(|| self.to_roll.pop_first());
+        let rolled = due.filter(|id| self.partitions.get_mut(id).is_some_and(|one| one.roll(now)));
+        rolled.take(MAX_ROLLS_PER_TICK).for_each(drop);
+    }
+}

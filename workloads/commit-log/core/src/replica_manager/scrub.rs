@@ -1,0 +1,80 @@
+//! Schedules periodic scrubs, which find corruption while other replicas still have the data. It is handled like corruption found
+//! by a read. The reading runs off the event loop.
+
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+use super::{Effect, ReplicaManager};
+use crate::cluster::PartitionId;
+use crate::log::Scrub;
+use crate::{Millis, Offset};
+
+/// The scrub rate limit, which leaves the disk to clients.
+const BYTES_PER_SECOND: u64 = 8 << 20;
+
+/// The progress of the scrubber.
+#[derive(Debug)]
+pub struct ScrubProgress {
+    /// The current partition and the next offset to verify.
+    current: Option<(PartitionId, Offset)>,
+    /// The partition that was started last.
+    last: PartitionId,
+    /// The earliest time of the next step.
+    due: Millis,
+}
+
+impl ScrubProgress {
+    /// Starts at a partition chosen by the random session id, or frequent restarts would starve the last ones.
+    pub fn new(session: i64) -> Self {
+        let topic = u128::from(session.unsigned_abs()) << 64;
+        Self {
+            current: None,
+            last: PartitionId { topic, index: 0 },
+            due: 0,
+        }
+    }
+}
+
+impl ReplicaManager {
+    /// Starts the next scrub step if one is due. [`Scrub::run`] does the work.
+    pub fn begin_scrub(&mut self, now: Millis) -> Option<(PartitionId, Scrub)> {
+        if now < self.scrubbing.due {
+            return None;
+        }
+        loop {
+            let in_flight = self.scrubbing.current.take();
+            let (id, from) = in_flight.or_else(|| Some((self.next_to_scrub(now)?, 0)))?;
+            self.scrubbing.last = id;
+            let partition = self.partitions.get_mut(&id);
+            if let Some(scrub) = partition.and_then(|one| one.begin_scrub(from, now)) {
+                return Some((id, scrub));
+            }
+        }
+    }
+
+    /// Applies the result of a scrub step.
+    pub fn end_scrub(&mut self, id: PartitionId, scrub: &Scrub, now: Millis) {
+        self.scrubbing.due = now + (scrub.bytes() * 1000 / BYTES_PER_SECOND) as Millis;
+        let Some(partition) = self.partitions.get_mut(&id) else {
+            return;
+        };
+        let next = partition.end_scrub(scrub, now);
+        self.scrubbing.current = next.map(|next| (id, next));
+        if next.is_none() {
+            // Fail the delayed operations and report the replica to the controller.
+            self.complete_delayed(id, now);
+            self.effects.push_back(Effect::Heartbeat);
+        }
+    }
+
+    /// The next partition that is due.
+    fn next_to_scrub(&self, now: Millis) -> Option<PartitionId> {
+        let last = self.scrubbing.last;
+        let later = self.partitions.range((Excluded(last), Unbounded));
+        let earlier = self.partitions.range((Unbounded, Included(last)));
+        let since = now - self.settings.scrub_interval;
+        let mut due = later
+            .chain(earlier)
+            .filter(|(_, partition)| partition.needs_scrub(since));
+        due.next().map(|(id, _)| *id)
+    }
+}
