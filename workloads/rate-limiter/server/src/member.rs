@@ -7,8 +7,6 @@ use anyhow::Context;
 use axum::Router;
 use futures::future::OptionFuture;
 use prometheus::Registry;
-use quorate_group::GroupStatusSource;
-use quorate_group::admin::Admin;
 use quorate_node::address::own_names;
 use quorate_node::conn::ClientAuth;
 use quorate_node::fd_limit::FdLimit;
@@ -21,7 +19,6 @@ use quorate_node::http_listeners::{
 use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
-use quorate_node::tls::Tls;
 use quorate_node::watched_file::WatchedFile;
 use quorate_node::{listen, metrics, password, telemetry, tls};
 use quorate_rate_limiter_core::ring;
@@ -37,7 +34,7 @@ use crate::http::Api;
 use crate::limiter::Limiter;
 use crate::metrics::Metrics;
 use crate::password::{Password, guarded};
-use crate::peers::{self, GROUP, MetadataGroup, Peers};
+use crate::peers::{self, Cluster, Peers};
 use crate::redis::Redis;
 use crate::rule_store::{self, RuleStore};
 use crate::settings::{MemberSettings, Mode};
@@ -53,10 +50,6 @@ const CLUSTER_FDS: usize = 2 * ADMIN_MAX_FDS + 192 + MAX_PEER_CONNECTIONS + MAX_
 const MAX_MEMBERS: usize = 100;
 /// Inbound peer connections. Each member may have one, a second while reconnecting, and one for forwarded requests.
 const MAX_PEER_CONNECTIONS: usize = 3 * MAX_MEMBERS;
-/// The timeout of a Raft membership change.
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Clients have drained by then, so the group only needs time to transfer leadership.
-const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the member until shutdown.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
@@ -78,14 +71,19 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let max_connections = room.div_ceil(2);
     let listeners = HttpListeners::new(tls.clone(), &registry, stop.clone())?;
     let store = Arc::new(CounterStore::new(settings.max_counters));
-    let cluster = match in_cluster {
-        true => {
-            let tls = tls.clone();
-            Some(
-                start_metadata_group(&settings, Arc::clone(&store), tls, &registry, &listeners)
-                    .await?,
-            )
-        }
+    let about = MemberInfo {
+        kind: KIND,
+        version: VERSION,
+        feature_level: FEATURE_LEVEL,
+        cluster: settings.cluster.clone(),
+        name: settings.name.clone(),
+        tls: tls.clone(),
+    };
+    let mut cluster = match in_cluster {
+        true => Some(
+            start_metadata_group(&settings, Arc::clone(&store), &about, &registry, &listeners)
+                .await?,
+        ),
         false => None,
     };
 
@@ -102,27 +100,14 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             !in_cluster,
         ));
     }
-    let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
+    let peers = cluster.as_ref().map(|it| Arc::clone(&it.peers));
     let store = (store, settings.max_counters);
     let limiter = Limiter::new(Arc::clone(&rule_store), store, peers, counted);
     let limiter = Arc::new(limiter);
-    let about = MemberInfo {
-        kind: KIND,
-        version: VERSION,
-        feature_level: FEATURE_LEVEL,
-        cluster: settings.cluster.clone(),
-        name: settings.name.clone(),
-        tls: tls.clone(),
-    };
-    let cluster_status = cluster.as_ref().map(|(peers, metadata)| ClusterStatus {
-        group: GroupStatusSource {
-            info: about.clone(),
-            group: GROUP,
-            groups: metadata.handle.status(),
-            stop: stop.clone(),
-        },
+    let cluster_status = cluster.as_ref().map(|it| ClusterStatus {
+        group: it.group.status_source(stop.clone()),
         is_voter: peers::is_voter(&settings.name),
-        peers: Arc::clone(peers),
+        peers: Arc::clone(&it.peers),
     });
     let heartbeat = Heartbeat::default();
     let reporter = StatusReporter::new(about, Arc::clone(&limiter), cluster_status, stop.clone());
@@ -148,15 +133,15 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         max_request_bytes: settings.max_request_bytes,
     };
     tokio::spawn(tick(Arc::clone(&limiter), heartbeat));
-    if let Some((peers, metadata)) = &cluster {
+    if let Some(cluster) = &mut cluster {
         let bus = open(&settings, "bus", settings.bus_port).await?;
-        let peers = Arc::clone(peers);
+        let peers = Arc::clone(&cluster.peers);
         tokio::spawn(peers::serve_peers(
             Arc::clone(&peers),
             bus,
             MAX_PEER_CONNECTIONS,
         ));
-        let checkpointer = Arc::clone(&metadata.checkpointer);
+        let checkpointer = Arc::clone(&cluster.checkpointer);
         tokio::spawn(checkpointer::run(Arc::clone(&checkpointer)));
         tokio::spawn(peers::replicate(Arc::clone(&peers)));
         tokio::spawn(peers::hand_over(Arc::clone(&peers), move || {
@@ -166,16 +151,9 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         tokio::spawn(peers::run_notifier(Arc::clone(&peers), move || {
             shared_rules.snapshot().has_gossip
         }));
-        match peers::is_voter(&settings.name) {
-            true => tokio::spawn(peers::run_voter(
-                peers,
-                rule_store,
-                metadata.handle.group(GROUP),
-            )),
-            false => tokio::spawn(peers::run_non_voter(peers, rule_store)),
-        };
+        peers::start_controller(cluster, rule_store);
     }
-    let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
+    let peers = cluster.as_ref().map(|it| Arc::clone(&it.peers));
     let opened = async {
         if let Some(peers) = &peers {
             peers.wait_until_ready().await;
@@ -200,7 +178,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         );
         anyhow::Ok(tokio::spawn(of_redis.serve(redis, stop.clone())))
     };
-    let checkpointer = cluster.as_ref().map(|(_, it)| Arc::clone(&it.checkpointer));
+    let checkpointer = cluster.as_ref().map(|it| Arc::clone(&it.checkpointer));
     let drained = async {
         let redis = stop.run_until_cancelled(opened).await.transpose()?;
         stop.cancelled().await;
@@ -215,7 +193,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         Ok(())
     };
     match cluster {
-        Some((_, metadata)) => until_either_ends(metadata, drained).await?,
+        Some(cluster) => cluster.group.run_until(drained).await?,
         None => drained.await?,
     }
     tracing::info!("stopped");
@@ -235,13 +213,13 @@ async fn open(
 async fn start_metadata_group(
     settings: &MemberSettings,
     store: Arc<CounterStore>,
-    tls: Option<Arc<Tls>>,
+    info: &MemberInfo,
     registry: &Registry,
     listeners: &HttpListeners,
-) -> anyhow::Result<(Arc<Peers>, MetadataGroup)> {
+) -> anyhow::Result<Cluster> {
     let group = open(settings, "peer", settings.peer_port).await?;
     let admin = open(settings, "admin", settings.admin_port).await?;
-    let (peers, metadata) = peers::start(settings, store, group, tls, registry).await?;
+    let cluster = peers::start(settings, store, group, info, registry).await?;
     listeners.serve(HttpListener {
         name: "admin",
         listener: admin,
@@ -252,31 +230,9 @@ async fn start_metadata_group(
             Patterns::default(),
         ),
         max_connections: ADMIN_MAX_CONNECTIONS,
-        routes: Admin::new(metadata.handle.group(GROUP), ADMIN_TIMEOUT).routes(),
+        routes: cluster.group.admin_routes(),
     });
-    Ok((Arc::new(peers), metadata))
-}
-
-/// Waits for clients to drain and then stops the Raft group. Fails if the group stops first.
-async fn until_either_ends(
-    metadata: MetadataGroup,
-    drained: impl Future<Output = anyhow::Result<()>>,
-) -> anyhow::Result<()> {
-    let MetadataGroup {
-        handle,
-        mut running,
-        ..
-    } = metadata;
-    let mut ended = std::pin::pin!(running.wait());
-    tokio::select! {
-        ended = &mut ended => {
-            ended?;
-            anyhow::bail!("the Raft group stopped unexpectedly");
-        }
-        drained = drained => drained?,
-    }
-    handle.shutdown(GROUP_SHUTDOWN_TIMEOUT).await;
-    Ok(ended.await?)
+    Ok(cluster)
 }
 
 /// The routes of the client listener: gRPC and the JSON API.

@@ -1,14 +1,24 @@
 //! The Raft state machine that stores the ring and the rules.
 
 use bytes::Bytes;
-use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
-use quorate_store::{Read, StateError};
+use quorate_group_core::metadata::{self, Get};
+use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_store::StateError;
 
 use super::{Command, Ring};
 
 const RING: &[u8] = b"ring";
 /// The value is an 8-byte version followed by the rules' text.
 const RULES: &[u8] = b"rules";
+
+/// The state of the metadata group.
+#[derive(Clone, Debug, Default)]
+pub struct Metadata {
+    /// The members that own counters.
+    pub ring: Ring,
+    /// The version and text of the rules. `None` until some are stored.
+    pub rules: Option<(u64, Bytes)>,
+}
 
 /// Applies ring and rule commands. Responses are empty: the proposer reads the state instead.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,6 +59,15 @@ impl StateMachine for Machine {
     }
 }
 
+impl metadata::Machine for Machine {
+    type State = Metadata;
+
+    fn read(get: Get<'_>) -> Result<Metadata, StateError> {
+        let (ring, rules) = (ring_in(get(RING)?)?, rules_in(get(RULES)?)?);
+        Ok(Metadata { ring, rules })
+    }
+}
+
 fn decode(bytes: &[u8]) -> Result<Command, StateError> {
     serde_json::from_slice(bytes).map_err(|reason| undecodable("the command", reason))
 }
@@ -72,22 +91,6 @@ fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
         .iter()
         .fold(0, |sum, byte| (sum << 8) | u64::from(*byte));
     Ok(Some((version, text)))
-}
-
-/// The ring in a group's state.
-///
-/// # Errors
-/// When the state is damaged or cannot be decoded.
-pub fn read_ring(read: &dyn Read, group: GroupId) -> Result<Ring, StateError> {
-    ring_in(read.get(&[&machine_prefix(group)[..], RING].concat())?)
-}
-
-/// The version and text of the rules in a group's state. `None` until some are stored.
-///
-/// # Errors
-/// When the state is damaged or cannot be decoded.
-pub fn read_rules(read: &dyn Read, group: GroupId) -> Result<Option<(u64, Bytes)>, StateError> {
-    rules_in(read.get(&[&machine_prefix(group)[..], RULES].concat())?)
 }
 
 #[cfg(test)]

@@ -3,6 +3,9 @@
 //! | module | contents |
 //! |---|---|
 //! | `machine` | the Raft state machine that stores the ring |
+//! | `controller` | reads the ring, proposes changes and evicts dead members |
+//! | `forward` | the reads and proposals of non-voters |
+//! | `membership` | when a process joins, hands over and leaves |
 //! | `ownership_lease` | when a member may decide on its counters |
 //! | `message` | the request and response between members |
 //! | `change` | which counters move where when the ring changes |
@@ -19,8 +22,11 @@
 //! so the new owner continues from their state.
 
 mod change;
+pub mod controller;
+mod forward;
 mod loss_tracker;
 mod machine;
+mod membership;
 mod message;
 mod notification;
 mod ownership_lease;
@@ -34,8 +40,10 @@ use siphasher::sip128::Hasher128;
 
 pub use crate::codec::Malformed;
 pub use change::{RingChange, is_gossip_key, is_replicated_key};
+pub use forward::{FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, is_voter};
 pub use loss_tracker::{HandoverReceipt, LossTracker};
-pub use machine::{Machine, read_ring, read_rules};
+pub use machine::{Machine, Metadata};
+pub use membership::Membership;
 pub use message::{DecideRequest, DecideResponse};
 pub use notification::{Message, Notification};
 pub use ownership_lease::{OWNERSHIP_LEASE, OwnershipLease, TAKEOVER_DELAY};
@@ -110,6 +118,10 @@ impl Command {
             Self::Join { .. } | Self::Leave(_) | Self::Rules { .. } => 1,
             Self::RulesV2 { .. } => RULES_V2_LEVEL,
         }
+    }
+
+    fn changes_ring(&self) -> bool {
+        matches!(self, Self::Join { .. } | Self::Leave(_))
     }
 }
 

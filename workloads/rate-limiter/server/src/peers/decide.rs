@@ -71,14 +71,16 @@ impl Peers {
 
     /// This member's current ring.
     pub(super) fn ring(&self) -> Ring {
-        let ownership = lock(&self.ownership);
-        ownership
+        let membership = lock(&self.membership);
+        membership
+            .lease()
             .ring()
             .map_or_else(Ring::default, |ring| Ring::clone(ring))
     }
 
     pub(super) fn owns(&self, debits: &[Debit], version: Option<u64>) -> bool {
-        let (ownership, now) = (lock(&self.ownership), self.now());
+        let membership = lock(&self.membership);
+        let (ownership, now) = (membership.lease(), self.now());
         version.is_none_or(|version| ownership.is_at_version(version))
             && debits
                 .iter()
@@ -87,8 +89,8 @@ impl Peers {
 
     /// The owner of a shard key.
     pub fn owner(&self, root: u64) -> Option<String> {
-        let ownership = lock(&self.ownership);
-        ownership.ring()?.owner(root).map(str::to_owned)
+        let membership = lock(&self.membership);
+        membership.lease().ring()?.owner(root).map(str::to_owned)
     }
 
     /// Decides all debits of a request.
@@ -131,7 +133,8 @@ impl Peers {
 
     /// Groups the pending debits by decider, keeping their order within each group.
     fn group_debits(&self, debits: &[Debit], is_open: impl Fn(usize) -> bool) -> Vec<DebitGroup> {
-        let ownership = lock(&self.ownership);
+        let membership = lock(&self.membership);
+        let ownership = membership.lease();
         let mut indexes = BTreeMap::<(Sharing, Option<&str>), Vec<usize>>::new();
         for (index, debit) in debits.iter().enumerate().filter(|(at, _)| is_open(*at)) {
             let owner = ownership
@@ -225,7 +228,8 @@ impl Peers {
 
     /// Whether a rejection with ring `other` is due to a handover that is still worth waiting for.
     fn is_changing(&self, other: &Ring, begun: Duration) -> bool {
-        let (ownership, now) = (lock(&self.ownership), self.now());
+        let membership = lock(&self.membership);
+        let (ownership, now) = (membership.lease(), self.now());
         let differs = ownership
             .ring()
             .is_none_or(|own| own.version != other.version);

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -20,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
     loop {
         let changed = peers.has_changed.notified();
-        let change = lock(&peers.changes).pop_front();
+        let change = lock(&peers.membership).next_change();
         match change {
             Some(change) => {
                 peers.apply_change(&change).await;
@@ -34,8 +33,8 @@ pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
 impl Peers {
     /// Leaves the ring, and returns when this member's counters have been handed over.
     pub async fn leave(&self) {
-        self.leaving.cancel();
-        self.must_read.notify_one();
+        lock(&self.membership).leave();
+        self.read_now();
         self.has_left.cancelled().await;
     }
 
@@ -94,9 +93,8 @@ impl Peers {
             async move { line.deliver(connection, &notice).await }
         });
         join_all(sends).await;
-        self.handed_over_version.store(version, Ordering::Relaxed);
-        if self.leaving.is_cancelled() || !change.after().has(&id) {
-            self.must_read.notify_one();
+        if lock(&self.membership).on_handover_done(change) {
+            self.read_now();
         }
     }
 }

@@ -13,33 +13,31 @@ mod notifications;
 mod replication;
 #[cfg(test)]
 mod tests;
-mod voters;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prometheus::IntCounter;
-use quorate_group::GroupHandle;
+use quorate_member::metadata::QUEUE_CAPACITY;
 use quorate_member::peer::{PeerConfig, PeerLimits};
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::{
-    LossTracker, Notification, OwnershipLease, ProcessId, Ring, RingChange,
+    self, ForwardedResponse, LossTracker, Membership, Notification, ProcessId, Ring, controller,
 };
-use tokio::sync::Notify;
+use quorate_wire::rate_limiter::VOTERS;
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub use group::{GROUP, MetadataGroup, start};
+pub use group::{Cluster, start};
 pub use handover::hand_over;
 pub use listener::serve_peers;
-pub use membership::run_voter;
-pub use non_voter::run_non_voter;
+pub use membership::start_controller;
 pub use notifications::run_notifier;
 pub use replication::replicate;
-pub use voters::is_voter;
 
 use crate::counter_store::{CounterStore, uptime};
 use connection::PeerConnection;
@@ -53,38 +51,31 @@ const LIMITS: PeerLimits = PeerLimits {
 /// A process that has not joined by then assumes that it is partitioned.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// An input to the membership controller.
+type Event = controller::Event<oneshot::Sender<Option<ForwardedResponse>>>;
+
+/// Whether this member is, or will become, a voter in the metadata group.
+pub fn is_voter(name: &str) -> bool {
+    ring::is_voter(name, VOTERS.into())
+}
+
 /// This member's cluster state and its connections to the other members.
 pub struct Peers {
     store: Arc<CounterStore>,
-    ownership: Mutex<OwnershipLease>,
+    membership: Mutex<Membership>,
     losses: Mutex<LossTracker>,
     config: PeerConfig,
     connections: Mutex<BTreeMap<String, PeerConnection>>,
     /// The quota leases that this member holds.
     leases: Mutex<LeaseCache>,
     gossip: Mutex<Gossip>,
-    /// Ring changes whose handover has not started.
-    changes: Mutex<VecDeque<RingChange>>,
-    /// The last ring version whose handover is complete.
-    handed_over_version: AtomicU64,
     /// Notified when the ring is updated or a peer acknowledges it.
     has_changed: Notify,
-    /// Triggers an early read of the ring.
-    must_read: Notify,
-    /// Cancelled to start leaving the ring. `has_left` is cancelled once the handover is complete.
-    leaving: CancellationToken,
+    controller: mpsc::Sender<Event>,
+    /// A copy of [`Membership::has_left`] that a task can wait for.
     has_left: CancellationToken,
-    /// Whether this member has ever been an active owner.
-    has_joined: AtomicBool,
-    /// The largest member count seen, which divides limits for local fallback. Using the current count would start new shares
-    /// at each ring change. 0 until a count is known.
+    /// A copy of [`Membership::peak_members`] that needs no lock.
     peak_members: AtomicU32,
-    /// Whether counters were restored from a checkpoint. Some of them may now have other owners.
-    has_checkpoint: AtomicBool,
-    /// For serving non-voters: the Raft group, each one's last contact, and a lock that serializes their ring changes.
-    group: Option<GroupHandle>,
-    last_contact: Mutex<BTreeMap<ProcessId, Duration>>,
-    ring_change_lock: tokio::sync::Mutex<()>,
     local_fallbacks: IntCounter,
     /// The same count as `local_fallbacks`, under its conventional metric name.
     local_fallback: Option<IntCounter>,
@@ -96,41 +87,36 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Peers {
-    /// Creates the state of a process that has seen no ring.
+    /// Creates the state of a process that has seen no ring, and the receiver of its controller's events.
     pub fn new(
         id: ProcessId,
         config: PeerConfig,
         store: Arc<CounterStore>,
+        has_checkpoint: bool,
         local_fallbacks: IntCounter,
-    ) -> Self {
-        Self {
+    ) -> (Self, mpsc::Receiver<Event>) {
+        let (controller, events) = mpsc::channel(QUEUE_CAPACITY);
+        let peers = Self {
             store,
             leases: Mutex::new(LeaseCache::new(fastrand::u64(..))),
             gossip: Mutex::new(Gossip::new(id.clone())),
             losses: Mutex::new(LossTracker::new(id.clone())),
-            ownership: Mutex::new(OwnershipLease::new(id)),
+            membership: Mutex::new(Membership::new(id, has_checkpoint, uptime())),
             config,
             connections: Mutex::default(),
-            changes: Mutex::default(),
-            handed_over_version: AtomicU64::new(0),
             has_changed: Notify::new(),
-            must_read: Notify::new(),
-            leaving: CancellationToken::new(),
+            controller,
             has_left: CancellationToken::new(),
-            has_joined: AtomicBool::new(false),
             peak_members: AtomicU32::new(0),
-            has_checkpoint: AtomicBool::new(false),
-            group: None,
-            last_contact: Mutex::default(),
-            ring_change_lock: tokio::sync::Mutex::default(),
             local_fallbacks,
             local_fallback: None,
-        }
+        };
+        (peers, events)
     }
 
     /// This process's identity.
     pub fn id(&self) -> ProcessId {
-        lock(&self.ownership).id().clone()
+        lock(&self.membership).lease().id().clone()
     }
 
     /// The clock of the ownership lease.
@@ -138,16 +124,39 @@ impl Peers {
         uptime()
     }
 
+    /// Changes the membership state at the current time, and refreshes the copies of it.
+    fn update<T>(&self, change: impl FnOnce(&mut Membership, Duration) -> T) -> T {
+        let mut membership = lock(&self.membership);
+        let result = change(&mut membership, self.now());
+        self.peak_members
+            .store(membership.peak_members(), Ordering::Relaxed);
+        if membership.has_left() {
+            self.has_left.cancel();
+        }
+        result
+    }
+
+    /// Triggers an early read of the ring.
+    fn read_now(&self) {
+        let _ = self.controller.try_send(Event::ReadNow);
+    }
+
     /// Applies a ring that was read from the Raft group at `read_started`, or received from a peer (`None`). Opens a connection
     /// to each of its members.
     pub fn on_ring(&self, ring: Ring, read_started: Option<Duration>) {
-        let (mut ownership, now) = (lock(&self.ownership), self.now());
-        if !ownership.is_update(&ring, read_started.is_some()) {
-            return;
-        }
-        let before = ownership.ring().cloned().unwrap_or_default();
+        self.update(|membership, now| {
+            if membership.lease().is_update(&ring, read_started.is_some()) {
+                self.update_connections(membership, &ring);
+                lock(&self.gossip).set_ring(&ring);
+            }
+            membership.on_ring(ring, read_started, &mut lock(&self.losses), now);
+        });
+        self.has_changed.notify_waiters();
+    }
+
+    fn update_connections(&self, membership: &Membership, ring: &Ring) {
         let mut connections = lock(&self.connections);
-        if before.version < ring.version {
+        if membership.version() < ring.version {
             // A member that was removed from the Raft group cannot read the ring, but still has counters to hand over.
             let shown = Notification::Ring(ring.clone());
             connections
@@ -156,31 +165,10 @@ impl Peers {
         }
         connections.retain(|name, _| ring.members.contains_key(name));
         let others = ring.members.keys();
-        for name in others.filter(|name| **name != ownership.id().name) {
+        for name in others.filter(|name| **name != membership.lease().id().name) {
             let open = || PeerConnection::open(self.config.clone(), name.clone());
             connections.entry(name.clone()).or_insert_with(open);
         }
-        drop(connections);
-        lock(&self.gossip).set_ring(&ring);
-        self.count_members(ring.members.len());
-        if before.version < ring.version {
-            let returns =
-                ring.has(ownership.id()) && self.has_checkpoint.swap(false, Ordering::Relaxed);
-            let change = match returns {
-                true => RingChange::after_restart(ownership.id(), &ring),
-                false => RingChange::new(ownership.id(), &before, &ring),
-            };
-            lock(&self.losses).on_ring(&before, &ring, now);
-            lock(&self.changes).push_back(change);
-        }
-        ownership.on_ring(ring, read_started, now);
-        drop(ownership);
-        self.on_state_change();
-    }
-
-    fn count_members(&self, members: usize) {
-        let members = u32::try_from(members).unwrap_or(u32::MAX);
-        self.peak_members.fetch_max(members, Ordering::Relaxed);
     }
 
     /// Waits until clients may be served: the member has joined, or the join timed out and it knows its fallback share. Serving
@@ -193,16 +181,8 @@ impl Peers {
         }
     }
 
-    /// Updates `has_joined` and wakes tasks that wait for a change.
-    fn on_state_change(&self) {
-        if lock(&self.ownership).is_settled(self.now()) {
-            self.has_joined.store(true, Ordering::Relaxed);
-        }
-        self.has_changed.notify_waiters();
-    }
-
     /// Whether the member has ever joined. From then on it can serve every request, even if peers are unreachable.
     pub fn has_joined(&self) -> bool {
-        self.has_joined.load(Ordering::Relaxed)
+        lock(&self.membership).has_joined()
     }
 }

@@ -50,14 +50,14 @@ impl Peers {
                 }
             }
             Notification::RingAck(id, version, receipt) => {
-                let mut ownership = lock(&self.ownership);
-                lock(&self.losses).on_receipt(version, &receipt, self.now());
-                ownership.on_ring_ack(id, version);
-                if ownership.ring().is_none_or(|ring| ring.version < version) {
-                    self.must_read.notify_one();
+                let must_read = self.update(|membership, now| {
+                    lock(&self.losses).on_receipt(version, &receipt, now);
+                    membership.on_ring_ack(id, version, now)
+                });
+                if must_read {
+                    self.read_now();
                 }
-                drop(ownership);
-                self.on_state_change();
+                self.has_changed.notify_waiters();
             }
             Notification::Ring(ring) => self.on_ring(ring, None),
             Notification::Release(request) => self.store.release(request),
@@ -70,8 +70,11 @@ impl Peers {
             LeaseRequest::Acquire { number, wanted } => {
                 // The quota lease must expire before the ownership lease, so that the next owner finds none outstanding.
                 let until = self.now() + Duration::from_micros(LEASE_EXPIRY);
-                let is_owner =
-                    lock(&self.ownership).may_decide_until(wanted.shard_key, self.now(), until);
+                let is_owner = lock(&self.membership).lease().may_decide_until(
+                    wanted.shard_key,
+                    self.now(),
+                    until,
+                );
                 let members = self.peak_members.load(Ordering::Relaxed);
                 let counter = (wanted.key, wanted.shard_key);
                 let doubt = lock(&self.losses).in_doubt_for(counter, &wanted.quota, self.now());

@@ -17,7 +17,7 @@ pub async fn replicate(peers: Arc<Peers>) {
     // A new ring has other successors, which need a full sync.
     let mut synced_version = None;
     loop {
-        let ring = lock(&peers.ownership).ring().cloned();
+        let ring = lock(&peers.membership).lease().ring().cloned();
         if let Some(ring) = ring {
             let is_full_sync = synced_version != Some(ring.version);
             let is_synced = peers.replicate_once(&ring, is_full_sync).await;

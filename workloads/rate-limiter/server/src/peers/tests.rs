@@ -65,12 +65,8 @@ impl World {
                 incarnation: 1,
             };
             let alone = IntCounter::new("alone", "alone").unwrap();
-            let member = Arc::new(Peers::new(
-                id,
-                peer_config,
-                Arc::new(CounterStore::new(1000)),
-                alone,
-            ));
+            let store = Arc::new(CounterStore::new(1000));
+            let member = Arc::new(Peers::new(id, peer_config, store, false, alone).0);
             let shutdown = CancellationToken::new();
             let (serving, stop) = (Arc::clone(&member), shutdown.clone());
             let acceptor = member.config.acceptor(listener, 9);

@@ -1,0 +1,81 @@
+//! Ring reads and proposals of non-voters, which forward them to the Raft leader as JSON. A read that starts after the request
+//! renews the ownership lease like a local one, and also serves as a heartbeat.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Command, ProcessId, Ring};
+
+/// A slower voter is skipped, early enough to try others before the lease expires.
+pub const FORWARD_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A non-voter's request to propose its commands and then read the ring.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ForwardedRequest<C = Command> {
+    pub(super) from: ProcessId,
+    /// The version of the group's rules that the sender has.
+    pub(super) rules: Option<u64>,
+    #[serde(rename = "wishes")]
+    pub(super) commands: Vec<C>,
+}
+
+impl ForwardedRequest {
+    /// Decodes a request and drops the commands that this build does not know. They are above the group's feature level, so
+    /// they must not be proposed; but the newer member that sent them still needs its answer to renew its lease.
+    ///
+    /// # Errors
+    /// The frame is not a request.
+    pub fn decode(frame: &[u8]) -> serde_json::Result<Self> {
+        let raw: ForwardedRequest<serde_json::Value> = serde_json::from_slice(frame)?;
+        let commands = raw.commands.into_iter();
+        Ok(Self {
+            from: raw.from,
+            rules: raw.rules,
+            commands: commands
+                .filter_map(|command| serde_json::from_value(command).ok())
+                .collect(),
+        })
+    }
+}
+
+/// The result of a voter's read.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ForwardedResponse {
+    pub(super) ring: Ring,
+    /// Present only if their version differs from the sender's.
+    pub(super) rules: Option<(u64, String)>,
+    #[serde(rename = "leads")]
+    pub(super) is_leader: bool,
+    /// The group's feature level. Voters of level 1 do not send it.
+    #[serde(default)]
+    pub(super) level: u32,
+}
+
+/// Splits a member's name into its pool name and ordinal.
+pub(super) fn split_ordinal(name: &str) -> Option<(&str, usize)> {
+    let (pool, number) = name.rsplit_once('-')?;
+    Some((pool, number.parse().ok()?))
+}
+
+/// Whether a member is, or will become, a voter in the metadata group. The `voters` lowest ordinals are.
+#[must_use]
+pub fn is_voter(name: &str, voters: usize) -> bool {
+    split_ordinal(name).is_none_or(|(_, ordinal)| ordinal < voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_undecodable_command_of_a_non_voter_is_not_proposed() {
+        let frame = br#"{"from":{"name":"a-5","incarnation":1},"rules":null,"wishes":[
+            {"Drain":{}},
+            {"Rules":{"version":1,"text":"","dryRun":true}},
+            {"Leave":{"name":"a-5","incarnation":1}}
+        ]}"#;
+        let request = ForwardedRequest::decode(frame).unwrap();
+        assert_eq!(request.commands, [Command::Leave(request.from)]);
+    }
+}
