@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::builder::{EnumValueParser, OsStringValueParser, PossibleValue, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -12,7 +13,7 @@ use crate::completion::CompletionArgs;
 use crate::label_selector::LabelSelector;
 use crate::template::Template;
 use crate::version::VersionArgs;
-use crate::wait::WaitArgs;
+use crate::wait::{WaitArgs, parse_timeout};
 
 /// Runs and manages Quorate resources on this machine.
 #[derive(Debug, Parser)]
@@ -87,7 +88,7 @@ pub(crate) enum Command {
     Scale(ScaleArgs),
     /// Shows, controls, restarts or undoes a rollout.
     #[command(
-        after_help = "Examples:\n  quorate rollout status KIND/NAME\n  quorate rollout promote KIND/NAME\n  quorate rollout restart KIND/NAME\n  quorate rollout undo KIND/NAME"
+        after_help = "Examples:\n  quorate rollout status KIND/NAME --watch\n  quorate rollout promote KIND/NAME\n  quorate rollout restart KIND/NAME\n  quorate rollout undo KIND/NAME"
     )]
     Rollout(RolloutArgs),
     /// Waits until objects meet a condition, and exits with 1 after the timeout.
@@ -332,8 +333,8 @@ pub(crate) struct RolloutArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RolloutCommand {
-    /// Shows the status of the rollout.
-    Status(ObjectArgs),
+    /// Shows the status of the rollout. Unlike kubectl, it returns at once unless --watch or --timeout is given.
+    Status(RolloutStatusArgs),
     /// Advances a paused canary rollout to its next step.
     Promote(ObjectArgs),
     /// Rolls a canary rollout back. The previous revision stays until the spec changes.
@@ -344,6 +345,18 @@ pub(crate) enum RolloutCommand {
     Restart(ObjectArgs),
     /// Rolls back to the previous revision with a rolling upgrade. Size and storage do not change.
     Undo(ObjectArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RolloutStatusArgs {
+    #[command(flatten)]
+    pub object: ObjectArgs,
+    /// Waits until the rollout finishes or pauses for approval. Exits with 1 if it was rolled back.
+    #[arg(short, long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub watch: Option<bool>,
+    /// Exits with 1 after waiting this long, such as 90s or 5m. Zero means no limit. Implies --watch.
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+    pub timeout: Option<Duration>,
 }
 
 #[derive(Debug, Args)]

@@ -1,6 +1,7 @@
 //! `quorate rollout`: shows and controls rollouts.
 
 mod restart;
+mod status;
 mod undo;
 
 use std::time::{Duration, Instant};
@@ -9,6 +10,7 @@ use anyhow::{Context, ensure};
 use quorate_local::{Control, ROLLOUT, ResourceType, RolloutVerb};
 use serde_json::Value;
 
+use self::status::status_line;
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
 use crate::selection::named_target;
 
@@ -17,17 +19,14 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn rollout(control: &Control, args: RolloutArgs) -> anyhow::Result<()> {
     let (command, object) = match args.command {
-        RolloutCommand::Status(object) => (None, object),
-        RolloutCommand::Promote(object) => (Some(RolloutVerb::Promote), object),
-        RolloutCommand::Abort(object) => (Some(RolloutVerb::Abort), object),
-        RolloutCommand::Retry(object) => (Some(RolloutVerb::Retry), object),
+        RolloutCommand::Status(args) => return status::status(control, &args).await,
+        RolloutCommand::Promote(object) => (RolloutVerb::Promote, object),
+        RolloutCommand::Abort(object) => (RolloutVerb::Abort, object),
+        RolloutCommand::Retry(object) => (RolloutVerb::Retry, object),
         RolloutCommand::Restart(object) => return restart::restart(control, &object).await,
         RolloutCommand::Undo(object) => return undo::undo(control, &object).await,
     };
-    let mut status = fetch_status(control, &object).await?;
-    if let Some(command) = command {
-        status = send_command(control, &object, command, &status).await?;
-    }
+    let status = send_command(control, &object, command).await?;
     println!("{}", status_line(&status));
     Ok(())
 }
@@ -54,11 +53,10 @@ async fn unpaused<'a>(
     Ok((resource, name, object))
 }
 
-async fn fetch_status(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {
+async fn fetch(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let namespace = Some(object.namespace.as_str());
-    let found = control.get(resource, namespace, Some(name)).await?;
-    Ok(found["status"].clone())
+    Ok(control.get(resource, namespace, Some(name)).await?)
 }
 
 /// Sends a command for the current rollout step, and waits until the operator has acted on it.
@@ -66,11 +64,11 @@ async fn send_command(
     control: &Control,
     object: &ObjectArgs,
     command: RolloutVerb,
-    status: &Value,
 ) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let progress = |status: &Value| status["rollout"]["progress"].clone();
-    let before = progress(status);
+    let status = fetch(control, object).await?["status"].take();
+    let before = progress(&status);
     let since = before["since"].as_str();
     let since = since.context("no canary rollout (spec.rollout) is in progress")?;
     let phase = before["phase"].as_str().unwrap_or_default();
@@ -83,7 +81,7 @@ async fn send_command(
         is_applicable,
         "there is nothing to {}: {}",
         command.name(),
-        status_line(status)
+        status_line(&status)
     );
     let text = format!("{} {since}", command.name());
     let namespace = &object.namespace;
@@ -92,7 +90,7 @@ async fn send_command(
         .await?;
     let started = Instant::now();
     loop {
-        let now = fetch_status(control, object).await?;
+        let now = fetch(control, object).await?["status"].take();
         if progress(&now) != before {
             return Ok(now);
         }
@@ -101,61 +99,5 @@ async fn send_command(
             "the operator has not acted on the command yet: see `quorate describe`"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
-/// The rollout status in one line.
-fn status_line(status: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let rollout = &status["rollout"];
-    if rollout.is_null() {
-        let image = text(&status["stable"]["image"]);
-        return match image.is_empty() {
-            true => "no rollout in progress".to_owned(),
-            false => format!("no rollout in progress: all members run {image}"),
-        };
-    }
-    let (image, updated) = (text(&rollout["target"]["image"]), &rollout["updated"]);
-    let progress = &rollout["progress"];
-    let mut line = match progress["phase"].as_str() {
-        Some("RolledBack") => format!("{image} was rolled back"),
-        Some(phase) => {
-            let step = progress["step"].as_i64().unwrap_or(0) + 1;
-            format!("{image}: {phase} in step {step}, {updated} members run it")
-        }
-        None => format!("{image}: {updated} members run it"),
-    };
-    let message = text(&progress["message"]);
-    if !message.is_empty() {
-        line = format!("{line}: {message}");
-    }
-    line
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn the_rollout_status_is_one_line() {
-        let target = json!({ "image": "member:2" });
-        let status = |progress: Value| {
-            let rollout = json!({ "target": target, "updated": 1, "progress": progress });
-            json!({ "stable": { "image": "member:1" }, "rollout": rollout })
-        };
-        assert_eq!(
-            status_line(&json!({ "stable": { "image": "member:1" } })),
-            "no rollout in progress: all members run member:1"
-        );
-        assert_eq!(
-            status_line(&status(json!({ "phase": "Analysing", "step": 0 }))),
-            "member:2: Analysing in step 1, 1 members run it"
-        );
-        assert_eq!(
-            status_line(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
-            "member:2 was rolled back: slow"
-        );
     }
 }

@@ -227,7 +227,7 @@ fn parse_goal(text: &str) -> Result<Goal, String> {
     }
 }
 
-fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     if text == "0" {
         return Ok(Duration::ZERO);
     }

@@ -220,7 +220,9 @@ fn restart_and_undo_replace_the_pod_through_the_operator() {
         host.ok("rollout", &["restart", RESOURCE]),
         format!("{RESOURCE} restarted\n")
     );
-    let second = ready_pod();
+    let watched = host.ok("rollout", &["status", RESOURCE, "--timeout=2m"]);
+    assert!(watched.contains("no rollout in progress"), "{watched}");
+    let second = host.json(&["pod/fake-rcl-0"])["metadata"].take();
     assert_ne!(second["uid"], first["uid"]);
     // Applying the manifest again causes no second restart.
     assert_eq!(

@@ -1,0 +1,164 @@
+//! `quorate rollout status`: prints the state of a rollout, and with `--watch` follows it to its end.
+
+use std::time::Instant;
+
+use anyhow::{Result, bail, ensure};
+use quorate_local::Control;
+use serde_json::Value;
+
+use super::{fetch, unpaused};
+use crate::args::RolloutStatusArgs;
+use crate::output::print;
+use crate::selection::POLL_INTERVAL;
+
+/// What a watch does next.
+#[derive(Debug, PartialEq, Eq)]
+enum State {
+    Waiting,
+    /// The rollout has finished, or is paused for approval.
+    Done,
+    Failed,
+}
+
+pub(super) async fn status(control: &Control, args: &RolloutStatusArgs) -> Result<()> {
+    if !args.watch.unwrap_or(args.timeout.is_some()) {
+        let object = fetch(control, &args.object).await?;
+        return print(&format!("{}\n", status_line(&object["status"])));
+    }
+    let timeout = args.timeout.filter(|timeout| !timeout.is_zero());
+    let (started, mut printed) = (Instant::now(), String::new());
+    loop {
+        let (_, _, object) = unpaused(control, &args.object).await?;
+        let (state, line) = assess(&object);
+        if state == State::Failed {
+            bail!("{line}");
+        }
+        if line != printed {
+            print(&format!("{line}\n"))?;
+            printed = line;
+        }
+        if state == State::Done {
+            return Ok(());
+        }
+        ensure!(
+            timeout.is_none_or(|timeout| started.elapsed() < timeout),
+            "timed out waiting for the rollout: {printed}"
+        );
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The state of a resource's rollout, and a line that describes it.
+fn assess(object: &Value) -> (State, String) {
+    let status = &object["status"];
+    // Right after a change of the spec, the status still describes the previous one.
+    if status["observedGeneration"].as_i64() < object["metadata"]["generation"].as_i64() {
+        let line = "waiting for the operator to observe the latest spec";
+        return (State::Waiting, line.to_owned());
+    }
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let ready = conditions.find(|condition| condition["type"] == "Ready");
+    let ready = ready.unwrap_or(&Value::Null);
+    let cause = ready["message"].as_str().unwrap_or_default();
+    if ready["reason"] == "InvalidSpec" {
+        return (State::Failed, format!("the spec is invalid: {cause}"));
+    }
+    let state = match status["rollout"]["progress"]["phase"].as_str() {
+        Some("RolledBack") => State::Failed,
+        Some("Paused") => State::Done,
+        _ if !status["rollout"].is_null() => State::Waiting,
+        _ if ready["status"] == "True" => State::Done,
+        _ => return (State::Waiting, format!("waiting for Ready: {cause}")),
+    };
+    (state, status_line(status))
+}
+
+/// The rollout status in one line.
+pub(super) fn status_line(status: &Value) -> String {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let rollout = &status["rollout"];
+    if rollout.is_null() {
+        let image = text(&status["stable"]["image"]);
+        return match image.is_empty() {
+            true => "no rollout in progress".to_owned(),
+            false => format!("no rollout in progress: all members run {image}"),
+        };
+    }
+    let image = text(&rollout["target"]["image"]);
+    // It counts members by revision, not by image: a restart keeps the image.
+    let updated = match rollout["updated"].as_i64().unwrap_or(0) {
+        1 => "1 member updated".to_owned(),
+        count => format!("{count} members updated"),
+    };
+    let progress = &rollout["progress"];
+    let mut line = match progress["phase"].as_str() {
+        Some("RolledBack") => format!("{image} was rolled back"),
+        Some(phase) => {
+            let step = progress["step"].as_i64().unwrap_or(0) + 1;
+            format!("{image}: {phase} in step {step}, {updated}")
+        }
+        None => format!("{image}: rollout in progress, {updated}"),
+    };
+    let message = text(&progress["message"]);
+    if !message.is_empty() {
+        line = format!("{line}: {message}");
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_rollout_status_is_one_line() {
+        let target = json!({ "image": "member:2" });
+        let status = |progress: Value| {
+            let rollout = json!({ "target": target, "updated": 1, "progress": progress });
+            json!({ "stable": { "image": "member:1" }, "rollout": rollout })
+        };
+        assert_eq!(
+            status_line(&json!({ "stable": { "image": "member:1" } })),
+            "no rollout in progress: all members run member:1"
+        );
+        assert_eq!(
+            status_line(&status(json!({ "phase": "Analysing", "step": 0 }))),
+            "member:2: Analysing in step 1, 1 member updated"
+        );
+        assert_eq!(
+            status_line(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
+            "member:2 was rolled back: slow"
+        );
+    }
+
+    #[test]
+    fn a_watch_ends_when_the_rollout_finishes_pauses_or_fails() {
+        let object = |generation: i64, (ready, reason): (&str, &str), rollout: Value| {
+            let ready =
+                json!({ "type": "Ready", "status": ready, "reason": reason, "message": "why" });
+            let status =
+                json!({ "observedGeneration": 1, "conditions": [ready], "rollout": rollout });
+            assess(&json!({ "metadata": { "generation": generation }, "status": status }))
+        };
+        let (ready, waiting) = (("True", "AsSpecified"), ("False", "Waiting"));
+        let phase = |phase: &str| object(1, waiting, json!({ "progress": { "phase": phase } })).0;
+        assert_eq!(object(1, ready, Value::Null).0, State::Done);
+        assert_eq!(object(2, ready, Value::Null).0, State::Waiting);
+        assert_eq!(object(1, waiting, Value::Null).0, State::Waiting);
+        assert_eq!(phase("Analysing"), State::Waiting);
+        assert_eq!(phase("Paused"), State::Done);
+        assert_eq!(phase("RolledBack"), State::Failed);
+        assert_eq!(
+            object(1, ("False", "InvalidSpec"), Value::Null),
+            (State::Failed, "the spec is invalid: why".to_owned())
+        );
+        let restart = json!({ "target": { "image": "member:1" }, "updated": 0 });
+        let line = "member:1: rollout in progress, 0 members updated";
+        assert_eq!(
+            object(1, waiting, restart),
+            (State::Waiting, line.to_owned())
+        );
+    }
+}
