@@ -23,7 +23,7 @@ pub struct Cursor {
     pub start: i64,
     /// The next offset to fetch.
     pub next: i64,
-    /// The last known high watermark.
+    /// The high watermark when the cursor was created. It is fixed, so that a read up to it ends while producers write.
     pub end: i64,
 }
 
@@ -109,7 +109,6 @@ fn visit_batches(
     if found.error != ErrorCode::NONE {
         bail!("{}", found.error);
     }
-    cursor.end = found.high_watermark;
     let mut rest = found.records.as_deref().unwrap_or_default();
     loop {
         let batch = match Batch::parse(rest) {
@@ -121,5 +120,44 @@ fn visit_batches(
         visit(cursor, &batch)?;
         cursor.next = batch.header.last_offset() + 1;
         rest = &rest[batch.bytes.len()..];
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
+
+    use super::*;
+
+    #[test]
+    fn a_cursor_reaches_its_end_across_a_compacted_tail_while_the_log_grows() {
+        let record = NewRecord {
+            timestamp: 0,
+            key: None,
+            value: None,
+        };
+        let stamp = ProducerStamp {
+            producer: 1,
+            epoch: 0,
+            sequence: 0,
+        };
+        let batch = build_batch(&[record], stamp);
+        // Compaction leaves an empty batch in place of offsets 0 to 9.
+        let gap = Batch::parse(&batch).unwrap().header.spanning_to(9);
+        let mut cursor = Cursor {
+            topic: "t".into(),
+            index: 0,
+            leader: 0,
+            start: 0,
+            next: 0,
+            end: 10,
+        };
+        let found = FetchedPartition {
+            high_watermark: 50,
+            records: Some(gap.empty_batch().into()),
+            ..FetchedPartition::default()
+        };
+        visit_batches(&mut cursor, &found, &mut |_, _| Ok(())).unwrap();
+        assert_eq!((cursor.next, cursor.end), (10, 10));
     }
 }
