@@ -132,11 +132,15 @@ mod tests {
                     Some("a-1"),
                     "a-1 gets the new revision",
                 ),
-                act(ActionKind::Refuse("NoLeader".into()), None, "nobody leads"),
+                act(
+                    ActionKind::Refuse("NoLeader".into()),
+                    None,
+                    "no leader is known",
+                ),
             ],
             final_state: FinalState {
                 is_ready: false,
-                message: "nobody leads".to_owned(),
+                message: "no leader is known".to_owned(),
             },
         };
         let reported = lines(&forecast, false).join("\n");
@@ -147,8 +151,8 @@ mod tests {
       +b
   members:
     a-1 restarts: a-1 gets the new revision
-      refused by NoLeader: nobody leads
-  then it is blocked before it matches the spec: nobody leads";
+      refused by NoLeader: no leader is known
+  then it is blocked before it matches the spec: no leader is known";
         assert_eq!(reported, expected);
         assert_eq!(lines(&forecast, true).len(), 11);
     }

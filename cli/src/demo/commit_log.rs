@@ -18,19 +18,19 @@ pub(super) const KIND: Kind = Kind {
             name: "failover",
             about: "leaders are killed, paused and terminated: followers take over, and no record is lost or duplicated",
             resource,
-            show: |scene| Box::pin(failover::show(scene)),
+            show: |harness| Box::pin(failover::show(harness)),
         },
         Demo {
             name: "groups",
             about: "consumers join, leave and crash under load: the group rebalances, and no record is skipped",
             resource,
-            show: |scene| Box::pin(groups::show(scene)),
+            show: |harness| Box::pin(groups::show(harness)),
         },
         Demo {
             name: "compaction",
             about: "keys are updated repeatedly: compaction shrinks the log, and each broker still yields the same table",
             resource,
-            show: |scene| Box::pin(compaction::show(scene)),
+            show: |harness| Box::pin(compaction::show(harness)),
         },
     ],
 };

@@ -43,27 +43,27 @@ pub(crate) struct Demo {
     pub about: &'static str,
     /// Builds the resource to run.
     pub resource: fn() -> Value,
-    /// Runs and narrates the scenario, and returns its claims. The resource is Ready when it is called.
+    /// Runs and narrates the scenario, and returns its assertions. The resource is Ready when it is called.
     pub show: fn(&Harness) -> DemoFuture<'_>,
 }
 
-/// The future of a demo. `|scene| Box::pin(show(scene))` adapts an `async fn`.
-pub(crate) type DemoFuture<'s> = Pin<Box<dyn Future<Output = anyhow::Result<Vec<Claim>>> + 's>>;
+/// The future of a demo. `|harness| Box::pin(show(harness))` adapts an `async fn`.
+pub(crate) type DemoFuture<'s> = Pin<Box<dyn Future<Output = anyhow::Result<Vec<Assertion>>> + 's>>;
 
 /// A property that a demo checks, and whether it held. It depends on observed results, never on speed.
 #[derive(Debug)]
-pub(crate) struct Claim {
+pub(crate) struct Assertion {
     pub holds: bool,
     pub text: String,
 }
 
-impl Claim {
+impl Assertion {
     pub fn new(holds: bool, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { holds, text }
     }
 
-    /// A claim that holds if there are no violations, and otherwise lists them.
+    /// An assertion that holds if there are no violations, and otherwise lists them.
     pub fn unless(text: impl Into<String>, exceptions: &[String]) -> Self {
         let mut text = text.into();
         if !exceptions.is_empty() {
@@ -73,7 +73,7 @@ impl Claim {
     }
 }
 
-impl fmt::Display for Claim {
+impl fmt::Display for Assertion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = if self.holds { "holds" } else { "FAILS" };
         write!(f, "{verdict}: {}", self.text)

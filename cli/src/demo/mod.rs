@@ -1,4 +1,4 @@
-//! `quorate demo`: runs a scenario on local processes and checks its claims. Each kind has its own module.
+//! `quorate demo`: runs a scenario on local processes and checks its assertions. Each kind has its own module.
 
 mod cache;
 mod commit_log;
@@ -67,28 +67,37 @@ async fn run(kind: &Kind, demonstration: &Demo, brief: bool) -> anyhow::Result<(
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let scene = Harness::open((demonstration.resource)(), images(Vec::new())?, brief)?;
-    scene.say(format!(
+    let harness = Harness::open((demonstration.resource)(), images(Vec::new())?, brief)?;
+    harness.say(format!(
         "{} {}: {}",
         kind.name, demonstration.name, demonstration.about
     ));
     let show = async {
-        scene.wait_ready().await?;
-        (demonstration.show)(&scene).await
+        harness.wait_ready().await?;
+        (demonstration.show)(&harness).await
     };
     let interrupted = || Err(anyhow!("interrupted"));
-    let claims = tokio::select! {
-        claims = show => claims,
+    let assertions = tokio::select! {
+        assertions = show => assertions,
         _ = hangup.recv() => interrupted(),
         _ = interrupt.recv() => interrupted(),
         _ = terminate.recv() => interrupted(),
     };
-    let holds = |claims: &Vec<_>| claims.iter().all(|claim: &harness::Claim| claim.holds);
-    for claim in claims.iter().flatten() {
-        scene.say(claim.to_string());
+    let holds = |assertions: &Vec<_>| {
+        assertions
+            .iter()
+            .all(|assertion: &harness::Assertion| assertion.holds)
+    };
+    for assertion in assertions.iter().flatten() {
+        harness.say(assertion.to_string());
     }
-    scene.shutdown(!claims.as_ref().is_ok_and(holds)).await?;
-    ensure!(holds(&claims?), "the demo failed: a claim does not hold");
+    harness
+        .shutdown(!assertions.as_ref().is_ok_and(holds))
+        .await?;
+    ensure!(
+        holds(&assertions?),
+        "the demo failed: an assertion does not hold"
+    );
     Ok(())
 }
 

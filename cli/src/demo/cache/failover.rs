@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::load::Load;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 /// The shard, the signal sent to its primary, and the narration.
 const FAULTS: [(u32, Signal, &str); 3] = [
@@ -18,55 +18,55 @@ const FAULTS: [(u32, Signal, &str); 3] = [
     ),
 ];
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    scene.say(
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    harness.say(
         "three shards run, each a primary and a replica; a write is acknowledged when both have it",
     );
-    let load = Load::start(scene).await?;
-    scene.say("eight clients write continuously, each to 50 keys of one shard");
-    for (shard, signal, description) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
-        scene.pause(5).await;
-        let (name, address) = primary(scene, *shard).await?;
+    let load = Load::start(harness).await?;
+    harness.say("eight clients write continuously, each to 50 keys of one shard");
+    for (shard, signal, description) in &FAULTS[..if harness.brief { 1 } else { 3 }] {
+        harness.pause(5).await;
+        let (name, address) = primary(harness, *shard).await?;
         let keys = load.keys_at(&address);
         load.take_longest_gaps(&keys);
-        scene.say(format!(
+        harness.say(format!(
             "{name}, the primary of shard {shard}, is {description}"
         ));
-        scene.signal(&name, *signal)?;
-        let successor = scene.wait("a replica is promoted", async || {
-            let (now, _) = primary(scene, *shard).await?;
+        harness.signal(&name, *signal)?;
+        let successor = harness.wait("a replica is promoted", async || {
+            let (now, _) = primary(harness, *shard).await?;
             Ok((now != name).then_some(now))
         });
         let successor = successor.await?;
-        scene.say(format!("{successor} has taken over"));
+        harness.say(format!("{successor} has taken over"));
         if *signal == Signal::STOP {
-            scene.pause(5).await;
+            harness.pause(5).await;
             // The host may have considered it dead and restarted it.
-            let _ = scene.signal(&name, Signal::CONT);
-            scene.say(format!(
+            let _ = harness.signal(&name, Signal::CONT);
+            harness.say(format!(
                 "{name} resumes, and must learn that it is no longer the primary"
             ));
         }
-        load.wait_written(scene, &keys).await?;
+        load.wait_written(harness, &keys).await?;
         let (theirs, others) = load.take_longest_gaps(&keys);
-        scene.say(format!(
+        harness.say(format!(
             "its {} keys were unwritable for at most {:.1} s; the other keys for {:.1} s",
             keys.len(),
             theirs.as_secs_f64(),
             others.as_secs_f64()
         ));
-        scene.wait_ready().await?;
+        harness.wait_ready().await?;
         let follows = format!("Replica of {shard}");
-        scene
+        harness
             .wait("it is back as a replica", async || {
-                let now = role(&scene.resource().await?, &name);
+                let now = role(&harness.resource().await?, &name);
                 Ok((now == follows).then_some(()))
             })
             .await?;
-        scene.say(format!("{name} is back as a replica"));
+        harness.say(format!("{name} is back as a replica"));
     }
-    scene.pause(5).await;
-    Ok(load.verify(scene).await?.into())
+    harness.pause(5).await;
+    Ok(load.verify(harness).await?.into())
 }
 
 /// The role that a member reports.
@@ -79,8 +79,8 @@ fn role(resource: &Value, name: &str) -> String {
 }
 
 /// The pod name and client address of a shard's primary.
-async fn primary(scene: &Harness, shard: u32) -> anyhow::Result<(String, String)> {
-    let resource = scene.resource().await?;
+async fn primary(harness: &Harness, shard: u32) -> anyhow::Result<(String, String)> {
+    let resource = harness.resource().await?;
     let role = format!("Primary of {shard}");
     let members = resource["status"]["members"].as_array();
     let mut members = members.into_iter().flatten();
@@ -88,7 +88,7 @@ async fn primary(scene: &Harness, shard: u32) -> anyhow::Result<(String, String)
     let name = found
         .and_then(|member| member["name"].as_str())
         .context(role)?;
-    let pods = scene.pods();
+    let pods = harness.pods();
     let pod = pods.iter().find(|pod| pod["metadata"]["name"] == name);
     let address = pod.and_then(|pod: &Value| pod["status"]["podIP"].as_str());
     let address = address.context("its address")?;

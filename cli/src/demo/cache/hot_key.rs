@@ -9,33 +9,33 @@ use tokio::task::JoinSet;
 
 use super::client::{Connection, Reply};
 use super::load::members;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const CLIENTS: usize = 16;
 const KEYS: usize = 10_000;
 /// One in this many requests is for the hot key.
 const SHARE: usize = 5;
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let address = members(scene).await?.first().context("a member")?.clone();
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let address = members(harness).await?.first().context("a member")?.clone();
     let hot = Arc::new(AtomicUsize::new(KEYS));
     let mut clients = JoinSet::new();
     for _ in 0..CLIENTS {
         let connection = Connection::open(&address).await?;
         clients.spawn(read(connection, Arc::clone(&hot)));
     }
-    scene.say(format!("{CLIENTS} clients read {KEYS} keys uniformly"));
+    harness.say(format!("{CLIENTS} clients read {KEYS} keys uniformly"));
     let mut monitor = Connection::open(&address).await?;
-    let (mut claims, mut before) = (Vec::new(), String::new());
-    for _ in 0..if scene.brief { 1 } else { 4 } {
-        scene.pause(10).await;
+    let (mut assertions, mut before) = (Vec::new(), String::new());
+    for _ in 0..if harness.brief { 1 } else { 4 } {
+        harness.pause(10).await;
         let key = fastrand::usize(..KEYS);
         hot.store(key, Relaxed);
         let name = name(key);
-        scene.say(format!("one request in {SHARE} now reads {name}"));
+        harness.say(format!("one request in {SHARE} now reads {name}"));
         let started = Instant::now();
         let mut others = Vec::new();
-        let seen = scene.wait("HOTKEYS reports the key", async || {
+        let seen = harness.wait("HOTKEYS reports the key", async || {
             let hottest = monitor.call(&["HOTKEYS", "1"]).await?;
             let first = hottest.list().first().map(Reply::list);
             let Some([found, reads, _]) = first else {
@@ -50,15 +50,15 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         });
         let reads = seen.await?;
         let after = started.elapsed().as_secs_f64();
-        scene.say(format!(
+        harness.say(format!(
             "HOTKEYS names it after {after:.1} s, with {reads} reads a second"
         ));
-        scene.pause(4).await;
+        harness.pause(4).await;
         let hottest = monitor.call(&["HOTKEYS", "3"]).await?;
         for key in hottest.list() {
             if let [key, reads, _] = key.list() {
                 let (key, reads) = (key.text().unwrap_or_default(), reads.integer());
-                scene.say(format!(
+                harness.say(format!(
                     "    {key:<10} {:>7} reads a second",
                     reads.unwrap_or_default()
                 ));
@@ -68,13 +68,13 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         others.retain(|(_, theirs)| theirs * 2 > reads);
         let others: Vec<_> = others.into_iter().map(|(other, _)| other).collect();
         let description = format!("{name} was found among {KEYS} keys, with no false positive");
-        claims.push(Claim::unless(description, &others));
+        assertions.push(Assertion::unless(description, &others));
         before = name;
     }
     if let Some(ended) = clients.try_join_next() {
         ended??;
     }
-    Ok(claims)
+    Ok(assertions)
 }
 
 fn name(key: usize) -> String {

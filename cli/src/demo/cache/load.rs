@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::client::Client;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const CLIENTS: usize = 8;
 /// Keys per client.
@@ -59,8 +59,8 @@ struct KeyHistory {
 
 impl Load {
     /// Starts the clients, and waits until every key has been written.
-    pub async fn start(scene: &Harness) -> anyhow::Result<Self> {
-        let members = members(scene).await?;
+    pub async fn start(harness: &Harness) -> anyhow::Result<Self> {
+        let members = members(harness).await?;
         let seen = Arc::<Mutex<History>>::default();
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
@@ -79,7 +79,7 @@ impl Load {
             let written = written.count();
             Ok((written == every).then_some(()))
         };
-        scene.wait("every key is written", written).await?;
+        harness.wait("every key is written", written).await?;
         Ok(load)
     }
 
@@ -102,7 +102,7 @@ impl Load {
     /// Waits until each of these keys is written again.
     pub async fn wait_written(
         &self,
-        scene: &Harness,
+        harness: &Harness,
         keys: &BTreeSet<String>,
     ) -> anyhow::Result<()> {
         let from = Instant::now();
@@ -111,7 +111,7 @@ impl Load {
             let is_written = |name| seen.keys.get(name).is_some_and(|key| key.at > from);
             Ok(keys.iter().all(is_written).then_some(()))
         };
-        scene.wait("its keys are written again", written).await
+        harness.wait("its keys are written again", written).await
     }
 
     /// The longest gap between acknowledged writes since the last call: for these keys, and for all others.
@@ -129,7 +129,7 @@ impl Load {
     }
 
     /// Stops the clients, then reads and checks every key.
-    pub async fn verify(mut self, scene: &Harness) -> anyhow::Result<[Claim; 2]> {
+    pub async fn verify(mut self, harness: &Harness) -> anyhow::Result<[Assertion; 2]> {
         self.clients.shutdown().await;
         let mut reader = Client::new(std::mem::take(&mut self.members));
         let mut seen = std::mem::take(&mut *self.seen());
@@ -139,21 +139,21 @@ impl Load {
                 let response = reader.call(&["GET", name]).await?;
                 Ok(Some(response.integer().unwrap_or_default()))
             };
-            let found = scene.wait("every key is read", read).await?;
+            let found = harness.wait("every key is read", read).await?;
             seen.check(name, found);
         }
         let (writes, keys) = (seen.writes, seen.keys.len());
         let none_lost = format!("none of {writes} acknowledged writes to {keys} keys is lost");
         Ok([
-            Claim::unless(none_lost, &seen.lost),
-            Claim::unless("every value read was written", &seen.invented),
+            Assertion::unless(none_lost, &seen.lost),
+            Assertion::unless("every value read was written", &seen.invented),
         ])
     }
 }
 
 /// The client addresses, as `host:port`.
-pub(super) async fn members(scene: &Harness) -> anyhow::Result<Vec<String>> {
-    let endpoints = scene.endpoints().await?.into_iter();
+pub(super) async fn members(harness: &Harness) -> anyhow::Result<Vec<String>> {
+    let endpoints = harness.endpoints().await?.into_iter();
     let addresses =
         endpoints.map(|url| url.replace("redis://", "").trim_end_matches('/').to_owned());
     Ok(addresses.collect())

@@ -6,58 +6,58 @@ use anyhow::Context;
 
 use super::client::{Connection, Reply};
 use super::load::{Load, members};
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const SLOTS: usize = 16384;
 /// Slots per character of a bar.
 const SLOTS_PER_CHAR: usize = 256;
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let load = Load::start(scene).await?;
-    scene.say("keys hash to 16384 slots on three shards; eight clients write continuously");
-    let mut before = SlotMap::of(scene).await?;
-    before.draw(scene);
-    let mut claims = Vec::new();
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let load = Load::start(harness).await?;
+    harness.say("keys hash to 16384 slots on three shards; eight clients write continuously");
+    let mut before = SlotMap::of(harness).await?;
+    before.draw(harness);
+    let mut assertions = Vec::new();
     // The brief demo only adds one shard.
-    for shards in &[4, 5, 3][..if scene.brief { 1 } else { 3 }] {
-        scene.pause(5).await;
+    for shards in &[4, 5, 3][..if harness.brief { 1 } else { 3 }] {
+        harness.pause(5).await;
         let writes = load.writes();
         load.take_longest_gaps(&Default::default());
-        scene.say(format!("scaling to {shards} shards"));
-        scene.scale(*shards).await?;
-        scene.wait_ready().await?;
+        harness.say(format!("scaling to {shards} shards"));
+        harness.scale(*shards).await?;
+        harness.wait_ready().await?;
         let count = usize::try_from(*shards)?;
         // The queried member may learn the new slot map slightly later.
-        let shared = scene.wait("the slots are rebalanced", async || {
-            let now = SlotMap::of(scene).await?;
+        let shared = harness.wait("the slots are rebalanced", async || {
+            let now = SlotMap::of(harness).await?;
             let [is_even, _] = now.check(&before, count);
             Ok(is_even.holds.then_some(now))
         });
         let now = shared.await?;
         let (_, longest) = load.take_longest_gaps(&Default::default());
-        scene.say(format!(
+        harness.say(format!(
             "{} writes during resharding; no key went more than {:.2} s without one",
             load.writes() - writes,
             longest.as_secs_f64()
         ));
-        now.draw(scene);
-        claims.extend(now.check(&before, count));
+        now.draw(harness);
+        assertions.extend(now.check(&before, count));
         before = now;
     }
-    claims.extend(load.verify(scene).await?);
-    Ok(claims)
+    assertions.extend(load.verify(harness).await?);
+    Ok(assertions)
 }
 
 /// The owner of each slot.
 struct SlotMap(Vec<String>);
 
 impl SlotMap {
-    async fn of(scene: &Harness) -> anyhow::Result<Self> {
-        let members = members(scene).await?;
+    async fn of(harness: &Harness) -> anyhow::Result<Self> {
+        let members = members(harness).await?;
         let mut connection = Connection::open(members.first().context("a member")?).await?;
         // Each entry is the first slot, the last slot, and the nodes with the primary first.
         let response = connection.call(&["CLUSTER", "SLOTS"]).await?;
-        let pods = scene.pods();
+        let pods = harness.pods();
         let mut slots = vec![String::new(); SLOTS];
         for range in response.list() {
             let [first, last, primary, ..] = range.list() else {
@@ -90,9 +90,9 @@ impl SlotMap {
         sizes
     }
 
-    fn draw(&self, scene: &Harness) {
+    fn draw(&self, harness: &Harness) {
         for (owner, size) in self.sizes() {
-            scene.say(format!(
+            harness.say(format!(
                 "    {owner:<12} {size:>5} {}",
                 "#".repeat(size / SLOTS_PER_CHAR)
             ));
@@ -100,7 +100,7 @@ impl SlotMap {
     }
 
     /// Checks balance and movement after scaling from `before` to `shards` shards.
-    fn check(&self, before: &Self, shards: usize) -> [Claim; 2] {
+    fn check(&self, before: &Self, shards: usize) -> [Assertion; 2] {
         let sizes = self.sizes();
         let (least, most) = (sizes.values().min(), sizes.values().max());
         let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
@@ -112,11 +112,11 @@ impl SlotMap {
         let must = SLOTS * shards.abs_diff(before.sizes().len()) / more;
         let percent = |slots: usize| 100.0 * slots as f64 / SLOTS as f64;
         [
-            Claim::new(
+            Assertion::new(
                 is_whole && most * 100 <= least * 105,
                 format!("each of {shards} shards has between {least} and {most} slots"),
             ),
-            Claim::new(
+            Assertion::new(
                 moved <= must + SLOTS / 50,
                 format!(
                     "{:.1} % of the slots moved; the minimum is {:.1} %",
@@ -142,8 +142,8 @@ mod tests {
     #[test]
     fn imbalance_and_excess_movement_are_detected() {
         let holds = |ring: &SlotMap, before: &SlotMap, shards| {
-            let claims = ring.check(before, shards);
-            claims.map(|claim| claim.holds)
+            let assertions = ring.check(before, shards);
+            assertions.map(|assertion| assertion.holds)
         };
         let one = ring(&[("a", SLOTS)]);
         let two = ring(&[("a", SLOTS / 2), ("b", SLOTS / 2)]);

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::client::{Connection, Reply};
 use super::load::members;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const CLIENTS: usize = 100;
 /// The time to recompute the value, and its TTL, in milliseconds.
@@ -32,12 +32,12 @@ enum Strategy {
     Early,
 }
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    scene.say(
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    harness.say(
         "100 clients read one value continuously; it has a TTL of 2 s and takes 0.3 s to recompute",
     );
-    let address = members(scene).await?.first().context("a member")?.clone();
-    let mut claims = Vec::new();
+    let address = members(harness).await?.first().context("a member")?.clone();
+    let mut assertions = Vec::new();
     for (strategy, description) in [
         (
             Strategy::Plain,
@@ -52,14 +52,14 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             "LEASE ... EARLY: one client recomputes it before it expires",
         ),
     ] {
-        scene.say(description);
+        harness.say(description);
         let source = Arc::<Backend>::default();
         let mut clients = JoinSet::new();
         for _ in 0..CLIENTS {
             let connection = Connection::open(&address).await?;
             clients.spawn(run_client(strategy, connection, Arc::clone(&source)));
         }
-        scene.pause(15).await;
+        harness.pause(15).await;
         // Clients exit only on an error, which fails the demo.
         if let Some(ended) = clients.try_join_next() {
             ended??;
@@ -72,7 +72,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         } = &*source;
         let [made, most, served, waited] =
             [made, at_once_most, &source.served, &source.waited].map(|count| count.load(Relaxed));
-        scene.say(format!(
+        harness.say(format!(
             "    {served} requests: {made} recomputations, up to {most} at once; the slowest request took {waited} ms"
         ));
         let description = match strategy {
@@ -81,7 +81,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             Strategy::Early => "with early refresh, only one client recomputes at a time",
         };
         let is_alone = made > 0 && most == 1;
-        claims.push(Claim::new(
+        assertions.push(Assertion::new(
             is_alone == (strategy != Strategy::Plain),
             description,
         ));
@@ -90,7 +90,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             .call(&["DEL", "value"])
             .await?;
     }
-    Ok(claims)
+    Ok(assertions)
 }
 
 /// The backend that computes the value, with counters of its load.

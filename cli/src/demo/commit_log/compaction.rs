@@ -10,7 +10,7 @@ use super::topic::{
     wait_in_sync, wait_next_leader,
 };
 use crate::commit_log::produce::Producer;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const KEYS: u32 = 1000;
 const BATCH: usize = 500;
@@ -22,33 +22,33 @@ const SETTINGS: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.by
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
-    create(scene, 1, &SETTINGS).await?;
-    scene.say(format!("a compacted topic keeps the latest value of each of {KEYS} keys; one change in ten is a tombstone"));
-    let (mut table, mut claims) = (Table::new(), Vec::new());
-    let rounds = if scene.brief { 1 } else { 4 };
+pub(super) async fn show(harness: &Harness) -> Result<Vec<Assertion>> {
+    create(harness, 1, &SETTINGS).await?;
+    harness.say(format!("a compacted topic keeps the latest value of each of {KEYS} keys; one change in ten is a tombstone"));
+    let (mut table, mut assertions) = (Table::new(), Vec::new());
+    let rounds = if harness.brief { 1 } else { 4 };
     for round in 1..=rounds {
         let changes: Vec<_> = (0..ROUND).map(|_| change()).collect();
         apply(&mut table, changes.clone());
-        write(scene, changes).await?;
-        scene.say(format!(
+        write(harness, changes).await?;
+        harness.say(format!(
             "{} changes are written, and the table has {} rows",
             round * ROUND,
             table.len()
         ));
         if round == 1 || round == rounds {
-            claims.push(rebuilt(scene, &table, wait_in_sync(scene).await?).await?);
+            assertions.push(rebuilt(harness, &table, wait_in_sync(harness).await?).await?);
         }
-        scene.pause(5).await;
+        harness.pause(5).await;
     }
-    let leader = wait_in_sync(scene).await?;
-    scene.say(format!(
+    let leader = wait_in_sync(harness).await?;
+    harness.say(format!(
         "{}, the leader, is terminated; each replica has compacted independently",
         pod(leader)
     ));
-    scene.signal(&pod(leader), Signal::TERM)?;
-    claims.push(rebuilt(scene, &table, wait_next_leader(scene, leader).await?).await?);
-    Ok(claims)
+    harness.signal(&pod(leader), Signal::TERM)?;
+    assertions.push(rebuilt(harness, &table, wait_next_leader(harness, leader).await?).await?);
+    Ok(assertions)
 }
 
 fn change() -> Record {
@@ -67,8 +67,8 @@ fn apply(table: &mut Table, changes: impl IntoIterator<Item = Record>) {
     }
 }
 
-async fn write(scene: &Harness, changes: Vec<Record>) -> Result<()> {
-    let work = ClientThread::start(scene, REQUEST_TIMEOUT, move |client| {
+async fn write(harness: &Harness, changes: Vec<Record>) -> Result<()> {
+    let work = ClientThread::start(harness, REQUEST_TIMEOUT, move |client| {
         let mut writer = Producer::open(client, TOPIC)?;
         for batch in changes.chunks(BATCH) {
             let entries = batch
@@ -82,18 +82,18 @@ async fn write(scene: &Harness, changes: Vec<Record>) -> Result<()> {
 }
 
 /// Waits until the log has shrunk, rebuilds the table from it, and compares that with the expected table.
-async fn rebuilt(scene: &Harness, written: &Table, leader: Leader) -> Result<Claim> {
-    let log = wait(scene, "the log has shrunk", |client| {
+async fn rebuilt(harness: &Harness, written: &Table, leader: Leader) -> Result<Assertion> {
+    let log = wait(harness, "the log has shrunk", |client| {
         Ok(Some(read_all(client)?).filter(|log| log.len() <= MAX_REMAINING))
     });
     let log = log.await?;
     let (left, mut table) = (log.len(), Table::new());
-    scene.say(format!("{left} records remain on {}", pod(leader)));
+    harness.say(format!("{left} records remain on {}", pod(leader)));
     apply(&mut table, log.into_values());
     let description = format!(
         "{left} records on {} yield the same {} rows as the full changelog",
         pod(leader),
         written.len()
     );
-    Ok(Claim::new(table == *written, description))
+    Ok(Assertion::new(table == *written, description))
 }

@@ -10,46 +10,46 @@ use anyhow::Result;
 use super::consumer::{Consumer, Ledger, SESSION_MS, StopSignal};
 use super::load::Load;
 use super::topic::{ClientThread, create};
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const PARTITIONS: i32 = 6;
 /// A join blocks until the sessions of dead members expire.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
-    create(scene, PARTITIONS, &[]).await?;
-    let load = Load::start(scene, PARTITIONS).await?;
-    scene.say(format!(
+pub(super) async fn show(harness: &Harness) -> Result<Vec<Assertion>> {
+    create(harness, PARTITIONS, &[]).await?;
+    let load = Load::start(harness, PARTITIONS).await?;
+    harness.say(format!(
         "a producer writes to {PARTITIONS} partitions all the time"
     ));
     let ledger = Arc::<Ledger>::default();
     let start = async |name: &'static str| {
-        scene.say(format!("{name} joins the group"));
+        harness.say(format!("{name} joins the group"));
         let stop = Arc::<StopSignal>::default();
         let (own, ledger) = (Arc::clone(&stop), Arc::clone(&ledger));
-        let work = ClientThread::start(scene, REQUEST_TIMEOUT, move |client| {
+        let work = ClientThread::start(harness, REQUEST_TIMEOUT, move |client| {
             Consumer::new(client).run(name, &own, &ledger)
         });
         anyhow::Ok((stop, work.await?))
     };
     let ada = start("Ada").await?;
-    wait_rebalanced(scene, &ledger, &["Ada"]).await?;
+    wait_rebalanced(harness, &ledger, &["Ada"]).await?;
     let (ben, cleo) = (start("Ben").await?, start("Cleo").await?);
-    wait_rebalanced(scene, &ledger, &["Ada", "Ben", "Cleo"]).await?;
+    wait_rebalanced(harness, &ledger, &["Ada", "Ben", "Cleo"]).await?;
 
-    scene.say("Ben leaves the group");
+    harness.say("Ben leaves the group");
     ben.0.leaves.store(true, Relaxed);
     ben.1.join().await?;
-    wait_rebalanced(scene, &ledger, &["Ada", "Cleo"]).await?;
+    wait_rebalanced(harness, &ledger, &["Ada", "Cleo"]).await?;
 
     cleo.0.dies.store(true, Relaxed);
     cleo.1.join().await?;
     let orphaned = ledger.entries().orphaned;
-    scene.say(format!(
+    harness.say(format!(
         "Cleo crashes with {orphaned} records read but not committed; her session expires after {} s",
         SESSION_MS / 1000
     ));
-    wait_rebalanced(scene, &ledger, &["Ada"]).await?;
+    wait_rebalanced(harness, &ledger, &["Ada"]).await?;
 
     let written = load.stop().await?;
     // Wait only for the last record of each partition: waiting for a skipped one would time out.
@@ -61,7 +61,7 @@ pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
             .all(|(position, _)| entries.committed.contains_key(position))
             .then_some(()))
     };
-    scene
+    harness
         .wait("the group has consumed every record", all_read)
         .await?;
     ada.0.leaves.store(true, Relaxed);
@@ -73,18 +73,18 @@ pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
         parts.values().flatten().all(|one| seen.insert(one))
     });
     Ok(vec![
-        Claim::new(
+        Assertion::new(
             entries.committed.keys().eq(written.keys()),
             format!(
                 "all {} records were processed, including the {orphaned} that Cleo did not commit",
                 written.len()
             ),
         ),
-        Claim::new(
+        Assertion::new(
             entries.committed.values().all(|times| *times == 1),
             "none was committed twice",
         ),
-        Claim::new(
+        Assertion::new(
             is_shared,
             format!(
                 "no partition had two consumers in any of {} generations",
@@ -95,8 +95,8 @@ pub(super) async fn show(scene: &Harness) -> Result<Vec<Claim>> {
 }
 
 /// Waits until all partitions are assigned to these members, prints the assignment, and lets them consume for a while.
-async fn wait_rebalanced(scene: &Harness, ledger: &Ledger, names: &[&str]) -> Result<()> {
-    let shared = scene.wait("the group has rebalanced", async || {
+async fn wait_rebalanced(harness: &Harness, ledger: &Ledger, names: &[&str]) -> Result<()> {
+    let shared = harness.wait("the group has rebalanced", async || {
         let last = ledger.entries().assignments.clone().pop_last();
         Ok(last.filter(|(_, parts)| {
             parts.keys().eq(names) && parts.values().flatten().count() == PARTITIONS as usize
@@ -107,7 +107,7 @@ async fn wait_rebalanced(scene: &Harness, ledger: &Ledger, names: &[&str]) -> Re
         .iter()
         .map(|(name, part)| format!("{name} reads {part:?}"))
         .collect();
-    scene.say(format!("generation {generation}: {}", parts.join(", ")));
-    scene.pause(8).await;
+    harness.say(format!("generation {generation}: {}", parts.join(", ")));
+    harness.pause(8).await;
     Ok(())
 }

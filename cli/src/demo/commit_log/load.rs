@@ -28,10 +28,10 @@ pub struct Load {
 }
 
 impl Load {
-    pub async fn start(scene: &Harness, partitions: i32) -> Result<Self> {
+    pub async fn start(harness: &Harness, partitions: i32) -> Result<Self> {
         let shared = Arc::<Shared>::default();
         let state = Arc::clone(&shared);
-        let work = ClientThread::start(scene, REQUEST_TIMEOUT, move |client| {
+        let work = ClientThread::start(harness, REQUEST_TIMEOUT, move |client| {
             let (mut writer, mut written) = (Producer::open(client, TOPIC)?, BTreeMap::new());
             for partition in (0..partitions).cycle() {
                 if state.is_over.load(Relaxed) {
@@ -57,11 +57,11 @@ impl Load {
     }
 
     /// Waits for more acknowledgements. Returns the longest batch latency since the last call, in seconds.
-    pub async fn wait_written(&self, scene: &Harness) -> Result<f64> {
+    pub async fn wait_written(&self, harness: &Harness) -> Result<f64> {
         let acknowledged = || self.shared.acknowledged.load(Relaxed);
         let wanted = acknowledged() + 10 * BATCH;
         let more = async || Ok((acknowledged() >= wanted).then_some(()));
-        scene.wait("records are acknowledged", more).await?;
+        harness.wait("records are acknowledged", more).await?;
         Ok(self.shared.longest_ms.swap(0, Relaxed) as f64 / 1000.0)
     }
 

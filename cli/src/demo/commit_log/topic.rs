@@ -28,11 +28,11 @@ pub struct ClientThread<T>(oneshot::Receiver<Result<T>>);
 
 impl<T: Send + 'static> ClientThread<T> {
     pub async fn start(
-        scene: &Harness,
+        harness: &Harness,
         timeout: Duration,
         work: impl FnOnce(&mut Client) -> Result<T> + Send + 'static,
     ) -> Result<Self> {
-        let addresses = endpoints(&scene.resource().await?)?;
+        let addresses = endpoints(&harness.resource().await?)?;
         let (done, result) = oneshot::channel();
         std::thread::spawn(move || {
             let _ = done.send(work(
@@ -49,21 +49,21 @@ impl<T: Send + 'static> ClientThread<T> {
 
 /// Polls the brokers until the closure returns a value.
 pub async fn wait<T: Send + 'static>(
-    scene: &Harness,
+    harness: &Harness,
     what: &str,
     query: impl Fn(&mut Client) -> Result<Option<T>> + Clone + Send + 'static,
 ) -> Result<T> {
     let attempt = async || {
-        ClientThread::start(scene, REQUEST_TIMEOUT, query.clone())
+        ClientThread::start(harness, REQUEST_TIMEOUT, query.clone())
             .await?
             .join()
             .await
     };
-    scene.wait(what, attempt).await
+    harness.wait(what, attempt).await
 }
 
 /// Creates the topic with these settings.
-pub async fn create(scene: &Harness, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
+pub async fn create(harness: &Harness, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
     let settings = settings.iter().map(|(name, value)| ConfigEntry {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -85,7 +85,7 @@ pub async fn create(scene: &Harness, partitions: i32, settings: &[(&str, &str)])
         ensure!(exists, "{error}");
         Ok(Some(()))
     };
-    wait(scene, "the topic is created", create).await
+    wait(harness, "the topic is created", create).await
 }
 
 fn described(client: &mut Client) -> Result<Vec<MetadataTopic>> {
@@ -106,11 +106,11 @@ pub struct Leader {
 }
 
 async fn wait_for_leader(
-    scene: &Harness,
+    harness: &Harness,
     what: &str,
     predicate: impl Fn(&MetadataPartition) -> bool + Clone + Send + 'static,
 ) -> Result<Leader> {
-    wait(scene, what, move |client| {
+    wait(harness, what, move |client| {
         let first = first_partition(client)?;
         let (broker, epoch) = (first.leader, first.leader_epoch);
         Ok((broker >= 0 && predicate(&first)).then_some(Leader { broker, epoch }))
@@ -119,15 +119,15 @@ async fn wait_for_leader(
 }
 
 /// Waits until all brokers are in the first partition's ISR.
-pub async fn wait_in_sync(scene: &Harness) -> Result<Leader> {
+pub async fn wait_in_sync(harness: &Harness) -> Result<Leader> {
     let have_all = |first: &MetadataPartition| first.isr.len() == BROKERS;
-    wait_for_leader(scene, "all replicas are in sync", have_all).await
+    wait_for_leader(harness, "all replicas are in sync", have_all).await
 }
 
 /// Waits for a later leader epoch. A broker that restarts before its session expires may be the leader again.
-pub async fn wait_next_leader(scene: &Harness, old: Leader) -> Result<Leader> {
+pub async fn wait_next_leader(harness: &Harness, old: Leader) -> Result<Leader> {
     let is_later = move |first: &MetadataPartition| first.leader_epoch > old.epoch;
-    wait_for_leader(scene, "a new leader is elected", is_later).await
+    wait_for_leader(harness, "a new leader is elected", is_later).await
 }
 
 /// The leader's pod name.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::cluster;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const LIMIT: usize = 600;
 /// Requests that a member gets at once.
@@ -34,15 +34,15 @@ pub(super) fn resource() -> Value {
     cluster(json!(SHARING_MODES.map(|(mode, _)| rule(mode))))
 }
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let members = scene.endpoints().await?;
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let members = harness.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
-    scene.say(format!(
+    harness.say(format!(
         "the limit is {LIMIT} requests an hour; three members receive more than that concurrently"
     ));
-    let mut claims = Vec::new();
+    let mut assertions = Vec::new();
     for (mode, description) in SHARING_MODES {
-        scene.say(format!("{mode}: {description}"));
+        harness.say(format!("{mode}: {description}"));
         let descriptor = [json!({ mode: "everybody" })];
         let (mut sums, mut last) = ([0; 3], Instant::now());
         while last.elapsed() < QUIET {
@@ -55,14 +55,14 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             }
         }
         let total: usize = sums.iter().sum();
-        scene.say(format!(
+        harness.say(format!(
             "    {} + {} + {} = {total}",
             sums[0], sums[1], sums[2]
         ));
-        claims.push(match mode {
-            "Owner" => Claim::new(total == LIMIT, "with an owner, exactly the limit was allowed"),
-            "Lease" => Claim::new(total <= LIMIT, "with leases, at most the limit was allowed"),
-            _ => Claim::new(
+        assertions.push(match mode {
+            "Owner" => Assertion::new(total == LIMIT, "with an owner, exactly the limit was allowed"),
+            "Lease" => Assertion::new(total <= LIMIT, "with leases, at most the limit was allowed"),
+            _ => Assertion::new(
                 total >= LIMIT,
                 format!(
                     "with gossip, no request was denied early; {} extra were allowed before the counts converged",
@@ -70,7 +70,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
                 ),
             ),
         });
-        scene.pause(5).await;
+        harness.pause(5).await;
     }
-    Ok(claims)
+    Ok(assertions)
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::cluster;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const LIMIT: usize = 40;
 const USERS: usize = 30;
@@ -17,14 +17,14 @@ pub(super) fn resource() -> Value {
     }]))
 }
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let members = scene.endpoints().await?;
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let members = harness.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
     let users: Vec<_> = (0..USERS)
         .map(|user| json!({ "user": format!("u{user}") }))
         .collect();
     let mut allowed_counts = vec![0; USERS];
-    scene.say(format!(
+    harness.say(format!(
         "each of {USERS} users may send {LIMIT} requests a day; they send to all members continuously"
     ));
     let send_requests = async |allowed_counts: &mut Vec<usize>, requests: usize| {
@@ -38,11 +38,11 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         }
     };
     send_requests(&mut allowed_counts, 3).await;
-    let pods = scene.pods();
-    for pod in &pods[..if scene.brief { 1 } else { 3 }] {
+    let pods = harness.pods();
+    for pod in &pods[..if harness.brief { 1 } else { 3 }] {
         let name = pod["metadata"]["name"].as_str().context("a name")?;
         let total: usize = allowed_counts.iter().sum();
-        scene.say(format!(
+        harness.say(format!(
             "{name} is terminated; {total} requests were allowed so far"
         ));
         let restarts = |pods: &[Value]| {
@@ -50,15 +50,15 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             pod.map(|pod| pod["status"]["containerStatuses"][0]["restartCount"].clone())
         };
         let before = restarts(&pods);
-        scene.signal(name, Signal::TERM)?;
-        let back = scene.wait("the member has restarted", async || {
+        harness.signal(name, Signal::TERM)?;
+        let back = harness.wait("the member has restarted", async || {
             send_requests(&mut allowed_counts, 1).await;
-            Ok((restarts(&scene.pods()) != before).then_some(()))
+            Ok((restarts(&harness.pods()) != before).then_some(()))
         });
         back.await?;
-        scene.wait_ready().await?;
-        scene.say(format!("{name} is back, with its counters"));
-        scene.pause(5).await;
+        harness.wait_ready().await?;
+        harness.say(format!("{name} is back, with its counters"));
+        harness.pause(5).await;
     }
     // Use up the remaining quota.
     for _ in 0..3 {
@@ -66,7 +66,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
     }
     let (least, most) = (allowed_counts.iter().min(), allowed_counts.iter().max());
     let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
-    Ok(vec![Claim::new(
+    Ok(vec![Assertion::new(
         most <= LIMIT,
         format!("each user was allowed {least} to {most} requests, with a limit of {LIMIT}"),
     )])

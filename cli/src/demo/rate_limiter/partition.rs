@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::client::{allowed, post};
 use super::spec::cluster;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const LIMIT: usize = 30;
 const USERS: usize = 20;
@@ -54,26 +54,26 @@ fn address(url: &str) -> anyhow::Result<IpAddr> {
     Ok(host.parse()?)
 }
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let members = scene.endpoints().await?;
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let members = harness.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
     let addresses = members.iter().map(|url| address(url));
     let addresses = addresses.collect::<anyhow::Result<Vec<_>>>()?;
-    scene.say(format!(
+    harness.say(format!(
         "each of {USERS} users may send {LIMIT} requests an hour"
     ));
-    scene.pause(5).await;
+    harness.pause(5).await;
     let cut = NetworkPartition::between(addresses[0], &addresses[1..])?;
-    scene.say(format!(
+    harness.say(format!(
         "{} is partitioned from the other members",
         addresses[0]
     ));
-    scene
+    harness
         .wait("it decides alone", async || {
             is_alone(&members[0], true).await
         })
         .await?;
-    let mut claims = Vec::new();
+    let mut assertions = Vec::new();
     for (policy, description) in POLICIES {
         let each = allowed(&members[0], &users(policy), LIMIT).await?;
         let expected = match policy {
@@ -83,46 +83,46 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         };
         let (least, most) = (each.iter().min(), each.iter().max());
         let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
-        scene.say(format!(
+        harness.say(format!(
             "    onPartition: {policy}: {least} to {most} of {LIMIT} allowed per user"
         ));
         let holds = (least, most) == (expected, expected);
-        claims.push(Claim::new(
+        assertions.push(Assertion::new(
             holds,
             format!("partitioned, with {policy}: {description}"),
         ));
     }
-    scene
+    harness
         .wait("the others decide", async || {
             is_alone(&members[1], false).await
         })
         .await?;
-    scene.say("the other two members have taken over its keys, without its counts");
+    harness.say("the other two members have taken over its keys, without its counts");
     let mut both = allowed(&members[1], &users("Deny"), LIMIT).await?;
     let other = allowed(&members[2], &users("Deny"), LIMIT).await?;
     both.iter_mut()
         .zip(other)
         .for_each(|(sum, more)| *sum += more);
     let refused = both.iter().filter(|both| **both == 0).count();
-    claims.push(Claim::new(
+    assertions.push(Assertion::new(
         both.iter().all(|both| *both <= LIMIT),
         format!("the majority enforces the full limit; with Deny it rejects the {refused} users that the partitioned member owned"),
     ));
-    scene.pause(10).await;
+    harness.pause(10).await;
     cut.heal()?;
-    scene.say("the partition is healed");
-    scene
+    harness.say("the partition is healed");
+    harness
         .wait("they decide together", async || {
             is_alone(&members[0], false).await
         })
         .await?;
     let after = allowed(&members[0], &users("Deny"), 1).await?;
-    claims.push(Claim::new(
+    assertions.push(Assertion::new(
         after
             .iter()
             .zip(both)
             .all(|(after, both)| after + both <= LIMIT),
         "the returning member adopts the majority's counts, and denies users who are over the limit",
     ));
-    Ok(claims)
+    Ok(assertions)
 }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::client::post;
 use super::spec::standalone;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const RATE_PER_SECOND: u32 = 20;
 const BURST: u32 = 40;
@@ -20,12 +20,12 @@ pub(super) fn resource() -> Value {
     }]))
 }
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let members = scene.endpoints().await?;
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let members = harness.endpoints().await?;
     let member = members.first().context("a member")?;
-    let mut claims = Vec::new();
-    for burst in 1..=if scene.brief { 1 } else { 4 } {
-        scene.say(format!(
+    let mut assertions = Vec::new();
+    for burst in 1..=if harness.brief { 1 } else { 4 } {
+        harness.say(format!(
             "burst {burst}: {BURST} requests arrive at once; the rate is {RATE_PER_SECOND} per second"
         ));
         let started = Instant::now();
@@ -41,7 +41,7 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
         }
         let mut gone = in_flight.join_all().await;
         gone.sort_unstable();
-        draw(scene, &gone);
+        draw(harness, &gone);
         let allowed = gone.iter().filter(|(_, is_allowed)| *is_allowed).count();
         // This holds on a slow machine too: no request may proceed before its turn.
         let turns = (0..BURST).map(|turn| Duration::from_secs(1) * turn / RATE_PER_SECOND);
@@ -50,22 +50,22 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             .zip(turns)
             .filter(|((at, _), turn)| at < turn)
             .count();
-        claims.push(Claim::new(
+        assertions.push(Assertion::new(
             allowed == gone.len() && early == 0,
             format!("burst {burst}: {allowed} allowed, {early} of them before their turn"),
         ));
-        scene.pause(10).await;
+        harness.pause(10).await;
         // Let the queue drain, so that the next burst behaves like the first.
         sleep(Duration::from_millis(100)).await;
     }
-    Ok(claims)
+    Ok(assertions)
 }
 
 /// Draws how many requests proceeded in each 250 ms.
-fn draw(scene: &Harness, gone: &[(Duration, bool)]) {
+fn draw(harness: &Harness, gone: &[(Duration, bool)]) {
     let quarter = |at: &Duration| at.as_millis() / 250;
     for number in 0..=gone.last().map_or(0, |(at, _)| quarter(at)) {
         let count = gone.iter().filter(|(at, _)| quarter(at) == number).count();
-        scene.say(format!("    {:>5} ms {}", number * 250, "#".repeat(count)));
+        harness.say(format!("    {:>5} ms {}", number * 250, "#".repeat(count)));
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::standalone;
-use crate::demo::harness::{Claim, Harness};
+use crate::demo::harness::{Assertion, Harness};
 
 const TENANT_LIMIT: usize = 300;
 const USER_LIMIT: usize = 100;
@@ -22,10 +22,10 @@ pub(super) fn resource() -> Value {
     ]))
 }
 
-pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
-    let members = scene.endpoints().await?;
+pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let members = harness.endpoints().await?;
     let member = members.first().context("a member")?;
-    scene.say(format!(
+    harness.say(format!(
         "each tenant may send {TENANT_LIMIT} requests an hour, and each of its users {USER_LIMIT}; a partner has no limit"
     ));
     let users = |tenant: &str| -> Vec<Value> {
@@ -51,27 +51,27 @@ pub(super) async fn show(scene: &Harness) -> anyhow::Result<Vec<Claim>> {
             .iter()
             .sum::<usize>();
         let total: usize = loud_allowed.iter().sum();
-        scene.say(format!(
+        harness.say(format!(
             "    round {round}: the noisy tenant has used {total}; {more} of the quiet tenant's {USERS} requests were allowed"
         ));
-        scene.pause(5).await;
+        harness.pause(5).await;
     }
     let total: usize = loud_allowed.iter().sum();
     let most = loud_allowed.iter().max().copied().unwrap_or(0);
     Ok(vec![
-        Claim::new(
+        Assertion::new(
             total == TENANT_LIMIT,
             format!("the noisy tenant was allowed {total} requests, which is its limit"),
         ),
-        Claim::new(
+        Assertion::new(
             most <= USER_LIMIT,
             format!("none of its users exceeded {USER_LIMIT}; the maximum was {most}"),
         ),
-        Claim::new(
+        Assertion::new(
             quiet_allowed == 5 * USERS,
             "the quiet tenant was never denied",
         ),
-        Claim::new(
+        Assertion::new(
             partner_allowed == 5 * USERS * USER_LIMIT / 2,
             "the partner, which sent the most, was never denied",
         ),
