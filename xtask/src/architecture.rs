@@ -41,9 +41,8 @@ pub fn run(root: &Path) -> Result<()> {
     faults.extend(links::check(root, &crates)?);
     faults.extend(entry_points::check(root, &crates)?);
     faults.extend(names::check(root, quorate_plan::kinds())?);
-    // Exempt: the modules of a simulated world, and a kind's state and commands, refer to each other by design.
-    let is_layered = |ours: &&Crate| !matches!(ours.layer, Layer::Sim | Layer::Core(_));
-    for ours in crates.iter().filter(is_layered) {
+    // Exempt: the modules of a simulated world refer to each other by design.
+    for ours in crates.iter().filter(|ours| ours.layer != Layer::Sim) {
         let src = ours.folder.join("src");
         faults.extend(cycles::check(&src, ours.layer.has_strict_module_order())?);
     }
