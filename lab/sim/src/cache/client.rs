@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use quorate_cache_core::cluster::Role;
 use quorate_cache_core::cluster::member::{AdmitError, Route};
 
-use super::host::{Owner, PendingReply, Process};
-use super::store::{KEYS, Value, slot_of};
-use super::world::{Event, Phase, World};
+use super::World;
+use super::kind::Event;
+use super::process::{Owner, PendingReply, Process};
+use super::store::{KEYS, slot_of};
+use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 /// A request.
@@ -50,7 +52,7 @@ pub struct Client {
 
 impl World {
     pub(super) fn start_request(&mut self, client: usize) {
-        if self.phase >= Phase::Draining || self.clients[client].busy.is_some() {
+        if self.phase >= Phase::Draining || self.kind.clients[client].busy.is_some() {
             return;
         }
         let key = self.rng.u8(..KEYS);
@@ -60,47 +62,55 @@ impl World {
             5 | 6 => Kind::Read,
             _ => Kind::StaleRead,
         };
-        let state = &mut self.clients[client];
+        let state = &mut self.kind.clients[client];
         state.number += 1;
         state.busy = Some(state.number);
         let op = Op {
             number: state.number,
             key,
             kind,
-            floor: self.oracle.floor(key),
+            floor: self.kind.oracle.floor(key),
         };
         let known = state.routes.get(&key).copied();
         let known = known.filter(|_| kind != Kind::StaleRead);
-        let at = known.unwrap_or_else(|| self.rng.usize(..self.hosts.len()));
+        let at = known.unwrap_or_else(|| self.rng.usize(..self.nodes.len()));
         self.send_request(client, op, at);
         let number = op.number;
-        self.queue
-            .after(ms(400), Event::ClientTimeout { client, number });
+        self.after(ms(400), Event::ClientTimeout { client, number });
     }
 
     fn send_request(&mut self, client: usize, op: Op, at: usize) {
+        if self.nodes[at].process.is_none() {
+            // The connection is refused.
+            return self.send_reply(client, op, Reply::Failed);
+        }
         let delay = self.rng.u64(100..600);
-        self.queue.after(delay, Event::Request { client, op, at });
+        self.after_on(delay, at, Event::Request { client, op, at });
     }
 
     fn send_reply(&mut self, client: usize, op: Op, reply: Reply) {
         let delay = self.rng.u64(100..600);
-        self.queue.after(delay, Event::Reply { client, op, reply });
+        self.after(delay, Event::Reply { client, op, reply });
     }
 
     /// A node executes or redirects a request.
     pub(super) fn request(&mut self, client: usize, op: Op, at: usize) {
         let now = self.now();
-        let clock = self.hosts[at].clock(now);
+        let clock = self.clock(at);
         let ttl = ms(self.rng.u64(20..400));
-        let Some(process) = &mut self.hosts[at].process else {
-            return self.send_reply(client, op, Reply::Failed);
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
         };
-        let Process { node, store, .. } = process;
+        let Process {
+            node,
+            store,
+            replies,
+            ..
+        } = process;
         if op.kind == Kind::StaleRead {
             let is_replica = matches!(node.role(), Role::Replica { .. });
             if let Some(value) = is_replica.then(|| store.read(op.key, now)).flatten() {
-                self.oracle.check_read(op.key, value, now);
+                self.kind.oracle.check_read(op.key, value, now);
                 self.counters.add("stale reads");
             }
             return self.send_reply(client, op, Reply::Done);
@@ -114,7 +124,7 @@ impl World {
         }
         let mut done = Some(());
         if let Kind::Write { appends } = op.kind {
-            let write = self.oracle.next_write(now + ttl);
+            let write = self.kind.oracle.next_write(now + ttl);
             done = store.write(op.key, write, appends, ttl, now);
         }
         let barrier = node.on_executed(&mut store.data(now));
@@ -127,39 +137,39 @@ impl World {
                 Route::Moved(endpoint) => endpoint.host.clone(),
                 Route::Here | Route::TryAgain | Route::Down => String::new(),
             };
-            let there = self.hosts.iter().position(|item| *item.name == *host);
+            let there = self.node_named(&host);
             let reply = there.map_or(Reply::Failed, Reply::Moved);
             return self.send_reply(client, op, reply);
         };
         let own = node.role().shard_number();
-        let shards = (0..).zip(&self.group.map.shards);
+        let shards = (0..).zip(&self.kind.map.shards);
         let mut shards = shards.filter(|(_, item)| item.slots.contains(slot_of(op.key)));
         let owner = match shards.next() {
             Some((number, _)) if own == Some(number) => Owner::Own(number),
             _ => Owner::Another,
         };
-        self.oracle.executed(op, value, now);
-        let held = PendingReply {
+        self.kind.oracle.executed(op, value, now);
+        replies.push(PendingReply {
             client,
             op,
             value,
             barrier,
             owner,
-        };
-        self.hold(at, held);
+        });
+        self.end_round_soon(at);
     }
 
     /// A node sends a reply. From now on the request counts as acknowledged.
-    pub(super) fn acknowledge(
-        &mut self,
-        at: usize,
-        client: usize,
-        op: Op,
-        value: Value,
-        owner: Owner,
-    ) {
+    pub(super) fn acknowledge(&mut self, at: usize, reply: &PendingReply) {
+        let PendingReply {
+            client,
+            op,
+            value,
+            owner,
+            ..
+        } = *reply;
         let now = self.now();
-        let name = &self.hosts[at].name;
+        let name = &self.nodes[at].name;
         self.trace
             .event(now, &[7, at as u64, op.number, value.write], || {
                 format!("{name} answers client {client}: {op:?} with {value:?}")
@@ -169,7 +179,7 @@ impl World {
     }
 
     pub(super) fn on_reply(&mut self, client: usize, op: Op, reply: Reply) {
-        let state = &mut self.clients[client];
+        let state = &mut self.kind.clients[client];
         if state.busy != Some(op.number) {
             return;
         }
@@ -188,16 +198,16 @@ impl World {
     }
 
     pub(super) fn on_client_timeout(&mut self, client: usize, number: u64) {
-        if self.clients[client].busy == Some(number) {
+        if self.kind.clients[client].busy == Some(number) {
             self.counters.add("request timeouts");
-            self.clients[client].routes.clear();
+            self.kind.clients[client].routes.clear();
             self.schedule_client(client);
         }
     }
 
     fn schedule_client(&mut self, client: usize) {
-        self.clients[client].busy = None;
-        let pause: Time = self.rng.u64(..2 * self.swarm.think_time);
-        self.queue.after(pause, Event::Client { client });
+        self.kind.clients[client].busy = None;
+        let pause: Time = self.rng.u64(..2 * self.kind.swarm.think_time);
+        self.after(pause, Event::Client { client });
     }
 }

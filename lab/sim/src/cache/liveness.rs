@@ -2,59 +2,26 @@
 
 use std::collections::BTreeSet;
 
+use super::World;
 use super::store::expires;
-use super::world::{Event, Phase, World};
-use crate::queue::{Time, ms};
-
-/// The time allowed for each recovery phase.
-const RECOVERY_TIMEOUT: Time = ms(4000);
 
 impl World {
-    pub(super) fn end_faults(&mut self) {
-        self.enter(Phase::Healing);
-        self.heal_all();
-        self.oracle.served.clear();
-        self.queue.after(ms(20), Event::Check);
-    }
-
-    fn enter(&mut self, phase: Phase) {
-        let now = self.now();
-        self.trace
-            .event(now, &[8, phase as u64], || format!("-- {phase:?}"));
-        self.phase = phase;
-        self.phase_since = now;
-    }
-
-    pub(super) fn check(&mut self) {
-        let late = self.now() - self.phase_since > RECOVERY_TIMEOUT;
-        let missing = match self.phase {
-            Phase::Healing => self.not_healed(),
-            _ => self.not_converged(),
-        };
-        match missing {
-            Some(missing) => assert!(!late, "liveness: {missing}"),
-            None if self.phase == Phase::Healing => self.enter(Phase::Draining),
-            None => self.enter(Phase::Over),
-        }
-        self.queue.after(ms(20), Event::Check);
-    }
-
-    fn not_healed(&self) -> Option<String> {
-        let silent = (0..self.layout.shards).find(|it| !self.oracle.served.contains(it));
+    pub(super) fn not_healed(&self) -> Option<String> {
+        let silent = (0..self.kind.layout.shards).find(|it| !self.kind.oracle.served.contains(it));
         // A shard that owns none of the test keys gets no writes.
         let silent = silent.filter(|number| {
-            let state = self.group.map.shard(*number);
+            let state = self.kind.map.shard(*number);
             state.is_none_or(|state| super::oracle::keys_of(state).next().is_some())
         });
         silent.map(|number| format!("shard {number} acknowledges nothing"))
     }
 
-    fn not_converged(&mut self) -> Option<String> {
+    pub(super) fn not_converged(&mut self) -> Option<String> {
         let now = self.now();
-        let map = self.group.map.clone();
+        let map = self.kind.map.clone();
         let sizes = map.shards.iter().map(|state| state.slots.len());
         let even = sizes.clone().max().unwrap_or(0) - sizes.clone().min().unwrap_or(0) <= 1;
-        if map.layout != self.layout || !map.is_settled() || !even {
+        if map.layout != self.kind.layout || !map.is_settled() || !even {
             return Some(format!(
                 "slots are spread as {:?}",
                 sizes.collect::<Vec<_>>()
@@ -63,19 +30,23 @@ impl World {
         if map.shards.iter().any(|state| state.migration.is_some()) {
             return Some("a slot migration is still running".into());
         }
-        let nodes = (self.layout.nodes() as usize, self.nodes, map.nodes.len());
+        let nodes = (
+            self.kind.layout.nodes() as usize,
+            self.wanted_nodes(),
+            map.nodes.len(),
+        );
         if nodes.0 != nodes.1 || nodes.1 != nodes.2 {
             return Some(format!(
                 "the needed, running and registered node counts differ: {nodes:?}"
             ));
         }
         for (number, state) in (0..).zip(&map.shards) {
-            let whole = state.in_sync.len() == 1 + self.layout.replicas as usize;
+            let whole = state.in_sync.len() == 1 + self.kind.layout.replicas as usize;
             if !whole || state.members.len() != state.in_sync.len() {
                 return Some(format!("shard {number} has {:?} in sync", state.in_sync));
             }
             let members = self
-                .hosts
+                .nodes
                 .iter_mut()
                 .filter_map(|other| other.process.as_mut());
             let members = members.filter(|process| state.has_in_sync(process.node.id()));

@@ -1,13 +1,15 @@
 //! Safety checks, run on every reply and every map change.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use quorate_cache_core::cluster::{Acknowledge, ClusterMap, Shard};
+use bytes::Bytes;
+use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Shard};
 
+use super::World;
 use super::client::{Kind, Op};
-use super::host::Owner;
+use super::process::Owner;
 use super::store::{KEYS, Value, WALL_SKEW, expires, slot_of};
-use super::world::World;
 use crate::queue::{Time, ms};
 
 /// The history of writes and acknowledgements.
@@ -67,7 +69,7 @@ pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
 impl World {
     pub(super) fn check_reply(&mut self, at: usize, op: Op, value: Value, owner: Owner) {
         let Some(id) = self.id(at) else { return };
-        let map = self.group.map.clone();
+        let map = self.kind.map.clone();
         assert!(
             owner != Owner::Another,
             "one primary: {id} answers {op:?}, which was another shard's when it was executed"
@@ -86,7 +88,7 @@ impl World {
             );
         }
         if op.kind == Kind::Read {
-            let floor = op.floor.min(self.oracle.floor(op.key));
+            let floor = op.floor.min(self.kind.oracle.floor(op.key));
             assert!(
                 value.write >= floor,
                 "lost: key {} shows write {}, but {floor} was acknowledged",
@@ -96,13 +98,16 @@ impl World {
             return self.counters.add("reads");
         }
         self.counters.add("writes acknowledged");
-        self.oracle.served.extend(own.map(|(number, _)| number));
+        self.kind
+            .oracle
+            .served
+            .extend(own.map(|(number, _)| number));
         if expires(op.key) {
             return;
         }
-        let floor = &mut self.oracle.floor[usize::from(op.key)];
+        let floor = &mut self.kind.oracle.floor[usize::from(op.key)];
         *floor = value.write.max(*floor);
-        let replicated = self.swarm.settings.acknowledge == Acknowledge::Replica;
+        let replicated = self.kind.swarm.settings.acknowledge == Acknowledge::Replica;
         // If the slot migrated before the reply was sent, check its new shard.
         let mut states = map.shards.iter();
         let holder = states.find(|state| state.slots.contains(slot_of(op.key)));
@@ -114,7 +119,7 @@ impl World {
     /// Checks that every failover candidate has an acknowledged write.
     fn check_durability(&mut self, state: &Shard, key: u8, value: Value) {
         let now = self.now();
-        for other in &mut self.hosts {
+        for other in &mut self.nodes {
             let process = other.process.as_mut();
             let Some(process) = process.filter(|it| state.has_in_sync(it.node.id())) else {
                 continue;
@@ -130,12 +135,23 @@ impl World {
         }
     }
 
+    /// Applies a committed command to the oracle's copy of the map.
+    pub(super) fn on_commit(&mut self, command: Bytes) {
+        let (now, before) = (self.now(), self.kind.map.clone());
+        let map = Arc::make_mut(&mut self.kind.map);
+        MapStateMachine::run(map, command).expect("a committed command decodes");
+        self.trace.event(now, &[6, map.version], || {
+            format!("the group has map {}: {}", map.version, describe(map))
+        });
+        self.check_map_change(&before);
+    }
+
     /// Checks a map change, and lowers the floors for writes that a failover is allowed to lose.
-    pub(super) fn check_map_change(&mut self, before: &ClusterMap) {
+    fn check_map_change(&mut self, before: &ClusterMap) {
         let now = self.now();
-        let map = self.group.map.clone();
+        let map = self.kind.map.clone();
         let removed = map.shards.len()..before.shards.len();
-        let processes = self.hosts.iter_mut().filter_map(|it| it.process.as_mut());
+        let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
         for held in processes.flat_map(|process| &mut process.replies) {
             if matches!(held.owner, Owner::Own(number) if removed.contains(&(number as usize))) {
                 held.owner = Owner::Removed;
@@ -158,12 +174,12 @@ impl World {
                 self.check_emptied(state, old);
             }
             let primary = state.primary.as_ref();
-            let processes = self.hosts.iter_mut().filter_map(|it| it.process.as_mut());
+            let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
             let mut promoted = processes.filter(|it| primary == Some(it.node.id()));
             let mut promoted = promoted.next();
-            let lossy = self.swarm.settings.acknowledge == Acknowledge::Primary;
+            let lossy = self.kind.swarm.settings.acknowledge == Acknowledge::Primary;
             for key in keys_of(state) {
-                let floor = &mut self.oracle.floor[usize::from(key)];
+                let floor = &mut self.kind.oracle.floor[usize::from(key)];
                 if emptied {
                     *floor = 0;
                 } else if lossy {
@@ -182,7 +198,7 @@ impl World {
         let holds = |(_, state): &(u32, &Shard)| {
             state.primary.as_ref() == Some(&id) || state.has_in_sync(&id)
         };
-        let held = (0..).zip(&self.group.map.shards).find(holds);
+        let held = (0..).zip(&self.kind.map.shards).find(holds);
         assert!(
             held.is_none(),
             "departure: {id} is removed while it holds shard {:?}",
@@ -191,7 +207,7 @@ impl World {
     }
 
     fn check_emptied(&mut self, state: &Shard, old: &Shard) {
-        for other in &self.hosts {
+        for other in &self.nodes {
             let Some(id) = other.process.as_ref().map(|process| process.node.id()) else {
                 continue;
             };
@@ -201,13 +217,24 @@ impl World {
                 state.epoch
             );
         }
-        let acknowledged = keys_of(state).any(|key| self.oracle.floor(key) > 0);
+        let acknowledged = keys_of(state).any(|key| self.kind.oracle.floor(key) > 0);
         assert!(
-            !(self.swarm.one_crash && acknowledged),
+            !(self.kind.swarm.one_crash && acknowledged),
             "lost: one crash, and epoch {} begins without its keys",
             state.epoch
         );
         self.counters
             .add_if("shards that restarted empty", old.epoch > 0);
     }
+}
+
+/// The shards' primaries and in-sync sets, for the trace.
+fn describe(map: &ClusterMap) -> String {
+    let shards = map.shards.iter().map(|shard| {
+        let primary = shard.primary.as_ref().map(|id| id.to_string());
+        let in_sync: Vec<&str> = shard.in_sync.keys().map(|name| &**name).collect();
+        let primary = primary.unwrap_or_else(|| "none".into());
+        format!("epoch {} {primary} of {}", shard.epoch, in_sync.join("+"))
+    });
+    shards.collect::<Vec<_>>().join(", ")
 }

@@ -1,6 +1,8 @@
 //! A process's data: the real engine, accessed with Redis commands. Values consist of write numbers, so a lost or duplicated
 //! write is detected.
 
+use std::time::Duration;
+
 use quorate_cache_core::cluster::member::EngineHandle;
 use quorate_cache_core::{Engine, Millis, Outcome, Session, Settings, slot};
 use quorate_resp::Request;
@@ -12,8 +14,6 @@ use crate::trace::fingerprint;
 pub const KEYS: u8 = 32;
 /// Keys from this number on have a TTL.
 const FIRST_EXPIRING_KEY: u8 = 28;
-/// The wall-clock time at the start, in Unix milliseconds.
-const START_TIME: Millis = 1_700_000_000_000;
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
 
@@ -26,12 +26,12 @@ pub struct Value {
     pub checksum: u64,
 }
 
-/// An engine with its wall-clock offset.
+/// An engine with its wall clock.
 #[derive(Debug)]
 pub struct Store {
     pub engine: Engine,
-    /// How far its wall clock is ahead.
-    pub ahead: Millis,
+    /// Its wall clock's reading at simulation time 0.
+    wall_origin: Millis,
 }
 
 /// The name of a key.
@@ -50,7 +50,7 @@ pub fn expires(number: u8) -> bool {
 }
 
 impl Store {
-    pub fn new(seed: u64, ahead: Millis) -> Self {
+    pub fn new(seed: u64, wall_origin: Duration) -> Self {
         let settings = Settings {
             memory: 8 << 20,
             seed,
@@ -60,7 +60,7 @@ impl Store {
         };
         Self {
             engine: Engine::new(settings),
-            ahead,
+            wall_origin: wall_origin.as_millis() as Millis,
         }
     }
 
@@ -73,7 +73,7 @@ impl Store {
     }
 
     fn wall(&self, now: Time) -> Millis {
-        START_TIME + self.ahead + now / 1000
+        self.wall_origin + now / 1000
     }
 
     /// Sets or appends to a value. Returns `None` if the slot is not served here.

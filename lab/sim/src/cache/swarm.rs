@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_cache_core::cluster::{Acknowledge, Layout, Settings};
+use quorate_cache_core::cluster::{Acknowledge, Layout, MapStateMachine, Settings};
 
-use crate::network::FaultRates;
+use super::store::WALL_SKEW;
+use super::{Cache, World};
+use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
 use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in percent.
@@ -46,10 +48,10 @@ pub struct Swarm {
     pub outages: bool,
     /// Processes are paused without noticing.
     pub pauses: bool,
-    /// The Raft leader changes spontaneously.
+    /// Raft leadership is transferred.
     pub leader_changes: bool,
-    /// Proposals have unknown outcomes, and are applied later or never.
-    pub indeterminate_proposals: bool,
+    /// The voters' disks are slow or stall, so proposals time out and are applied later.
+    pub slow_disks: bool,
     /// Clocks run at different speeds.
     pub skew: bool,
     /// A single crash is the only fault, so no acknowledged write may be lost.
@@ -75,7 +77,7 @@ impl Swarm {
             acknowledge,
             backlog: 1 << rng.u32(6..16),
             snapshot_chunk_bytes: 1 << rng.u32(0..10),
-            group: (0..voters).map(name).collect(),
+            group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
             bootstrap_wait: Duration::from_millis(500),
         };
         let layout = Layout {
@@ -86,13 +88,10 @@ impl Swarm {
         let one_crash = acknowledge == Acknowledge::Replica && rng.u8(..5) == 0;
         let mut some = || !one_crash && rng.bool();
         let (partitions, one_way, pauses, leader_changes) = (some(), some(), some(), some());
-        let (crashes, restarts, indeterminate_proposals, outages) =
-            (some(), some(), some(), some() && some());
-        let mut draw_rate = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
-        let network = FaultRates {
-            loss: if one_crash { 0 } else { draw_rate(10) },
-            duplicate: draw_rate(60),
-            delay: if one_crash { 0 } else { draw_rate(30) },
+        let (crashes, restarts, slow_disks, outages) = (some(), some(), some(), some() && some());
+        let network = match one_crash {
+            true => FaultRates::draw(rng, 0, 60, 0),
+            false => FaultRates::draw(rng, 10, 60, 30),
         };
         let scales = if one_crash { 0 } else { rng.u32(..5) };
         let max_shards = if scales == 0 {
@@ -123,14 +122,14 @@ impl Swarm {
             outages,
             pauses,
             leader_changes,
-            indeterminate_proposals,
+            slow_disks,
             skew: rng.bool(),
             one_crash,
         }
     }
 
     /// The maximum number of nodes.
-    pub fn nodes(&self) -> usize {
+    fn nodes(&self) -> usize {
         let nodes = |replicas| self.shards(replicas).1 * (1 + replicas);
         let max = (self.replicas.0..=self.replicas.1).map(nodes).max();
         max.unwrap_or(0) as usize
@@ -143,19 +142,42 @@ impl Swarm {
         (min, self.max_shards.max(min))
     }
 
-    /// The speed of a node's clock, in millionths.
-    pub fn clock_rate(&self, rng: &mut Rng) -> u64 {
-        let half = u64::from(DRIFT_PERCENT) * 10_000 / 2 - 700;
-        match self.skew {
-            // Bugs show at the extremes.
-            true if rng.bool() => 1_000_000 - half + 2 * half * rng.u64(..2),
-            true => 1_000_000 - half + rng.u64(..=2 * half),
-            false => 1_000_000,
+    /// The harness's parameters.
+    pub(super) fn config(&self) -> Config<Cache> {
+        let mut nemesis = Nemesis {
+            faults: vec![
+                (2, self.crashes, World::crash),
+                (2, self.partitions, World::partition),
+                (1, self.one_way, World::cut_one_way),
+                (2, self.pauses, World::pause),
+                (1, self.leader_changes, World::transfer_leadership),
+                (1, self.restarts, World::restart),
+                (1, self.restarts, World::step_down),
+                (1, self.outages, World::outage),
+                (1, self.slow_disks, World::slow_disk),
+                (1, self.slow_disks, World::stall_disk),
+            ],
+            duration: self.fault_duration,
+            interval: self.fault_interval,
+            ..Nemesis::default()
+        };
+        if self.one_crash {
+            nemesis.faults = vec![(1, true, World::crash)];
+        }
+        // Two clocks differ by twice this, which must stay below the bound.
+        let max_drift = u64::from(DRIFT_PERCENT) * 10_000 / 2 - 700;
+        Config {
+            nodes: self.nodes(),
+            network: self.network,
+            max_drift: if self.skew { max_drift } else { 0 },
+            max_wall_offset: ms(WALL_SKEW),
+            nemesis,
+            group: Some(GroupConfig {
+                network: self.network,
+                ..GroupConfig::new(self.settings.group.len(), MapStateMachine)
+            }),
+            recovery_timeout: ms(4000),
+            description: format!("{self:?}"),
         }
     }
-}
-
-/// The name of a node.
-pub fn name(number: usize) -> std::sync::Arc<str> {
-    format!("n-{number}").into()
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use quorate_group_core::{Reply, Request};
-use quorate_raft::{Change, CorrelationId, MemberId, Raft, Role};
+use quorate_raft::{Change, CorrelationId, MemberId, Raft};
+use quorate_wire::MemberState;
 
-use super::GROUP;
+use super::World;
 use super::counters::Reached;
-use super::world::{Event, Phase, Requester, World};
+use super::kind::{Event, Requester, Stage};
+use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 /// The administrator's desired membership and pending request.
@@ -35,36 +37,38 @@ impl Admin {
 
 impl World {
     pub(super) fn administrate(&mut self) {
-        let overlaps = self.swarm.overlapping_changes;
+        let overlaps = self.kind.swarm.overlapping_changes;
         let pause = self.rng.u64(if overlaps { 1..8 } else { 5..40 });
-        self.queue.after(ms(pause), Event::Admin);
+        self.after(ms(pause), Event::Admin);
         self.restart_removed();
         let now = self.now();
-        let waits = self.admin.pending.is_some_and(|(_, until)| now < until);
-        if waits && !(overlaps && self.admin.bootstrapped) {
+        let waits = self
+            .kind
+            .admin
+            .pending
+            .is_some_and(|(_, until)| now < until);
+        if waits && !(overlaps && self.kind.admin.bootstrapped) {
             return;
         }
-        if !self.admin.bootstrapped {
+        if !self.kind.admin.bootstrapped {
             return self.bootstrap();
         }
-        let Some(slot) = self.leader() else { return };
-        let Some(raft) = self.slots[slot]
-            .process
-            .as_ref()
-            .and_then(|process| process.groups.raft(GROUP))
-        else {
+        let Some(slot) = self.group_leader() else {
+            return;
+        };
+        let Some(raft) = self.raft(slot) else {
             return;
         };
         let in_progress = raft.is_joint() || !raft.configuration_committed();
         let expected = raft.configuration_index();
-        if in_progress && (!self.swarm.overlapping_changes || self.rng.bool()) {
+        if in_progress && (!self.kind.swarm.overlapping_changes || self.rng.bool()) {
             return;
         }
         let Some(change) = self.next_change(slot) else {
             return;
         };
         if let Change::Reconfigure { remove, .. } = &change {
-            self.admin.removed.extend(remove);
+            self.kind.admin.removed.extend(remove);
         }
         // Occasionally base the change on an outdated configuration.
         let expected = if self.rng.u8(..20) == 0 {
@@ -72,62 +76,50 @@ impl World {
         } else {
             expected
         };
-        self.request(slot, Request::Change { expected, change });
+        self.request_change(slot, Request::Change { expected, change });
     }
 
-    fn request(&mut self, slot: usize, request: Request) {
+    fn request_change(&mut self, slot: usize, request: Request) {
         let until = self.now() + ms(700);
         let correlation_id = self.send_request(slot, Requester::Admin, request);
-        self.admin.pending = Some((correlation_id, until));
+        self.kind.admin.pending = Some((correlation_id, until));
     }
 
     fn bootstrap(&mut self) {
-        if let Some(incarnation) = self.slots[0]
-            .identity
-            .filter(|_| self.slots[0].process.is_some())
-        {
-            self.request(0, Request::Bootstrap { incarnation });
+        if let Some(incarnation) = self.identity(0).filter(|_| self.nodes[0].process.is_some()) {
+            self.request_change(0, Request::Bootstrap { incarnation });
         }
     }
 
     pub(super) fn on_admin_reply(&mut self, correlation_id: CorrelationId, reply: Reply) {
         if self
+            .kind
             .admin
             .pending
             .is_some_and(|(waited, _)| waited == correlation_id)
         {
-            self.admin.pending = None;
+            self.kind.admin.pending = None;
         }
         match reply {
-            Reply::Done => self.admin.bootstrapped = true,
+            Reply::Done => self.kind.admin.bootstrapped = true,
             Reply::Refused(_) => self.counters.hit(Reached::ChangeRefused),
             Reply::Unknown => {}
             reply => panic!("{reply:?} is not a valid reply to a change"),
         }
     }
 
-    /// The member that leads the latest term.
-    pub(super) fn leader(&self) -> Option<usize> {
-        let leads = |slot: &usize| {
-            self.raft(*slot)
-                .filter(|raft| raft.role() == Role::Leader)
-                .map(Raft::term)
-        };
-        (0..self.slots.len())
-            .filter(|slot| leads(slot).is_some())
-            .max_by_key(leads)
-    }
-
-    pub(super) fn raft(&self, slot: usize) -> Option<&Raft> {
-        self.slots[slot].process.as_ref()?.groups.raft(GROUP)
+    /// The identity on a slot's disk.
+    pub(super) fn identity(&self, slot: usize) -> Option<MemberId> {
+        self.nodes[slot].disk.raft.identity
     }
 
     /// The identities of the wanted slots that have one.
     pub(super) fn wanted_ids(&self) -> BTreeSet<MemberId> {
-        self.admin
+        self.kind
+            .admin
             .wanted
             .iter()
-            .filter_map(|slot| self.slots[*slot].identity)
+            .filter_map(|slot| self.identity(*slot))
             .collect()
     }
 
@@ -137,17 +129,18 @@ impl World {
         let configuration = raft.configuration().clone();
         let progress = raft.progress();
         let members: BTreeSet<MemberId> = configuration.contacts.keys().copied().collect();
-        let missing: Vec<usize> =
-            self.admin
-                .wanted
-                .iter()
-                .copied()
-                .filter(|slot| {
-                    self.slots[*slot].identity.is_some_and(|id| {
-                        !members.contains(&id) && !self.admin.removed.contains(&id)
-                    }) && self.slots[*slot].process.is_some()
-                })
-                .collect();
+        let missing: Vec<usize> = self
+            .kind
+            .admin
+            .wanted
+            .iter()
+            .copied()
+            .filter(|slot| {
+                self.identity(*slot).is_some_and(|id| {
+                    !members.contains(&id) && !self.kind.admin.removed.contains(&id)
+                }) && self.nodes[*slot].process.is_some()
+            })
+            .collect();
         let remove: BTreeSet<MemberId> = members.difference(&wanted).copied().collect();
         let caught_up = |id: &MemberId| {
             progress
@@ -163,14 +156,16 @@ impl World {
         // Adding first keeps more copies, removing first is needed when a quorum is at stake: both must work.
         let add_first = self.rng.bool();
         if let Some(slot) = missing.first().filter(|_| add_first || remove.is_empty()) {
-            let node = &self.slots[*slot];
-            return Some(Change::AddLearner(node.identity?, node.contact()));
+            return Some(Change::AddLearner(
+                self.identity(*slot)?,
+                self.contact(*slot),
+            ));
         }
         if promote.is_empty() && remove.is_empty() {
             return None;
         }
         // During a partition, removing one at a time could leave voters that cannot reach each other. No operator does that.
-        let remove = if self.phase == Phase::PartialPartition || self.rng.bool() {
+        let remove = if self.kind.stage == Stage::PartialPartition || self.rng.bool() {
             remove
         } else {
             remove.into_iter().take(1).collect()
@@ -185,19 +180,18 @@ impl World {
 
     /// Restarts removed members, which then take a new identity. A damaged member is quarantined or gets an empty disk.
     fn restart_removed(&mut self) {
-        for slot in 0..self.slots.len() {
-            let Some(process) = &self.slots[slot].process else {
+        for slot in 0..self.nodes.len() {
+            let Some(member) = &self.nodes[slot].member else {
                 continue;
             };
-            let state = process.groups.state();
-            use quorate_wire::MemberState;
+            let state = member.groups.state();
             match state {
-                MemberState::Removed if process.running.is_empty() && self.rng.u8(..4) == 0 => {
-                    self.kill(slot, false);
-                    self.queue.after(ms(5), Event::Start { slot });
+                MemberState::Removed if member.io.running_tasks == 0 && self.rng.u8(..4) == 0 => {
+                    self.kill(slot);
+                    self.start_after(ms(5), slot);
                 }
-                MemberState::Damaged if process.groups.can_quarantine() && self.rng.u8(..4) > 0 => {
-                    if let Some(incarnation) = self.slots[slot].identity {
+                MemberState::Damaged if member.groups.can_quarantine() && self.rng.u8(..4) > 0 => {
+                    if let Some(incarnation) = self.identity(slot) {
                         self.send_request(
                             slot,
                             Requester::Admin,
@@ -209,9 +203,9 @@ impl World {
                 MemberState::Empty | MemberState::Running
                     if !self.is_removed(slot) || self.rng.u8(..16) > 0 => {}
                 MemberState::Damaged | MemberState::Empty | MemberState::Running => {
-                    self.kill(slot, false);
-                    self.slots[slot].wipe();
-                    self.queue.after(ms(5), Event::Start { slot });
+                    self.kill(slot);
+                    self.wipe(slot);
+                    self.start_after(ms(5), slot);
                 }
                 _ => {}
             }
@@ -222,43 +216,45 @@ impl World {
     /// Whether the slot is wanted but its identity was removed from the group.
     fn is_removed(&self, slot: usize) -> bool {
         let configuration = self
-            .leader()
+            .group_leader()
             .and_then(|leader| self.raft(leader))
             .filter(|raft| raft.configuration_committed())
             .map(Raft::configuration);
-        self.admin.wanted.contains(&slot)
-            && self.slots[slot].identity.is_some_and(|id| {
-                self.admin.removed.contains(&id)
+        self.kind.admin.wanted.contains(&slot)
+            && self.identity(slot).is_some_and(|id| {
+                self.kind.admin.removed.contains(&id)
                     && configuration.is_some_and(|those| !those.contains(id))
             })
     }
 
     /// Checks whether the last lost disk has been replaced. Only then may the nemesis destroy another.
     fn watch_replacement(&mut self) {
-        let Some(lost) = self.nemesis.lost else {
+        let Some(lost) = self.kind.nemesis.lost else {
             return;
         };
-        let Some(slot) = self.leader() else { return };
+        let Some(slot) = self.group_leader() else {
+            return;
+        };
         let Some(raft) = self.raft(slot) else { return };
         let configuration = raft.configuration();
         let settled =
             raft.configuration_committed() && raft.is_ready() && !configuration.is_joint();
         let replaced = configuration.voters == self.wanted_ids()
-            && self.wanted_ids().len() == self.admin.wanted.len();
+            && self.wanted_ids().len() == self.kind.admin.wanted.len();
         if settled && replaced && !configuration.contains(lost) {
-            self.nemesis.lost = None;
+            self.kind.nemesis.lost = None;
             self.counters.hit(Reached::Replaced);
         }
     }
 
     /// Picks a new random set of wanted members.
     pub(super) fn change_wanted(&mut self) {
-        if self.phase != Phase::Faults || self.nemesis.lost.is_some() {
+        if self.phase != Phase::Faults || self.kind.nemesis.lost.is_some() {
             return;
         }
         let count = [1, 2, 3, 3, 4, 5, 6, 7][self.rng.usize(..8)];
-        let mut slots: Vec<usize> = (0..self.slots.len()).collect();
+        let mut slots: Vec<usize> = (0..self.nodes.len()).collect();
         self.rng.shuffle(&mut slots);
-        self.admin.wanted = slots.into_iter().take(count).collect();
+        self.kind.admin.wanted = slots.into_iter().take(count).collect();
     }
 }

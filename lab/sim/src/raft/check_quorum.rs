@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use quorate_raft::{MemberId, Raft, Role, Term};
 
-use super::counters::{Counters, Reached};
+use super::counters::Reached;
 use super::oracle::is_quorum;
-use super::process::ELECTION_MS;
+use super::swarm::ELECTION_MS;
+use crate::counters::Counters;
 
 /// How long a leader may go without hearing a quorum.
 const MAX_TIME_WITHOUT_QUORUM: Duration = Duration::from_millis(3 * ELECTION_MS);

@@ -5,9 +5,10 @@ use fastrand::Rng;
 use quorate_group_core::{Degradation, Input};
 use quorate_raft::MemberId;
 
+use super::World;
 use super::counters::Reached;
-use super::process::{CLOCK_SPEEDS, STALL_MS};
-use super::world::{Phase, World};
+use super::kind::Stage;
+use super::swarm::{MAX_CLOCK_SPEED, STALL_MS};
 use crate::queue::{Time, ms};
 
 /// A disk fault.
@@ -62,31 +63,32 @@ const OBSERVATION_PERIOD: Time = ms(1500);
 /// The followers' disks fill up this much earlier, because a leader that is full first is right to transfer.
 const FOLLOWER_HEAD_START: Time = ms(200);
 /// The earliest time at which a stall can be detected, on the fastest clock.
-const MIN_STALL_DETECTION: Time = ms(STALL_MS * 1000 / CLOCK_SPEEDS.end);
+const MIN_STALL_DETECTION: Time = ms(STALL_MS * 1000 / MAX_CLOCK_SPEED);
 const FOR_EVER: Time = Time::MAX;
 
 impl World {
     pub(super) fn begin_gray_failure(&mut self) {
         // A group of two cannot make progress without both members.
         let failure = self
+            .kind
             .swarm
             .gray_failure
-            .filter(|_| self.admin.wanted.len() > 2);
-        let (Some(failure), Some(leader)) = (failure, self.leader()) else {
-            return self.enter(Phase::Draining);
+            .filter(|_| self.kind.admin.wanted.len() > 2);
+        let (Some(failure), Some(leader)) = (failure, self.group_leader()) else {
+            return;
         };
-        self.enter(Phase::GrayFailure);
-        for client in &mut self.clients {
+        self.enter(Stage::GrayFailure);
+        for client in &mut self.kind.clients {
             client.writes_done = 0;
         }
         let late = failure.everywhere && failure.disk == DiskFault::Full;
-        for slot in 0..self.slots.len() {
+        for slot in 0..self.nodes.len() {
             if (failure.everywhere || slot == leader) && !(late && slot == leader) {
                 self.inject_disk_fault(slot, failure.disk);
             }
         }
         let leader_affected = !late;
-        self.gray_failure = Some(ActiveGrayFailure {
+        self.kind.gray_failure = Some(ActiveGrayFailure {
             leader,
             leader_affected,
             failure,
@@ -94,18 +96,21 @@ impl World {
     }
 
     fn inject_disk_fault(&mut self, slot: usize, disk: DiskFault) {
+        let target = &mut self.nodes[slot].disk;
         match disk {
-            DiskFault::Frozen => self.slots[slot].frozen = (FOR_EVER, false),
-            DiskFault::FrozenState => self.slots[slot].frozen = (FOR_EVER, true),
+            DiskFault::Frozen => {
+                (target.sync_stalled_until, target.state_stalled_until) = (FOR_EVER, FOR_EVER)
+            }
+            DiskFault::FrozenState => target.state_stalled_until = FOR_EVER,
             DiskFault::Full => self.push_input(slot, Input::ReadOnly(true)),
-            DiskFault::Slow => self.slots[slot].slow_until = FOR_EVER,
+            DiskFault::Slow => target.slow_until = FOR_EVER,
         }
     }
 
     /// Describes what must still happen in this phase, if anything.
     pub(super) fn failover_problem(&mut self) -> Option<String> {
         let passed = self.now() - self.phase_since;
-        let active = self.gray_failure.as_mut()?;
+        let active = self.kind.gray_failure.as_mut()?;
         let (leader, failure) = (active.leader, active.failure);
         if failure.everywhere {
             if !active.leader_affected && passed >= FOLLOWER_HEAD_START {
@@ -115,13 +120,17 @@ impl World {
             return (passed < OBSERVATION_PERIOD)
                 .then(|| "the observation period is not over".into());
         }
-        if self.leader() == Some(leader) {
+        if self.group_leader() == Some(leader) {
             return Some(format!(
                 "{} still leads although its disk is {:?}",
-                self.slots[leader].name, failure.disk
+                self.nodes[leader].name, failure.disk
             ));
         }
-        let stuck = self.clients.iter().find(|client| client.writes_done < 1);
+        let stuck = self
+            .kind
+            .clients
+            .iter()
+            .find(|client| client.writes_done < 1);
         stuck.map(|client| {
             format!(
                 "one disk is {:?}, and a client makes no progress: {client:?}",
@@ -131,14 +140,13 @@ impl World {
     }
 
     pub(super) fn end_gray_failure(&mut self) {
-        if let Some(active) = self.gray_failure.take() {
+        if let Some(active) = self.kind.gray_failure.take() {
             self.counters.hit(match active.failure.everywhere {
                 true => Reached::GrayOutage,
                 false => Reached::GrayFailure,
             });
         }
         self.clear_member_faults();
-        self.enter(Phase::Draining);
     }
 
     /// Counts an automatic leadership transfer and checks that it is justified.
@@ -158,14 +166,16 @@ impl World {
         };
         let everywhere = |active: &ActiveGrayFailure| active.failure.everywhere && !before;
         // An idle disk shows no fault, so only a transferee that knows of its own degradation could have reported it.
-        let successor = self.slots.iter().find(|node| node.identity == Some(to));
-        let process = successor.and_then(|node| node.process.as_ref());
-        let knows =
-            process.is_some_and(|process| process.groups.degradation() >= Some(degradation));
+        let successor = self
+            .nodes
+            .iter()
+            .find(|node| node.disk.raft.identity == Some(to));
+        let member = successor.and_then(|node| node.member.as_ref());
+        let knows = member.is_some_and(|member| member.groups.degradation() >= Some(degradation));
         assert!(
-            !(knows && self.gray_failure.as_ref().is_some_and(everywhere)),
+            !(knows && self.kind.gray_failure.as_ref().is_some_and(everywhere)),
             "transfers: {} transfers leadership as {degradation:?}, although no disk is better",
-            self.slots[slot].name
+            self.nodes[slot].name
         );
     }
 }

@@ -7,54 +7,50 @@ use bytes::Bytes;
 use quorate_raft::Index;
 use quorate_store::Read;
 
-use super::GROUP;
-use super::world::{Event, Phase, World};
-use crate::queue::{Time, ms};
-
-/// How long each recovery phase may take.
-const PHASE_TIMEOUT: Time = ms(15_000);
+use super::World;
+use super::kind::Stage;
+use crate::harness::{GROUP, Phase};
 
 impl World {
-    pub(super) fn end_faults(&mut self) {
-        self.enter(Phase::Healing);
-        self.network.heal();
+    pub(super) fn begin_recovery(&mut self) {
+        self.enter(Stage::Recovery);
         self.clear_member_faults();
-        for client in &mut self.clients {
+        for client in &mut self.kind.clients {
             (client.reads_done, client.writes_done) = (0, 0);
         }
-        self.queue.after(ms(20), Event::Check);
     }
 
-    pub(super) fn enter(&mut self, phase: Phase) {
+    pub(super) fn enter(&mut self, stage: Stage) {
         let now = self.now();
         self.trace
-            .event(now, &[7, phase as u64], || format!("-- {phase:?}"));
-        self.phase = phase;
-        self.phase_since = now;
+            .event(now, &[7, stage as u64], || format!("-- {stage:?}"));
+        (self.kind.stage, self.phase_since) = (stage, now);
     }
 
-    pub(super) fn check(&mut self) {
-        let late = self.now() - self.phase_since > PHASE_TIMEOUT;
-        let missing = match self.phase {
-            Phase::Healing => self.recovery_problem(),
-            Phase::GrayFailure => self.failover_problem(),
+    /// Advances the stage, and describes what the current phase still lacks.
+    pub(super) fn liveness_problem(&mut self) -> Option<String> {
+        let problem = match (self.phase, self.kind.stage) {
+            (Phase::Healing, Stage::PartialPartition) => {
+                self.step_partial_partition();
+                return Some("the partial partition does not end".into());
+            }
+            (Phase::Healing, Stage::Recovery) => self.recovery_problem(),
+            (Phase::Healing, Stage::GrayFailure) => self.failover_problem(),
             _ => self.quiescence_problem(),
         };
-        match missing {
-            Some(missing) => assert!(!late, "liveness: {missing}"),
-            None if self.phase == Phase::Healing => self.begin_gray_failure(),
-            None if self.phase == Phase::GrayFailure => self.end_gray_failure(),
-            None => {
-                self.compare_states();
-                self.enter(Phase::Over);
-            }
+        match (self.phase, self.kind.stage) {
+            _ if problem.is_some() => return problem,
+            (Phase::Healing, Stage::GrayFailure) => self.end_gray_failure(),
+            (Phase::Healing, _) => self.begin_gray_failure(),
+            _ => self.compare_states(),
         }
-        self.queue.after(ms(20), Event::Check);
+        let gray_failure = self.kind.gray_failure.as_ref();
+        gray_failure.map(|_| "a gray failure has begun".into())
     }
 
     /// Describes what is missing, unless the group has a leader and exactly the wanted voters.
     pub(super) fn membership_problem(&self) -> Option<String> {
-        let Some(leader) = self.leader().and_then(|slot| self.raft(slot)) else {
+        let Some(leader) = self.group_leader().and_then(|slot| self.raft(slot)) else {
             return Some("there is no leader".into());
         };
         let wanted = self.wanted_ids();
@@ -67,7 +63,7 @@ impl World {
                 "{wanted:?} are wanted as voters, the configuration is {configuration:?}"
             ));
         }
-        if wanted.len() != self.admin.wanted.len() {
+        if wanted.len() != self.kind.admin.wanted.len() {
             return Some("a slot has no identity".into());
         }
         None
@@ -75,6 +71,7 @@ impl World {
 
     fn recovery_problem(&self) -> Option<String> {
         let stuck = self
+            .kind
             .clients
             .iter()
             .find(|client| client.reads_done < 1 || client.writes_done < 1);
@@ -83,26 +80,26 @@ impl World {
     }
 
     fn quiescence_problem(&self) -> Option<String> {
-        if let Some(client) = self.clients.iter().find(|client| !client.is_idle()) {
+        if let Some(client) = self.kind.clients.iter().find(|client| !client.is_idle()) {
             return Some(format!("a client waits: {client:?}"));
         }
-        if let Some((correlation_id, pending)) = self.pending_requests.iter().next() {
+        if let Some((correlation_id, pending)) = self.kind.pending_requests.iter().next() {
             return Some(format!(
                 "request {correlation_id} was never answered: {pending:?}"
             ));
         }
-        let Some(leader) = self.leader().and_then(|slot| self.raft(slot)) else {
+        let Some(leader) = self.group_leader().and_then(|slot| self.raft(slot)) else {
             return Some("there is no leader".into());
         };
         let behind = self.members().find(|slot| {
             self.raft(*slot)
                 .is_none_or(|raft| raft.applied() != leader.last_index())
         });
-        behind.map(|slot| format!("{} does not catch up", self.slots[slot].name))
+        behind.map(|slot| format!("{} does not catch up", self.nodes[slot].name))
     }
 
     fn members(&self) -> impl Iterator<Item = usize> {
-        self.admin.wanted.iter().copied()
+        self.kind.admin.wanted.iter().copied()
     }
 
     fn compare_states(&self) {
@@ -110,7 +107,7 @@ impl World {
         for slot in self.members() {
             let applied = self.raft(slot).map_or(0, |raft| raft.applied());
             let mut state = BTreeMap::new();
-            let store = &self.slots[slot].store;
+            let store = &self.nodes[slot].disk.raft.store;
             let scanned = store.scan(
                 &GROUP.to_be_bytes(),
                 &(GROUP + 1).to_be_bytes(),
@@ -119,17 +116,17 @@ impl World {
                     true
                 },
             );
-            assert!(scanned.is_ok(), "{}: {scanned:?}", self.slots[slot].name);
+            assert!(scanned.is_ok(), "{}: {scanned:?}", self.nodes[slot].name);
             let (index, state_of_first) = first.get_or_insert_with(|| (applied, state.clone()));
             assert!(
                 *index == applied,
                 "{} ends at {applied}, another at {index}",
-                self.slots[slot].name
+                self.nodes[slot].name
             );
             assert!(
                 *state_of_first == state,
                 "state machine safety: {} ends in another state",
-                self.slots[slot].name
+                self.nodes[slot].name
             );
             self.compare_with_model(slot);
         }

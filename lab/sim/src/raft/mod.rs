@@ -4,42 +4,31 @@
 //! | module | contents |
 //! |---|---|
 //! | `swarm` | the faults that a seed enables |
-//! | `process` | members with their disks |
-//! | `world`, `effects` | the event loop; executing the members' effects |
+//! | `kind`, `observer` | the connection to the harness; feeding the checkers |
 //! | `admin`, `nemesis` | membership changes and repair; fault injection |
-//! | `raft_cluster` | the key-value state machine and its clients |
+//! | `raft_cluster` | the key-value store's clients and model |
 //! | `oracle`, `wal_model`, `attempts`, `check_quorum` | safety checks |
 //! | `partial_partition`, `liveness` | availability during a partition; progress after the faults end |
 //! | `gray_failure` | a leader that sends heartbeats but has a bad disk |
-//! | `counters`, `runs` | coverage counters; the `Simulation` implementation |
+//! | `counters` | coverage counters |
 
 mod admin;
 mod attempts;
 mod check_quorum;
 mod counters;
-mod effects;
 mod gray_failure;
+mod kind;
 mod liveness;
 mod nemesis;
+mod observer;
 mod oracle;
 mod partial_partition;
-mod process;
 mod raft_cluster;
-mod runs;
 mod swarm;
 #[cfg(test)]
 mod tests;
 mod wal_model;
-mod world;
 
-use quorate_group_core::GroupId;
+pub use kind::Raft;
 
-pub use counters::{Counters, Reached};
-use raft_cluster::{Client, KvModel, Op, RecordingMachine};
-
-/// The Raft group simulation.
-#[derive(Debug)]
-pub struct Raft;
-
-const GROUP: GroupId = 1;
-const CLUSTER: &str = "simulated";
+type World = crate::harness::World<Raft>;

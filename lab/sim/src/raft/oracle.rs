@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_group_core::{PeerBody, PeerMessage, Record};
 use quorate_raft::{Body, Configuration, Entry, Index, MemberId, Payload, Raft, Role, Term};
 
-use crate::raft::counters::{Counters, Reached};
+use crate::counters::Counters;
+use crate::raft::counters::Reached;
 use crate::trace::fingerprint;
 
 /// The Raft safety checker. Holds the history of all members across restarts.

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 
 use quorate_raft::{MemberId, Role};
 
+use super::World;
 use super::counters::Reached;
+use super::kind::Stage;
 use super::oracle::is_quorum;
 use super::swarm::MAX_MEMBERS;
-use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
 
 /// How long the links are cut.
@@ -42,23 +43,22 @@ enum Cut {
 }
 
 impl World {
-    /// Clears all other faults. The links are cut once the group is healthy.
+    /// Clears all faults but those of messages. The links are cut once the group is healthy.
     pub(super) fn begin_partial_partition(&mut self) {
-        self.enter(Phase::PartialPartition);
-        self.network.restore_links();
+        self.enter(Stage::PartialPartition);
         self.clear_member_faults();
-        self.queue.after(ms(20), Event::PartialPartition);
+        self.network.has_message_faults = true;
     }
 
     pub(super) fn step_partial_partition(&mut self) {
         let now = self.now();
-        match &self.partial_partition {
+        match &self.kind.partial_partition {
             None if self.membership_problem().is_none() && self.all_can_vote() => self.cut_links(),
-            None if now - self.phase_since > SETUP_TIMEOUT => return self.end_faults(),
+            None if now - self.phase_since > SETUP_TIMEOUT => self.begin_recovery(),
             None => {}
             Some(partition) if now >= partition.until => {
                 self.grow_again();
-                return self.end_faults();
+                self.begin_recovery();
             }
             Some(_) => {
                 if self.membership_problem().is_none() && self.all_can_vote() {
@@ -67,23 +67,22 @@ impl World {
                 self.check_has_leader();
             }
         }
-        self.queue.after(ms(20), Event::PartialPartition);
     }
 
     /// Whether every wanted member can vote in a committed configuration. While a damaged member awaits replacement, the
     /// others all need each other. A member that has not learned of a smaller configuration asks former voters for votes.
     fn all_can_vote(&self) -> bool {
-        let leader = self.leader().and_then(|slot| self.raft(slot));
-        let mut wanted = self.admin.wanted.iter();
+        let leader = self.group_leader().and_then(|slot| self.raft(slot));
+        let mut wanted = self.kind.admin.wanted.iter();
         leader.is_some_and(|leader| leader.configuration_committed())
             && wanted.all(|slot| self.raft(*slot).is_some())
     }
 
     fn cut_links(&mut self) {
         let now = self.now();
-        let mut voters: Vec<usize> = self.admin.wanted.iter().copied().collect();
+        let mut voters: Vec<usize> = self.kind.admin.wanted.iter().copied().collect();
         self.rng.shuffle(&mut voters);
-        if let Some(leader) = self.leader().filter(|_| self.rng.bool()) {
+        if let Some(leader) = self.group_leader().filter(|_| self.rng.bool()) {
             // Make the leader the last candidate for the majority.
             voters.sort_by_key(|slot| *slot == leader);
         }
@@ -114,7 +113,7 @@ impl World {
             format!("-- {majority:?} hear each other, the others: {cut:?}")
         });
         let whole = self.shrink(&majority);
-        self.partial_partition = Some(PartialPartition {
+        self.kind.partial_partition = Some(PartialPartition {
             until: now + PARTITION_DURATION,
             last_led: now,
             restore_members: whole,
@@ -124,21 +123,24 @@ impl World {
     /// Often shrinks the group to one member of the majority, to regrow it later. Only a leader in the majority does this:
     /// with another leader's unfinished change, all three of a majority of five could be needed.
     fn shrink(&mut self, majority: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
-        let leads = self.leader().is_some_and(|slot| majority.contains(&slot));
+        let leads = self
+            .group_leader()
+            .is_some_and(|slot| majority.contains(&slot));
         if majority.len() < 2 || !leads || self.rng.bool() {
             return None;
         }
         let one = majority.iter().copied().take(1).collect();
-        Some(std::mem::replace(&mut self.admin.wanted, one))
+        Some(std::mem::replace(&mut self.kind.admin.wanted, one))
     }
 
     fn grow_again(&mut self) {
         if let Some(whole) = self
+            .kind
             .partial_partition
             .as_mut()
             .and_then(|it| it.restore_members.take())
         {
-            self.admin.wanted = whole;
+            self.kind.admin.wanted = whole;
             self.counters.hit(Reached::ShrunkWhilePartitioned);
         }
     }
@@ -146,7 +148,7 @@ impl World {
     /// Asserts that the group is not without a leader and responsive quorum for too long.
     fn check_has_leader(&mut self) {
         let now = self.now();
-        let leads = (0..self.slots.len())
+        let leads = (0..self.nodes.len())
             .filter_map(|slot| self.raft(slot))
             .any(|raft| {
                 let active: BTreeSet<MemberId> = raft
@@ -160,7 +162,7 @@ impl World {
                     && raft.is_ready()
                     && is_quorum(raft.configuration(), responds)
             });
-        let Some(partition) = &mut self.partial_partition else {
+        let Some(partition) = &mut self.kind.partial_partition else {
             return;
         };
         if leads {

@@ -1,12 +1,22 @@
 //! The per-seed configuration. Each seed disables a random subset of the faults (Groce and others, "Swarm testing", 2012),
 //! so that faults that mask each other are also simulated separately.
 
+use std::time::Duration;
+
 use fastrand::Rng;
+use quorate_raft_cluster_core::KeyValue;
 
 use super::gray_failure::GrayFailure;
-use crate::network::FaultRates;
+use super::{Raft, World};
+use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
 use crate::queue::{Time, ms};
 
+/// The election timeout, in milliseconds.
+pub const ELECTION_MS: u64 = 150;
+/// The stall threshold, in milliseconds.
+pub const STALL_MS: u64 = 300;
+/// Every clock is slower than this, in thousandths of true time.
+pub const MAX_CLOCK_SPEED: u64 = 1070;
 /// The maximum group size.
 pub const MAX_MEMBERS: usize = 7;
 
@@ -85,10 +95,8 @@ pub struct Swarm {
 }
 
 impl Swarm {
-    /// Draws a configuration. Newer fault types draw from `aux_rng`.
-    pub fn draw(rng: &mut Rng, aux_rng: &mut Rng) -> Self {
-        let mut network = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
-        let (lose, repeat, delay) = (network(100), network(100), network(60));
+    /// Draws a configuration.
+    pub fn draw(rng: &mut Rng) -> Self {
         let power_losses = rng.bool();
         let partial_partition = rng.u8(..8) == 0;
         let faults_for = ms(rng.u64(1200..2600));
@@ -100,13 +108,9 @@ impl Swarm {
             } else {
                 faults_for
             },
-            fault_interval: ms(rng.u64(40..200)),
+            fault_interval: ms(rng.u64(35..175)),
             think_time: ms(rng.u64(2..25)),
-            network: FaultRates {
-                loss: lose,
-                duplicate: repeat,
-                delay,
-            },
+            network: FaultRates::draw(rng, 100, 100, 60),
             partitions: rng.bool(),
             one_way: rng.bool(),
             partial_partition,
@@ -115,7 +119,7 @@ impl Swarm {
             outages: rng.u8(..3) == 0,
             pauses: rng.bool(),
             slow_disks: rng.bool(),
-            frozen_disks: aux_rng.u8(..3) == 0,
+            frozen_disks: rng.u8(..3) == 0,
             failing_syncs: rng.u8(..3) == 0,
             damage: rng.bool(),
             membership: rng.bool(),
@@ -124,7 +128,7 @@ impl Swarm {
             full_disks: rng.u8(..4) == 0,
             skew: rng.bool(),
             short_sessions: rng.u8(..3) == 0,
-            gray_failure: GrayFailure::draw(aux_rng),
+            gray_failure: GrayFailure::draw(rng),
             keep_entries: rng.u64(1..20),
             compact_after_entries: rng.u64(5..60),
             compact_after_bytes: if rng.u8(..4) == 0 { 512 } else { 1 << 20 },
@@ -136,5 +140,70 @@ impl Swarm {
             segment_bytes: 1 << rng.u32(10..15),
             chunk_bytes: rng.usize(16..400),
         }
+    }
+
+    /// The harness's parameters.
+    pub(super) fn config(&self) -> Config<Raft> {
+        let nemesis = Nemesis {
+            faults: vec![
+                (2, self.crashes, World::crash_member),
+                (1, self.crashes && self.power_losses, World::tear_writes),
+                (1, self.outages, World::outage),
+                (2, self.partitions, World::partition_and_reconfigure),
+                (1, self.one_way, World::cut_one_way),
+                (1, self.pauses, World::pause),
+                (1, self.slow_disks, World::slow_disk),
+                (2, self.frozen_disks, World::freeze),
+                (1, self.failing_syncs, World::fail_next_sync),
+                (1, self.damage, World::damage),
+                (1, self.membership, |world, _| world.change_wanted()),
+                (1, self.transfers, World::transfer),
+                (1, self.skew, World::jump_clock),
+                (1, true, World::minor_fault),
+            ],
+            start: ms(400),
+            duration: self.faults_for,
+            interval: self.fault_interval,
+            max_downtime: ms(600),
+            max_partition: ms(700),
+            max_pause: ms(800),
+        };
+        let max_drift = (MAX_CLOCK_SPEED - 1001) * 1000;
+        Config {
+            nodes: MAX_MEMBERS,
+            max_drift: if self.skew { max_drift } else { 0 },
+            nemesis,
+            group: Some(GroupConfig {
+                network: self.network,
+                is_managed: false,
+                crashes_in_tasks: self.crashes,
+                slow_installs: self.slow_installs,
+                ..GroupConfig::new(MAX_MEMBERS, KeyValue)
+            }),
+            recovery_timeout: ms(15_000),
+            description: format!("{self:?}"),
+            ..Config::default()
+        }
+    }
+
+    /// Sets the timeouts and limits of a slot's member.
+    pub fn configure(&self, slot: usize, config: &mut quorate_group_core::Config) {
+        *config = quorate_group_core::Config {
+            election_timeout: Duration::from_millis(ELECTION_MS),
+            lag_bound_entries: 20,
+            request_timeout: Duration::from_millis(self.request_timeout_ms),
+            max_sessions: 12,
+            max_pending_bytes: self.pending_bytes,
+            compact_after_entries: self.compact_after_entries,
+            compact_after_bytes: self.compact_after_bytes,
+            // Vary the retention, so that the next leader's log may reach further back.
+            keep_entries: self.keep_entries * if slot % 2 == 1 { 10 } else { 1 },
+            chunk_bytes: self.chunk_bytes,
+            segment_bytes: self.segment_bytes,
+            stall_threshold: Duration::from_millis(STALL_MS),
+            slow_threshold: Duration::from_millis(600),
+            min_transfer_interval: Duration::from_millis(1000),
+            ..config.clone()
+        };
     }
 }

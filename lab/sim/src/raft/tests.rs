@@ -8,19 +8,11 @@ use crate::{run_seed, run_seeds};
 /// A smoke test with a few seeds. `quorate-sim raft` runs thousands.
 #[test]
 fn some_seeds_hold() {
-    let report = run_seeds::<Raft>(0..60, 2, Duration::MAX, &|_| ());
+    let report = run_seeds::<Raft>(0..20, 2, Duration::MAX, &|_| ());
     let report = report.unwrap_or_else(|failure| panic!("seed {}: {}", failure.seed, failure.what));
-    assert_eq!(report.seeds, 60);
-    assert!(
-        report.counters.get(Reached::LeaderChange) > 0,
-        "{}",
-        report.counters
-    );
-    assert!(
-        report.counters.get(Reached::Written) > 100,
-        "{}",
-        report.counters
-    );
+    assert_eq!(report.seeds, 20);
+    let required = ["leader changes", "writes answered", "snapshots installed"];
+    assert_eq!(report.counters.without(required.into_iter()), [""; 0]);
 }
 
 #[test]

@@ -2,17 +2,18 @@
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_group_core::{Input, Outcome, Refused, Reply, Request, Write, read_state};
+use quorate_group_core::{Outcome, Refused, Reply, Request, Write, read_state};
 use quorate_raft::{CorrelationId, Index, Role};
 use quorate_raft_cluster_core::{
     Command, CommandResponse, Condition, Expect, Operation, Verdict, View,
 };
 
+use crate::harness::{GROUP, Phase};
 use crate::queue::{Time, ms};
-use crate::raft::GROUP;
+use crate::raft::World;
 use crate::raft::counters::Reached;
-use crate::raft::process::{CLOCK_SPEEDS, ELECTION_MS};
-use crate::raft::world::{Event, PendingRequest, Phase, Requester, World};
+use crate::raft::kind::{Event, PendingRequest, Requester};
+use crate::raft::swarm::{ELECTION_MS, MAX_CLOCK_SPEED};
 
 /// A client.
 #[derive(Debug)]
@@ -84,25 +85,25 @@ fn key(rng: &mut Rng) -> Bytes {
 
 impl World {
     pub(in crate::raft) fn client_step(&mut self, number: usize) {
-        if self.clients[number].correlation_id.is_some() {
+        if self.kind.clients[number].correlation_id.is_some() {
             return;
         }
-        if self.clients[number].op.is_none() {
+        if self.kind.clients[number].op.is_none() {
             if self.phase >= Phase::Draining {
                 return;
             }
             let op = self.choose(number);
-            self.clients[number].op = Some(op);
+            self.kind.clients[number].op = Some(op);
         }
         self.attempt(number);
     }
 
     fn choose(&mut self, number: usize) -> Op {
         let unique_id = self.next_id();
-        let short = self.swarm.short_sessions;
-        let floor = self.model.floor();
-        let even = self.swarm.even_values;
-        let (client, rng) = (&mut self.clients[number], &mut self.rng);
+        let short = self.kind.swarm.short_sessions;
+        let floor = self.kind.model.floor();
+        let even = self.kind.swarm.even_values;
+        let (client, rng) = (&mut self.kind.clients[number], &mut self.rng);
         let Some(session) = client.session else {
             if rng.u8(..3) > 0 {
                 return Op::Open {
@@ -151,13 +152,13 @@ impl World {
     fn attempt(&mut self, number: usize) {
         let now = self.now();
         let slot = self.some_slot();
-        let Some(op) = self.clients[number].op.clone() else {
+        let Some(op) = self.kind.clients[number].op.clone() else {
             return;
         };
-        if self.slots[slot].process.is_none() {
+        if self.nodes[slot].process.is_none() {
             // The connection is refused.
             let delay = ms(self.rng.u64(1..10));
-            return self.queue.after(delay, Event::Client { client: number });
+            return self.after(delay, Event::Client { client: number });
         }
         let request = match &op {
             Op::Read { .. } => Request::Read,
@@ -182,9 +183,9 @@ impl World {
             },
             request,
         );
-        self.clients[number].correlation_id = Some(correlation_id);
+        self.kind.clients[number].correlation_id = Some(correlation_id);
         let timeout = ms(self.rng.u64(50..900));
-        self.queue.after(
+        self.after(
             timeout,
             Event::ClientTimeout {
                 client: number,
@@ -195,50 +196,36 @@ impl World {
 
     /// Picks a wanted slot, or occasionally any slot.
     fn some_slot(&mut self) -> usize {
-        let nth = self.rng.usize(..self.admin.wanted.len());
+        let nth = self.rng.usize(..self.kind.admin.wanted.len());
         let wanted = self
+            .kind
             .admin
             .wanted
             .iter()
             .nth(nth)
             .copied()
             .filter(|_| self.rng.u8(..10) > 0);
-        wanted.unwrap_or_else(|| self.rng.usize(..self.slots.len()))
+        wanted.unwrap_or_else(|| self.rng.usize(..self.nodes.len()))
     }
 
     /// Sends a request to a member.
     pub(in crate::raft) fn send_request(
         &mut self,
         slot: usize,
-        origin: Requester,
+        requester: Requester,
         request: Request,
     ) -> CorrelationId {
-        let now = self.now();
         let correlation_id = self.next_id();
-        let node = &self.slots[slot];
-        self.trace
-            .event(now, &[6, slot as u64, correlation_id], || {
-                format!("{} receives {request:?}", node.name)
-            });
-        let incarnation = node.incarnation;
-        self.pending_requests.insert(
-            correlation_id,
-            PendingRequest {
-                requester: origin,
-                slot,
-                incarnation,
-            },
-        );
-        self.attempts.record_request(correlation_id, &request);
-        self.push_input(
-            slot,
-            Input::Request {
-                correlation_id,
-                group: GROUP,
-                request,
-            },
-        );
+        let pending = PendingRequest { requester, slot };
+        self.kind.pending_requests.insert(correlation_id, pending);
+        self.kind.attempts.record_request(correlation_id, &request);
+        self.group_request(slot, correlation_id, request);
         correlation_id
+    }
+
+    fn next_id(&mut self) -> u64 {
+        self.kind.last_id += 1;
+        self.kind.last_id
     }
 
     /// Times out a request, whose outcome is then unknown.
@@ -247,15 +234,15 @@ impl World {
         number: usize,
         correlation_id: CorrelationId,
     ) {
-        if self.clients[number].correlation_id == Some(correlation_id) {
-            self.clients[number].correlation_id = None;
+        if self.kind.clients[number].correlation_id == Some(correlation_id) {
+            self.kind.clients[number].correlation_id = None;
             self.unknown(number);
         }
     }
 
     fn unknown(&mut self, number: usize) {
         self.counters.hit(Reached::Unknown);
-        match &mut self.clients[number].op {
+        match &mut self.kind.clients[number].op {
             Some(Op::Write {
                 session: Some(_),
                 maybe,
@@ -269,13 +256,13 @@ impl World {
 
     fn retry_later(&mut self, number: usize) {
         let delay = ms(self.rng.u64(1..30));
-        self.queue.after(delay, Event::Client { client: number });
+        self.after(delay, Event::Client { client: number });
     }
 
     fn finish(&mut self, number: usize) {
-        self.clients[number].op = None;
-        let delay = self.rng.u64(..2 * self.swarm.think_time);
-        self.queue.after(delay, Event::Client { client: number });
+        self.kind.clients[number].op = None;
+        let delay = self.rng.u64(..2 * self.kind.swarm.think_time);
+        self.after(delay, Event::Client { client: number });
     }
 
     pub(in crate::raft) fn on_client_reply(
@@ -287,9 +274,9 @@ impl World {
         since: Time,
         reply: Reply,
     ) {
-        let current = self.clients[number].correlation_id == Some(correlation_id);
+        let current = self.kind.clients[number].correlation_id == Some(correlation_id);
         if current {
-            self.clients[number].correlation_id = None;
+            self.kind.clients[number].correlation_id = None;
         }
         match (op, reply) {
             (Op::Write { command, .. }, Reply::Outcome { index, outcome }) => {
@@ -303,8 +290,8 @@ impl World {
             (Op::Stale { key }, Reply::Stale { sent }) => {
                 if let Some(sent) = sent {
                     self.counters.hit(Reached::StaleRead);
-                    let sent_at = self.slots[slot].time_of_past(sent);
-                    let floor = self.model.floor_at(sent_at);
+                    let sent_at = self.nodes[slot].clock.time_of(sent).saturating_sub(1);
+                    let floor = self.kind.model.floor_at(sent_at);
                     self.read(number, slot, key, floor, false);
                 } else {
                     self.finish(number);
@@ -321,7 +308,7 @@ impl World {
                     ..
                 },
             ) => {
-                self.clients[number].session = Some(Session {
+                self.kind.clients[number].session = Some(Session {
                     id: session,
                     next: 1,
                     lifetime_ms,
@@ -343,7 +330,7 @@ impl World {
                     ..
                 },
             ) => {
-                self.clients[number].session = None;
+                self.kind.clients[number].session = None;
                 self.finish(number);
             }
             (op, reply) => panic!("{reply:?} is not a valid reply to {op:?}"),
@@ -369,7 +356,7 @@ impl World {
         match outcome {
             Outcome::Response(response) => {
                 self.note_written(slot);
-                if self.model.on_response(now, command, index, &response) {
+                if self.kind.model.on_response(now, command, index, &response) {
                     self.counters.hit(Reached::RetryAnswered);
                 }
                 let Ok((revision, verdict)) = CommandResponse::from_bytes(&response) else {
@@ -378,7 +365,7 @@ impl World {
                 if matches!(verdict, Verdict::Failed(_)) {
                     self.counters.hit(Reached::ConditionFailed);
                 }
-                let client = &mut self.clients[number];
+                let client = &mut self.kind.clients[number];
                 client.revision = client.revision.max(revision);
                 if current {
                     client.writes_done += 1;
@@ -398,9 +385,9 @@ impl World {
                 self.session_gone(number);
                 self.counters.hit(Reached::SessionExpired);
                 if let Op::Write { maybe: false, .. } = op {
-                    self.model.refuse(command.clone());
+                    self.kind.model.refuse(command.clone());
                 }
-                self.clients[number].session = None;
+                self.kind.clients[number].session = None;
                 self.finish(number);
             }
             // An attempt that timed out may arrive after the session ended, or after later writes.
@@ -412,13 +399,13 @@ impl World {
 
     /// Checks that a session did not expire early.
     fn session_gone(&self, number: usize) {
-        let Some(session) = self.clients[number].session else {
+        let Some(session) = self.kind.clients[number].session else {
             return;
         };
         let idle_ms = (self.now() - session.renewed).div_ceil(1000);
         // A leader's clock may be a little fast, and a jump of it counts for an election timeout at most.
-        let jumped = self.nemesis.jumps_since(session.renewed) * ELECTION_MS;
-        let least = (session.lifetime_ms * 1000 / CLOCK_SPEEDS.end).saturating_sub(jumped);
+        let jumped = self.kind.nemesis.jumps_since(session.renewed) * ELECTION_MS;
+        let least = (session.lifetime_ms * 1000 / MAX_CLOCK_SPEED).saturating_sub(jumped);
         assert!(
             idle_ms >= least,
             "sessions: {} was lost after {idle_ms} ms of {}",
@@ -435,11 +422,8 @@ impl World {
     }
 
     pub(in crate::raft) fn leads(&self, slot: usize) -> bool {
-        let raft = self.slots[slot]
-            .process
-            .as_ref()
-            .and_then(|process| process.groups.raft(GROUP));
-        raft.is_some_and(|raft| raft.role() == Role::Leader)
+        self.raft(slot)
+            .is_some_and(|raft| raft.role() == Role::Leader)
     }
 
     fn refused(&mut self, number: usize, op: &Op, why: &Refused) {
@@ -454,9 +438,9 @@ impl World {
         } = op
             && (session.is_none() || self.rng.u8(..3) == 0)
         {
-            self.model.refuse(command.clone());
+            self.kind.model.refuse(command.clone());
             if let (Some(session), Some((_, number_used))) =
-                (&mut self.clients[number].session, session)
+                (&mut self.kind.clients[number].session, session)
             {
                 // A refused write does not consume its sequence number.
                 session.next = *number_used;
@@ -468,7 +452,7 @@ impl World {
 
     fn read(&mut self, number: usize, slot: usize, key: &Bytes, floor: Index, linearizable: bool) {
         let now = self.now();
-        let found = match read_state(&self.slots[slot].store, GROUP) {
+        let found = match read_state(&self.nodes[slot].disk.raft.store, GROUP) {
             Ok(Some(state)) => {
                 let view = View::new(state.as_ref(), GROUP);
                 view.revision()
@@ -481,20 +465,20 @@ impl World {
             Err(error) => Err(error),
         };
         let Ok((revision, record)) = found else {
-            assert!(self.slots[slot].damaged, "a read failed: {found:?}");
+            assert!(self.kind.volumes[slot].damaged, "a read failed: {found:?}");
             return self.retry_later(number);
         };
-        self.model.read(
+        self.kind.model.read(
             floor,
             key,
             revision,
             record.map(|record| (record.mod_revision, record.value)),
         );
-        let client = &mut self.clients[number];
+        let client = &mut self.kind.clients[number];
         client.revision = client.revision.max(revision);
         if linearizable {
             client.reads_done += 1;
-            self.model.observe_revision(now, revision);
+            self.kind.model.observe_revision(now, revision);
             let leads = self.leads(slot);
             self.counters.hit(if leads {
                 Reached::ReadByLeader

@@ -7,7 +7,7 @@ use quorate_group_core::Outcome;
 use quorate_raft::{Index, Term};
 use quorate_raft_cluster_core::{Command, CommandResponse, Expect, Operation, Verdict};
 
-use super::machine::Applied;
+use crate::harness::Applied;
 use crate::queue::Time;
 
 /// Everything that was applied, and a model of the state at every revision.

@@ -1,0 +1,223 @@
+//! The cache cluster as a [`Kind`] of the harness.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use quorate_cache_core::cluster::control::{self, Controller};
+use quorate_cache_core::cluster::member::Input;
+use quorate_cache_core::cluster::{
+    ClusterMap, ControllerResponse, Envelope, Layout, Message, Name,
+};
+use quorate_group_core::metadata::Driver;
+
+use super::World;
+use super::client::{Client, Op, Reply};
+use super::oracle::Oracle;
+use super::process::Process;
+use super::swarm::Swarm;
+use crate::harness::{Config, GroupEvent, Kind, MetadataKind, Phase};
+use crate::queue::ms;
+use crate::seeds::{Bug, bugs_of};
+
+/// The cache cluster's [`crate::Simulation`].
+pub struct Cache {
+    pub(super) swarm: Swarm,
+    /// The desired layout.
+    pub(super) layout: Layout,
+    /// The committed map.
+    pub(super) map: Arc<ClusterMap>,
+    pub(super) clients: Vec<Client>,
+    pub(super) oracle: Oracle,
+}
+
+/// An event of the cache simulation.
+pub enum Event {
+    /// A node learns that it cannot reach another.
+    Disconnected { at: usize, name: Name },
+    /// A process's shutdown grace period ends.
+    Kill { at: usize, generation: u64 },
+    /// A client starts a request.
+    Client { client: usize },
+    /// A request arrives at a node.
+    Request { client: usize, op: Op, at: usize },
+    /// A reply arrives at a client.
+    Reply { client: usize, op: Op, reply: Reply },
+    /// A client's request times out.
+    ClientTimeout { client: usize, number: u64 },
+    /// The desired layout changes.
+    Scale,
+    /// The operator reconciles.
+    Reconcile,
+    /// The operator receives a map.
+    Observed { map: Arc<ClusterMap> },
+    /// The operator's layout arrives at a controller.
+    SetLayout { at: usize, layout: Layout },
+}
+
+impl Kind for Cache {
+    const NAME: &str = "cache";
+    const COVERAGE: &[&str] = &[
+        "writes acknowledged",
+        "reads",
+        "stale reads",
+        "requests redirected",
+        "request timeouts",
+        "requests refused without a lease",
+        "writes refused without replicas",
+        "replies discarded",
+        "primaries",
+        "failovers",
+        "shards that restarted empty",
+        "partial resyncs",
+        "full resyncs started",
+        "snapshots completed",
+        "slot resyncs",
+        "Raft leader changes",
+        "group requests with an unknown outcome",
+        "messages lost",
+        "messages delivered twice",
+        "messages delivered after newer ones",
+        "crashes",
+        "outages",
+        "partitions",
+        "links cut in one direction only",
+        "process pauses",
+        "graceful shutdowns",
+        "slot migrations",
+        "nodes scaled in",
+        "surplus primaries replaced",
+    ];
+    type Process = Process;
+    type Message = Envelope;
+    type Event = Event;
+
+    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
+        let swarm = Swarm::draw(rng);
+        let config = swarm.config();
+        let cache = Cache {
+            layout: swarm.layout,
+            map: Arc::default(),
+            clients: (0..swarm.clients).map(|_| Client::default()).collect(),
+            oracle: Oracle::default(),
+            swarm,
+        };
+        (cache, config)
+    }
+
+    fn begin(world: &mut World) {
+        for node in &mut world.nodes {
+            node.is_wanted = false;
+        }
+        world.reconcile();
+        for client in 0..world.kind.clients.len() {
+            world.after(ms(100), Event::Client { client });
+        }
+        for _ in 0..world.kind.swarm.scales {
+            let delay = world.nemesis.start + world.rng.u64(..world.nemesis.duration);
+            world.after(delay, Event::Scale);
+        }
+    }
+
+    fn start(world: &mut World, at: usize) -> Process {
+        world.new_process(at)
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.end_round(at);
+    }
+
+    fn receive(world: &mut World, at: usize, _: usize, Envelope { from, message }: Envelope) {
+        match message {
+            Message::Request(request) => {
+                world.controller_event(at, control::Event::Request(from, request))
+            }
+            message => world.step_node(at, Input::Message { from, message }),
+        }
+    }
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::Disconnected { at, name } => world.step_node(at, Input::Disconnected(name)),
+            Event::Kill { at, generation } => {
+                if world.is_running(at, generation) {
+                    world.kill(at);
+                    world.start_after(ms(5), at);
+                }
+            }
+            Event::Client { client } => world.start_request(client),
+            Event::Request { client, op, at } => world.request(client, op, at),
+            Event::Reply { client, op, reply } => world.on_reply(client, op, reply),
+            Event::ClientTimeout { client, number } => world.on_client_timeout(client, number),
+            Event::Scale => world.scale(),
+            Event::Reconcile => world.reconcile(),
+            Event::Observed { map } => world.on_observed(&map),
+            Event::SetLayout { at, layout } => {
+                world.controller_event(at, control::Event::SetLayout(layout))
+            }
+        }
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        match world.phase {
+            Phase::Healing => world.not_healed(),
+            _ => world.not_converged(),
+        }
+    }
+
+    fn on_phase(world: &mut World) {
+        world.kind.oracle.served.clear();
+    }
+
+    fn leaders(world: &World) -> Vec<usize> {
+        let shards = world.kind.map.shards.iter();
+        let primaries = shards.filter_map(|shard| shard.primary.as_ref());
+        primaries
+            .filter_map(|id| world.node_named(&id.name))
+            .collect()
+    }
+
+    fn fault(world: &mut World, victim: usize) {
+        world.random_fault(victim);
+        if world.kind.swarm.one_crash {
+            world.nemesis.faults.clear();
+        }
+    }
+
+    /// As in production, an election takes less than one lease.
+    fn configure_member(&self, _: usize, config: &mut quorate_group_core::Config) {
+        config.election_timeout = Duration::from_millis(100);
+        config.heartbeat_interval = Duration::from_millis(30);
+        config.request_timeout = Duration::from_millis(200);
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
+        match event {
+            GroupEvent::Committed(applied) => world.on_commit(applied.command.clone()),
+            event => world.notify_controller(at, event),
+        }
+    }
+
+    fn describe(Envelope { from, message }: &Envelope) -> String {
+        match message {
+            Message::Response(ControllerResponse::Map(map)) => format!("map {}", map.version),
+            message => format!("{from} {message:?}"),
+        }
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_cache_core)
+    }
+}
+
+impl MetadataKind for Cache {
+    type Controller = Controller;
+
+    fn driver(process: &mut Process) -> Option<&mut Driver<Controller>> {
+        process.controller.as_mut()
+    }
+
+    fn on_output(world: &mut World, at: usize, (to, message): (Name, Message)) {
+        world.send_to(at, &to, message);
+    }
+}

@@ -1,0 +1,191 @@
+//! A cache process, and the driver of its node.
+
+use quorate_cache_core::cluster::control::Controller;
+use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
+use quorate_cache_core::cluster::{
+    Endpoint, Envelope, Message, Name, Payload, ProcessId, ReplicationMessage, Role,
+};
+use quorate_group_core::metadata::Driver;
+
+use super::World;
+use super::client::Op;
+use super::kind::Event;
+use super::store::{Store, Value};
+use crate::queue::ms;
+
+/// A running process. Its data is lost when it exits.
+pub struct Process {
+    pub node: Node,
+    pub store: Store,
+    pub controller: Option<Driver<Controller>>,
+    pub replies: Vec<PendingReply>,
+}
+
+/// A reply that waits for its barrier.
+#[derive(Debug)]
+pub struct PendingReply {
+    pub client: usize,
+    pub op: Op,
+    pub value: Value,
+    pub barrier: Barrier,
+    pub owner: Owner,
+}
+
+/// The key's owner in the committed map when a request was executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// The node's shard, of this number.
+    Own(u32),
+    /// The node's shard, which has since migrated all its slots and been removed.
+    Removed,
+    /// Another shard's.
+    Another,
+}
+
+impl World {
+    pub(super) fn new_process(&mut self, at: usize) -> Process {
+        let (clock, host) = (self.clock(at), &self.nodes[at]);
+        let id = ProcessId {
+            name: host.name.clone(),
+            incarnation: self.rng.u64(..),
+        };
+        let endpoint = Endpoint {
+            host: host.name.to_string(),
+            zone: format!("z-{}", at % 3),
+            ..Endpoint::default()
+        };
+        let settings = &self.kind.swarm.settings;
+        let controller = || Driver::new(Controller::new(id.clone(), settings.clone(), clock));
+        Process {
+            controller: host.member.is_some().then(controller),
+            store: Store::new(id.incarnation, host.clock.wall(0)),
+            node: Node::new(id, endpoint, settings.clone(), clock),
+            replies: Vec::new(),
+        }
+    }
+
+    /// The id of a node's running process.
+    pub(super) fn id(&self, at: usize) -> Option<ProcessId> {
+        let process = self.nodes[at].process.as_ref();
+        process.map(|process| process.node.id().clone())
+    }
+
+    /// Gives a node an input.
+    pub(super) fn step_node(&mut self, at: usize, input: Input) {
+        let (now, clock) = (self.now(), self.clock(at));
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let mut effects = Vec::new();
+        let mut data = process.store.data(now);
+        process.node.step(input, clock, &mut data, &mut effects);
+        self.apply_effects(at, effects);
+        self.end_round_soon(at);
+    }
+
+    pub(super) fn end_round_soon(&mut self, at: usize) {
+        let delay = self.rng.u64(..200);
+        self.wake_at(at, self.now() + delay);
+    }
+
+    /// Ends a round: sends to the replicas first, and then releases replies.
+    pub(super) fn end_round(&mut self, at: usize) {
+        let (now, clock) = (self.now(), self.clock(at));
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let mut effects = Vec::new();
+        let mut data = process.store.data(now);
+        data.engine.tick(data.now);
+        process.node.flush(clock, &mut data, &mut effects);
+        let deadline = process.node.deadline();
+        self.apply_effects(at, effects);
+        self.tick_controller(at);
+        self.release_replies(at);
+        self.wake_at_deadline(at, deadline);
+    }
+
+    /// Sends, keeps or discards each pending reply.
+    fn release_replies(&mut self, at: usize) {
+        let clock = self.clock(at);
+        let Some(Process { node, replies, .. }) = &mut self.nodes[at].process else {
+            return;
+        };
+        let mut leaving = Vec::new();
+        for reply in std::mem::take(replies) {
+            match node.release(reply.barrier, clock) {
+                Release::Wait => replies.push(reply),
+                Release::Discard => self.counters.add("replies discarded"),
+                Release::Send => leaving.push(reply),
+            }
+        }
+        for reply in leaving {
+            self.acknowledge(at, &reply);
+        }
+    }
+
+    fn apply_effects(&mut self, at: usize, effects: Vec<Effect>) {
+        let now = self.now();
+        for effect in effects {
+            match effect {
+                Effect::Send { to, message } => self.send_to(at, &to, message),
+                Effect::RoleChanged(role) => {
+                    self.trace
+                        .event(now, &[1, at as u64], || format!("n-{at} becomes {role:?}"));
+                    self.counters
+                        .add_if("primaries", matches!(role, Role::Primary { .. }));
+                }
+                Effect::ShutdownComplete => {
+                    self.counters.add("graceful shutdowns");
+                    self.kill(at);
+                    let delay = ms(self.rng.u64(..100));
+                    self.start_after(delay, at);
+                }
+                Effect::Fatal(why) => {
+                    self.counters.add("fatal exits");
+                    self.trace
+                        .event(now, &[2, at as u64], || format!("n-{at} ends: {why}"));
+                    self.kill(at);
+                    self.start_after(ms(5), at);
+                }
+            }
+        }
+    }
+
+    pub(super) fn send_to(&mut self, at: usize, to: &Name, message: Message) {
+        let Some(from) = self.id(at) else { return };
+        let Some(target) = self.node_named(to) else {
+            panic!("{from} sends to {to}, which does not exist")
+        };
+        if let Message::Replication(ReplicationMessage::Data { payload, .. }) = &message {
+            match payload {
+                Payload::PartialResync { .. } => self.counters.add("partial resyncs"),
+                Payload::FullResync { .. } => self.counters.add("full resyncs started"),
+                Payload::SlotResync { .. } => self.counters.add("slot resyncs"),
+                Payload::SnapshotEnd => self.counters.add("snapshots completed"),
+                _ => {}
+            }
+        }
+        let envelope = Envelope { from, message };
+        if self.rng.u8(..16) == 0 {
+            let decoded = Envelope::decode(envelope.encode());
+            assert!(decoded.as_ref() == Ok(&envelope), "codec: {envelope:?}");
+        }
+        if !self.send(at, target, envelope) && self.rng.bool() {
+            let name = to.clone();
+            self.after_on(ms(2), at, Event::Disconnected { at, name });
+        }
+    }
+
+    /// Fault: a graceful restart, cut short by a kill after the grace period.
+    pub(super) fn restart(&mut self, at: usize) {
+        let generation = self.nodes[at].generation;
+        self.step_node(at, Input::Shutdown);
+        self.after(ms(1500), Event::Kill { at, generation });
+    }
+
+    /// Fault: a primary is asked to step down.
+    pub(super) fn step_down(&mut self, at: usize) {
+        self.step_node(at, Input::StepDown);
+    }
+}

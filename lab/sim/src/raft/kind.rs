@@ -1,0 +1,184 @@
+//! The Raft group as a [`Kind`] of the harness. Its processes are nothing but Raft members.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use fastrand::Rng;
+use quorate_raft::CorrelationId;
+
+use super::World;
+use super::admin::Admin;
+use super::attempts::Attempts;
+use super::check_quorum::QuorumChecker;
+use super::gray_failure::ActiveGrayFailure;
+use super::nemesis::Nemesis;
+use super::oracle::SafetyChecker;
+use super::partial_partition::PartialPartition;
+use super::raft_cluster::{Client, KvModel, Op};
+use super::swarm::{MAX_MEMBERS, Swarm};
+use super::wal_model::WalModel;
+use crate::harness::{Config, GroupEvent, Kind, Phase};
+use crate::queue::{Time, ms};
+use crate::seeds::{Bug, bugs_of};
+
+/// The Raft group's [`crate::Simulation`]. A slot is a node's index.
+pub struct Raft {
+    pub(super) swarm: Swarm,
+    pub(super) stage: Stage,
+    pub(super) volumes: [Volume; MAX_MEMBERS],
+    pub(super) clients: Vec<Client>,
+    pub(super) admin: Admin,
+    pub(super) nemesis: Nemesis,
+    pub(super) gray_failure: Option<ActiveGrayFailure>,
+    pub(super) partial_partition: Option<PartialPartition>,
+    pub(super) safety: SafetyChecker,
+    pub(super) model: KvModel,
+    pub(super) attempts: Attempts,
+    pub(super) pending_requests: BTreeMap<CorrelationId, PendingRequest>,
+    pub(super) last_id: u64,
+}
+
+/// What the simulation knows about a slot's disk.
+#[derive(Default)]
+pub(super) struct Volume {
+    /// The reference model of its WAL.
+    pub wal_model: WalModel,
+    /// Damage was injected, whether or not it has been detected.
+    pub damaged: bool,
+    /// Cut the power once several frames are written but not synced.
+    pub tears: bool,
+}
+
+/// The steps of [`Phase::Healing`], in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// Links are cut, and nothing else fails.
+    PartialPartition,
+    /// Nothing fails.
+    Recovery,
+    /// A gray failure affects the leader or all members, and nothing else fails.
+    GrayFailure,
+}
+
+/// An event of the Raft simulation.
+pub enum Event {
+    /// A member crashes and restarts soon after.
+    Crash { slot: usize, power_loss: bool },
+    /// A client starts or retries an operation.
+    Client { client: usize },
+    /// A client times out, or its connection broke.
+    ClientTimeout {
+        client: usize,
+        correlation_id: CorrelationId,
+    },
+    /// The administrator checks the group.
+    Admin,
+}
+
+/// The sender of a request.
+#[derive(Clone, Debug)]
+pub(super) enum Requester {
+    Client { client: usize, op: Op, since: Time },
+    Admin,
+    Nemesis,
+}
+
+/// A request pending at a member.
+#[derive(Clone, Debug)]
+pub(super) struct PendingRequest {
+    pub requester: Requester,
+    pub slot: usize,
+}
+
+impl Kind for Raft {
+    const NAME: &str = "raft";
+    const COVERAGE: &[&str] = super::counters::COVERAGE;
+    type Process = QuorumChecker;
+    type Message = Infallible;
+    type Event = Event;
+
+    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
+        let swarm = Swarm::draw(rng);
+        let config = swarm.config();
+        let raft = Raft {
+            stage: Stage::Recovery,
+            volumes: Default::default(),
+            clients: (0..swarm.clients).map(Client::new).collect(),
+            admin: Admin::new(swarm.members),
+            nemesis: Nemesis::default(),
+            gray_failure: None,
+            partial_partition: None,
+            safety: SafetyChecker::default(),
+            model: KvModel::default(),
+            attempts: Attempts::default(),
+            pending_requests: BTreeMap::new(),
+            last_id: 1,
+            swarm,
+        };
+        (raft, config)
+    }
+
+    fn begin(world: &mut World) {
+        for client in 0..world.kind.clients.len() {
+            world.after(ms(20), Event::Client { client });
+        }
+        world.after(ms(1), Event::Admin);
+    }
+
+    fn start(_: &mut World, _: usize) -> QuorumChecker {
+        QuorumChecker::default()
+    }
+
+    fn receive(_: &mut World, _: usize, _: usize, _: Infallible) {}
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::Crash { slot, power_loss } => world.crash_now(slot, power_loss),
+            Event::Client { client } => world.client_step(client),
+            Event::ClientTimeout {
+                client,
+                correlation_id,
+            } => world.on_client_timeout(client, correlation_id),
+            Event::Admin => world.administrate(),
+        }
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        world.liveness_problem()
+    }
+
+    /// Breaks the connections of the clients that wait for the process.
+    fn on_exit(world: &mut World, slot: usize, _: QuorumChecker) {
+        let pending = &mut world.kind.pending_requests;
+        let broken = pending.extract_if(.., |_, pending| pending.slot == slot);
+        for (correlation_id, pending) in broken.collect::<Vec<_>>() {
+            if let Requester::Client { client, .. } = pending.requester {
+                let timeout = Event::ClientTimeout {
+                    client,
+                    correlation_id,
+                };
+                world.after(ms(1), timeout);
+            }
+        }
+    }
+
+    fn on_phase(world: &mut World) {
+        match world.phase {
+            Phase::Healing if world.kind.swarm.partial_partition => world.begin_partial_partition(),
+            Phase::Healing => world.begin_recovery(),
+            _ => {}
+        }
+    }
+
+    fn configure_member(&self, slot: usize, config: &mut quorate_group_core::Config) {
+        self.swarm.configure(slot, config);
+    }
+
+    fn on_group_event(world: &mut World, slot: usize, event: GroupEvent<'_>) {
+        world.observe(slot, event);
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_raft, quorate_group_core, quorate_store)
+    }
+}
