@@ -12,6 +12,9 @@ use super::store::{KEYS, slot_of};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
+/// How long after the first fault all keys are still written.
+const COLD_AFTER: Time = ms(300);
+
 /// A request.
 #[derive(Clone, Copy, Debug)]
 pub struct Op {
@@ -56,7 +59,12 @@ impl World {
             return;
         }
         let key = self.rng.u8(..KEYS);
+        // Some keys are not written during the faults, so that no later write hides their loss.
+        let is_cold = key % 4 == 0
+            && self.phase == Phase::Faults
+            && self.now() > self.nemesis.start + COLD_AFTER;
         let kind = match self.rng.u8(..8) {
+            0..5 if is_cold => Kind::Read,
             0..3 => Kind::Write { appends: false },
             3 | 4 => Kind::Write { appends: true },
             5 | 6 => Kind::Read,

@@ -15,7 +15,7 @@ use super::World;
 use super::client::{Client, Op, Reply};
 use super::oracle::Oracle;
 use super::process::Process;
-use super::swarm::Swarm;
+use super::swarm::{MAX_DRIFT, Swarm};
 use crate::harness::{Config, GroupEvent, Kind, MetadataKind, Phase};
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
@@ -29,6 +29,8 @@ pub struct Cache {
     pub(super) map: Arc<ClusterMap>,
     pub(super) clients: Vec<Client>,
     pub(super) oracle: Oracle,
+    /// The next lease grant is the last message between its controller and its primary.
+    pub(super) isolates_after_grant: bool,
 }
 
 /// An event of the cache simulation.
@@ -83,6 +85,8 @@ impl Kind for Cache {
         "partitions",
         "links cut in one direction only",
         "process pauses",
+        "stalled Raft leaders",
+        "primaries isolated after a grant",
         "graceful shutdowns",
         "slot migrations",
         "nodes scaled in",
@@ -100,6 +104,7 @@ impl Kind for Cache {
             map: Arc::default(),
             clients: (0..swarm.clients).map(|_| Client::default()).collect(),
             oracle: Oracle::default(),
+            isolates_after_grant: false,
             swarm,
         };
         (cache, config)
@@ -108,6 +113,10 @@ impl Kind for Cache {
     fn begin(world: &mut World) {
         for node in &mut world.nodes {
             node.is_wanted = false;
+        }
+        if world.kind.swarm.skew {
+            // The worst case for leases: the first controller has the fastest clock.
+            world.nodes[0].clock.rate = 1_000_000 + MAX_DRIFT;
         }
         world.reconcile();
         for client in 0..world.kind.clients.len() {

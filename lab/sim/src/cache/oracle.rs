@@ -150,6 +150,12 @@ impl World {
     fn check_map_change(&mut self, before: &ClusterMap) {
         let now = self.now();
         let map = self.kind.map.clone();
+        assert!(
+            map.layout.generation >= before.layout.generation,
+            "layout: {:?} replaces the newer {:?}",
+            map.layout,
+            before.layout
+        );
         let removed = map.shards.len()..before.shards.len();
         let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
         for held in processes.flat_map(|process| &mut process.replies) {

@@ -3,7 +3,8 @@
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
 use quorate_cache_core::cluster::{
-    Endpoint, Envelope, Message, Name, Payload, ProcessId, ReplicationMessage, Role,
+    ControllerResponse, Endpoint, Envelope, Message, Name, Payload, ProcessId, ReplicationMessage,
+    Role,
 };
 use quorate_group_core::metadata::Driver;
 
@@ -11,6 +12,7 @@ use super::World;
 use super::client::Op;
 use super::kind::Event;
 use super::store::{Store, Value};
+use crate::harness::Phase;
 use crate::queue::ms;
 
 /// A running process. Its data is lost when it exits.
@@ -171,9 +173,29 @@ impl World {
             let decoded = Envelope::decode(envelope.encode());
             assert!(decoded.as_ref() == Ok(&envelope), "codec: {envelope:?}");
         }
+        let is_grant = matches!(
+            envelope.message,
+            Message::Response(ControllerResponse::Lease { .. })
+        );
+        if is_grant && at != target && std::mem::take(&mut self.kind.isolates_after_grant) {
+            return self.isolate_after(at, target, envelope);
+        }
         if !self.send(at, target, envelope) && self.rng.bool() {
             let name = to.clone();
             self.after_on(ms(2), at, Event::Disconnected { at, name });
+        }
+    }
+
+    /// Delivers a grant, often late, and cuts the primary off from the controller alone. It serves until its lease expires.
+    fn isolate_after(&mut self, controller: usize, primary: usize, grant: Envelope) {
+        let max_delay = if self.rng.bool() { ms(1) } else { ms(200) };
+        let delay = self.rng.u64(..max_delay);
+        self.deliver_after(delay, controller, primary, grant);
+        if self.phase == Phase::Faults {
+            self.counters.add("primaries isolated after a grant");
+            self.network.cut_link(controller, primary);
+            self.network.cut_link(primary, controller);
+            self.restore_links_after(ms(600));
         }
     }
 

@@ -12,6 +12,8 @@ use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in percent.
 const DRIFT_PERCENT: u32 = 5;
+/// How far one clock may be off, in millionths. Two clocks differ by twice this, which must stay below the bound.
+pub const MAX_DRIFT: u64 = DRIFT_PERCENT as u64 * 10_000 / 2 - 700;
 
 /// The faults and sizes of one simulation.
 #[derive(Clone, Debug)]
@@ -48,7 +50,7 @@ pub struct Swarm {
     pub outages: bool,
     /// Processes are paused without noticing.
     pub pauses: bool,
-    /// Raft leadership is transferred.
+    /// The Raft leader transfers leadership or stalls.
     pub leader_changes: bool,
     /// The voters' disks are slow or stall, so proposals time out and are applied later.
     pub slow_disks: bool,
@@ -75,8 +77,8 @@ impl Swarm {
             renew_interval: Duration::from_millis(60),
             replication_timeout: Duration::from_millis(rng.u64(130..250)),
             acknowledge,
-            backlog: 1 << rng.u32(6..16),
-            snapshot_chunk_bytes: 1 << rng.u32(0..10),
+            backlog: 1 << rng.u32(6..16).min(rng.u32(6..20)),
+            snapshot_chunk_bytes: 1 << rng.u32(0..10).min(rng.u32(0..12)),
             group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
             bootstrap_wait: Duration::from_millis(500),
         };
@@ -112,7 +114,7 @@ impl Swarm {
             replicas,
             clients: rng.usize(2..=4),
             fault_duration: ms(rng.u64(1500..4000)),
-            fault_interval: ms(rng.u64(60..500)),
+            fault_interval: ms(rng.u64(40..320)),
             think_time: ms(rng.u64(1..10)),
             network,
             partitions,
@@ -123,7 +125,7 @@ impl Swarm {
             pauses,
             leader_changes,
             slow_disks,
-            skew: rng.bool(),
+            skew: rng.u8(..4) > 0,
             one_crash,
         }
     }
@@ -148,9 +150,13 @@ impl Swarm {
             faults: vec![
                 (2, self.crashes, World::crash),
                 (2, self.partitions, World::partition),
+                (2, self.partitions, |world, _| {
+                    world.kind.isolates_after_grant = true
+                }),
                 (1, self.one_way, World::cut_one_way),
                 (2, self.pauses, World::pause),
                 (1, self.leader_changes, World::transfer_leadership),
+                (2, self.leader_changes, World::stall_group_leader),
                 (1, self.restarts, World::restart),
                 (1, self.restarts, World::step_down),
                 (1, self.outages, World::outage),
@@ -164,12 +170,10 @@ impl Swarm {
         if self.one_crash {
             nemesis.faults = vec![(1, true, World::crash)];
         }
-        // Two clocks differ by twice this, which must stay below the bound.
-        let max_drift = u64::from(DRIFT_PERCENT) * 10_000 / 2 - 700;
         Config {
             nodes: self.nodes(),
             network: self.network,
-            max_drift: if self.skew { max_drift } else { 0 },
+            max_drift: if self.skew { MAX_DRIFT } else { 0 },
             max_wall_offset: ms(WALL_SKEW),
             nemesis,
             group: Some(GroupConfig {

@@ -16,7 +16,7 @@ const MAX_ORIGIN: Time = 86_400 * MILLION;
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     /// The monotonic clock's rate, in millionths of true time.
-    rate: u64,
+    pub rate: u64,
     started: Time,
     /// The monotonic reading at `started`, plus any jumps.
     origin: Duration,

@@ -165,7 +165,7 @@ impl<K: Kind> World<K> {
         (disk.sync_stalled_until, disk.state_stalled_until) = (until, until);
     }
 
-    fn pause_duration(&mut self) -> Time {
+    pub(super) fn pause_duration(&mut self) -> Time {
         self.rng.u64(ms(20)..self.nemesis.max_pause)
     }
 

@@ -289,7 +289,7 @@ impl SafetyChecker {
         })
     }
 
-    /// Counts the leader's configuration changes.
+    /// Checks and counts the leader's configuration changes.
     fn changed(&self, raft: &Raft, before: Option<&Seen>, counters: &mut Counters) {
         let Some(before) =
             before.filter(|seen| seen.configuration_index < raft.configuration_index())
@@ -308,7 +308,16 @@ impl SafetyChecker {
                     counters.hit(Reached::LeaderLeft);
                 }
             }
-            _ => {}
+            (false, false) => {
+                // Otherwise a quorum of the old voters and one of the new need not overlap (paper, section 6).
+                let changed = old.voters.symmetric_difference(&new.voters).count();
+                assert!(
+                    changed <= 1 || before.role != Role::Leader,
+                    "configurations: {} changes {changed} voters without a joint configuration",
+                    raft.id()
+                );
+            }
+            (true, true) => {}
         }
         let (learners, members) = (&old.learners, old.contacts.keys());
         if new

@@ -34,6 +34,8 @@ pub struct Member {
     /// The inputs of the next round.
     inbox: Vec<Input>,
     round_at: Option<Time>,
+    /// No round runs before this time.
+    stalled_until: Time,
     /// Messages that wait for a write to become durable.
     held: Vec<(WriteId, MemberId, MemberAddress, PeerMessage)>,
     durable: WriteId,
@@ -95,6 +97,7 @@ impl<K: Kind> World<K> {
             io: IoQueues::default(),
             inbox: Vec::new(),
             round_at: None,
+            stalled_until: 0,
             held: Vec::new(),
             durable: 0,
             published: (Index::MAX, 0),
@@ -110,6 +113,16 @@ impl<K: Kind> World<K> {
         };
         K::on_group_event(self, at, event);
         Ok(())
+    }
+
+    /// Fault: the Raft leader's driver thread stalls. The rest of its process runs on, and still sees itself as the leader.
+    pub fn stall_group_leader(&mut self, _: usize) {
+        let until = self.now() + self.pause_duration();
+        let leader = self.group_leader();
+        if let Some(member) = leader.and_then(|at| self.nodes[at].member.as_mut()) {
+            member.stalled_until = until;
+            self.counters.add("stalled Raft leaders");
+        }
     }
 
     /// Queues an input for the next round of a node's member.
@@ -158,6 +171,10 @@ impl<K: Kind> World<K> {
         };
         if member.round_at.take_if(|due| *due == time).is_none() {
             return;
+        }
+        if self.queue.now() < member.stalled_until {
+            let until = member.stalled_until;
+            return self.schedule_round(at, until);
         }
         let inputs = std::mem::take(&mut member.inbox);
         K::on_group_event(self, at, GroupEvent::RoundStarted(&inputs));
