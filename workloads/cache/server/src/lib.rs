@@ -6,27 +6,35 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cluster;
+mod connection_limits;
 pub mod data;
 mod hot_keys;
 mod http;
+mod limits;
 mod member;
 mod settings;
 mod status;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
+use quorate_member::Kind;
 use quorate_node::config::Program;
 
 pub use settings::MemberSettings;
 
-/// The resource kind.
-const KIND: &str = "Cache";
-
 /// The version of this build.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The highest feature level that this build knows (DESIGN, section 4).
-const FEATURE_LEVEL: u32 = 1;
+const KIND: Kind = Kind {
+    name: "Cache",
+    version: VERSION,
+    feature_level: 1,
+    // The data thread ticks several times per second.
+    stalled_after: Duration::from_secs(30),
+    // Released members start without it, and a cluster of one works.
+    requires_peer_name: false,
+};
 
 /// Runs a member with the command line's settings.
 pub fn start() -> ExitCode {

@@ -1,70 +1,45 @@
 //! The member's settings.
 
-use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use quorate_cache_core::Eviction;
-use quorate_node::address::{own_names, peer_address_error};
-use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
-use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_member::{CommonSettings, RaftSettings, ZoneSettings};
+use quorate_node::config::{ConfigErrors, Settings, check_limits};
+use quorate_node::password;
 use quorate_node::patterns::Patterns;
-use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::cache as limits;
 use serde::Serialize;
+
+use crate::limits::Limits;
 
 /// The member's settings: identity, listeners, cache behaviour and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSettings {
-    /// UID of the resource that the member belongs to
-    #[arg(long)]
-    pub cluster: String,
-    /// Name of the member, which is its pod's name
-    #[arg(long)]
-    pub name: String,
-    /// IP address that the listeners bind to
-    #[arg(long)]
-    pub bind_address: IpAddr,
-    /// Whether the client and health ports listen on all addresses, including loopback
-    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
-    pub bind_all: bool,
-    /// Zone of the member; empty if unknown
-    #[arg(long, default_value = "")]
-    pub zone: String,
-    /// File with the zone, or `-` for none, read if --zone is empty; the start waits up to 15 s while the file is empty
-    #[arg(long)]
-    pub zone_file: Option<PathBuf>,
+    /// The settings of every member.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub common: CommonSettings,
+    /// The Raft ports.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub raft: RaftSettings,
+    /// The zone.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub placement: ZoneSettings,
     /// Port for Redis clients
     #[arg(long, default_value_t = 6379)]
     pub client_port: u16,
     /// Port of the HTTP API
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
-    /// Port for Raft traffic in cluster mode
-    #[arg(long, default_value_t = 7071)]
-    pub peer_port: u16,
-    /// Port for the operator's admin requests
-    #[arg(long, default_value_t = 7072)]
-    pub admin_port: u16,
     /// Port of the cluster bus: replication, slot migration and leases
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// DNS name and port of this member's Raft listener, such as name-0.name-peers.default.svc:7071
-    #[arg(long, default_value = "")]
-    pub peer_address: String,
-    /// File of `IP NAME` lines that takes precedence over DNS; reloaded when it changes
-    #[arg(long)]
-    pub hosts_file: Option<PathBuf>,
     /// Directory for the cluster's Raft state; keys are never stored on disk
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// Port of /livez, /readyz, /metrics and /status
-    #[arg(long, default_value_t = 7073)]
-    pub health_port: u16,
-    /// Directory with tls.crt, tls.key and ca.crt, which enables TLS; reloaded when they change
-    #[arg(long)]
-    pub tls_dir: Option<PathBuf>,
     /// Host names accepted over plain HTTP in addition to the member's own: name,*.name,...
     #[arg(long, default_value = "")]
     pub allowed_hosts: Patterns,
@@ -106,16 +81,6 @@ pub struct MemberSettings {
     /// Maximum buffered output per client
     #[arg(long, default_value_t = limits::MAX_OUTPUT_BYTES.default as usize)]
     pub max_output_bytes: usize,
-    /// Time for in-flight requests to finish after SIGTERM
-    #[arg(long, default_value_t = 10_000)]
-    pub drain_timeout_ms: u64,
-
-    /// Log format
-    #[arg(long, value_enum, default_value_t = LogFormat::Human)]
-    pub log_format: LogFormat,
-    /// Log filter, in the syntax of tracing's EnvFilter
-    #[arg(long, default_value = "info")]
-    pub log_filter: LogFilter,
 }
 
 /// Whether a member runs alone or in a cluster.
@@ -167,24 +132,29 @@ impl From<Policy> for Eviction {
 }
 
 impl MemberSettings {
-    /// Where a listener binds.
-    pub fn listen(&self, port: u16) -> SocketAddr {
-        let is_public = [self.client_port, self.http_port, self.health_port].contains(&port);
-        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
+    /// The engine's settings. Reads the password file.
+    pub fn engine(&self) -> anyhow::Result<quorate_cache_core::Settings> {
+        let password = self.password_file.as_deref().map(password::read);
+        Ok(quorate_cache_core::Settings {
+            memory: self.memory_bytes,
+            eviction: self.eviction.into(),
+            jitter_percent: self.ttl_jitter_percent,
+            seed: fastrand::u64(..),
+            cluster: self.mode == Mode::Cluster,
+            journal: self.mode == Mode::Cluster,
+            password: password.transpose()?,
+        })
     }
 
-    /// The hosts that HTTP requests may name. Without TLS only known names are accepted, which prevents DNS rebinding.
-    pub fn callers(&self) -> OriginPolicy {
-        if self.tls_dir.is_some() {
-            return OriginPolicy::any_host(Patterns::default());
+    /// The limits on clients, of which the open-file limit allows `clients`.
+    pub fn limits(&self, clients: usize) -> Limits {
+        Limits {
+            clients,
+            key: self.max_key_bytes,
+            value: self.max_value_bytes,
+            request: self.max_request_bytes,
+            output: self.max_output_bytes,
         }
-        let names = own_names(&self.name, &self.peer_address);
-        OriginPolicy::new(names, self.allowed_hosts.clone(), Patterns::default())
-    }
-
-    /// The time for in-flight requests to finish at shutdown.
-    pub fn drain_timeout(&self) -> Duration {
-        Duration::from_millis(self.drain_timeout_ms)
     }
 }
 
@@ -193,32 +163,22 @@ impl Settings for MemberSettings {
         let ports = [
             ("client_port", self.client_port),
             ("http_port", self.http_port),
-            ("peer_port", self.peer_port),
-            ("admin_port", self.admin_port),
+            ("peer_port", self.raft.peer_port),
+            ("admin_port", self.raft.admin_port),
             ("bus_port", self.bus_port),
-            ("health_port", self.health_port),
         ];
-        let names = (self.cluster.as_str(), self.name.as_str());
-        check_member(names, self.bind_address, &ports, faults);
+        self.common.check(&ports, faults);
         if self.mode == Mode::Cluster {
-            self.check_cluster(faults);
+            self.common.check_peer_address(faults);
+            if self.data_dir.is_none() {
+                faults.add("data_dir", "is required in a cluster");
+            }
         }
         if let Some(fault) = self.allowed_hosts.host_error() {
             faults.add("allowed_hosts", fault);
         }
         check_limits(self, &limits::LIMITS, &[], faults);
         check_limits(self, &[limits::MEMORY_BYTES], &[limits::VALUES_FIT], faults);
-    }
-}
-
-impl MemberSettings {
-    fn check_cluster(&self, faults: &mut ConfigErrors) {
-        if let Some(fault) = peer_address_error(&self.peer_address) {
-            faults.add("peer_address", fault);
-        }
-        if self.data_dir.is_none() {
-            faults.add("data_dir", "is required in a cluster");
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use quorate_cache_core::cluster::Role;
 use quorate_group::GroupStatusSource;
+use quorate_member::Member;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::cache::CacheMemberStatus;
@@ -33,11 +34,11 @@ struct ClusterStatus {
 impl CacheStatusSource {
     /// Creates the status source, with a new incarnation.
     pub fn new(
-        about: MemberInfo,
+        member: &Member,
         reports: watch::Receiver<Report>,
         metadata: Option<&Cluster>,
-        stop: CancellationToken,
     ) -> Self {
+        let (about, stop) = (member.info.clone(), member.stop.clone());
         let cluster = metadata.map(|metadata| ClusterStatus {
             group: metadata.group.status_source(stop.clone()),
             node_status: metadata.node_status.clone(),

@@ -8,21 +8,31 @@ mod cluster;
 pub mod data;
 mod disk_space;
 mod http;
+mod limits;
 mod member;
 mod settings;
 mod status;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
+use quorate_member::Kind;
 use quorate_node::config::Program;
 
 pub use settings::MemberSettings;
 
-/// The kind of resource that a member belongs to.
-const KIND: &str = "CommitLog";
-
 /// The version of this build.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+const KIND: Kind = Kind {
+    name: "CommitLog",
+    version: VERSION,
+    feature_level: quorate_commit_log_core::cluster::FEATURE_LEVEL,
+    // The data thread ticks several times per second.
+    stalled_after: Duration::from_secs(30),
+    // Released members start without it, and a cluster of one works.
+    requires_peer_name: false,
+};
 
 /// Parses the command line and runs a broker.
 pub fn start() -> ExitCode {

@@ -1,16 +1,12 @@
 //! The broker's command-line settings.
 
-use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use quorate_commit_log_core::log::Retention;
 use quorate_commit_log_core::{Millis, Settings as BrokerSettings, TopicSettings};
-use quorate_node::address::{own_names, peer_address_error};
-use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
-use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_member::{CommonSettings, RaftSettings, ZoneSettings};
+use quorate_node::config::{ConfigErrors, Settings, check_limits};
 use quorate_node::patterns::Patterns;
-use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::commit_log as limits;
 use serde::Serialize;
 
@@ -24,43 +20,29 @@ const SCRUB_INTERVAL: Millis = 24 * 3600 * 1000;
 /// All settings of a broker: identity, listeners, topic defaults and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[command(
+    mut_arg("name", |arg| arg.help("Pod name of this broker; in a cluster it ends with the broker id, as in name-0")),
+    mut_arg("hosts_file", |arg| arg.help("File of `IP NAME` lines, consulted before DNS and reloaded on change; clients are then given IP addresses"))
+)]
 pub struct MemberSettings {
-    /// UID of the CommitLog resource that this broker belongs to
-    #[arg(long)]
-    pub cluster: String,
-    /// Pod name of this broker; in a cluster it ends with the broker id, as in name-0
-    #[arg(long)]
-    pub name: String,
-    /// IP address that the listeners bind to
-    #[arg(long)]
-    pub bind_address: IpAddr,
-    /// Whether the client and health ports listen on all addresses, including loopback
-    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
-    pub bind_all: bool,
+    /// The settings of every member.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub common: CommonSettings,
+    /// The Raft ports.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub raft: RaftSettings,
+    /// The zone.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub placement: ZoneSettings,
     /// Host name advertised to clients; defaults to the bind address
     #[arg(long)]
     pub advertised_host: Option<String>,
-    /// Zone of this broker, for rack-aware replica placement; empty if unknown
-    #[arg(long, default_value = "")]
-    pub zone: String,
-    /// File with the zone, or `-` for none, read if --zone is empty; the start waits up to 15 s while the file is empty
-    #[arg(long)]
-    pub zone_file: Option<PathBuf>,
     /// Minimum number of brokers: 1 for a standalone broker, 3 for a cluster
     #[arg(long, default_value_t = 1)]
     pub brokers: u16,
-    /// DNS name and port of this broker's raft listener, as in name-0.name-peers.default.svc:7071
-    #[arg(long, default_value = "")]
-    pub peer_address: String,
-    /// File of `IP NAME` lines, consulted before DNS and reloaded on change; clients are then given IP addresses
-    #[arg(long)]
-    pub hosts_file: Option<PathBuf>,
-    /// Port for raft traffic of the metadata group
-    #[arg(long, default_value_t = 7071)]
-    pub peer_port: u16,
-    /// Port for the operator's admin API
-    #[arg(long, default_value_t = 7072)]
-    pub admin_port: u16,
     /// Port for replication and controller traffic between brokers
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
@@ -73,12 +55,6 @@ pub struct MemberSettings {
     /// Host names that plain HTTP clients may use besides the broker's own: name,*.name,...
     #[arg(long, default_value = "")]
     pub allowed_hosts: Patterns,
-    /// Port of /livez, /readyz, /metrics and /status
-    #[arg(long, default_value_t = 7073)]
-    pub health_port: u16,
-    /// Directory with tls.crt, tls.key and ca.crt; enables TLS, and the files are reloaded on change
-    #[arg(long)]
-    pub tls_dir: Option<PathBuf>,
     /// Directory for the logs
     #[arg(long)]
     pub data_dir: PathBuf,
@@ -108,42 +84,13 @@ pub struct MemberSettings {
     /// Maximum record bytes in a fetch response; a larger batch is sent alone
     #[arg(long, default_value_t = limits::MAX_FETCH_BYTES.default as usize)]
     pub max_fetch_bytes: usize,
-    /// How long in-flight requests may take to finish after SIGTERM
-    #[arg(long, default_value_t = 10_000)]
-    pub drain_timeout_ms: u64,
-
-    /// Format of the log lines
-    #[arg(long, value_enum, default_value_t = LogFormat::Human)]
-    pub log_format: LogFormat,
-    /// Log filter, in tracing's EnvFilter syntax
-    #[arg(long, default_value = "info")]
-    pub log_filter: LogFilter,
 }
 
 impl MemberSettings {
-    /// The bind address for a port.
-    pub fn listen(&self, port: u16) -> SocketAddr {
-        let is_public = [self.client_port, self.http_port, self.health_port].contains(&port);
-        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
-    }
-
-    /// How long in-flight requests may take to finish at shutdown.
-    pub fn drain_timeout(&self) -> Duration {
-        Duration::from_millis(self.drain_timeout_ms)
-    }
-
-    /// The allowed HTTP callers. Without TLS the Host header is restricted, which prevents DNS rebinding.
-    pub fn callers(&self) -> OriginPolicy {
-        if self.tls_dir.is_some() {
-            return OriginPolicy::any_host(Patterns::default());
-        }
-        let names = own_names(&self.name, &self.peer_address);
-        OriginPolicy::new(names, self.allowed_hosts.clone(), Patterns::default())
-    }
-
     /// Splits the name into the prefix shared by all brokers and this broker's ordinal.
     pub fn split_name(&self) -> Option<(&str, u16)> {
-        let (prefix, number) = self.name.split_at(self.name.rfind('-')? + 1);
+        let name = &self.common.name;
+        let (prefix, number) = name.split_at(name.rfind('-')? + 1);
         Some((prefix, number.parse().ok()?))
     }
 
@@ -154,9 +101,9 @@ impl MemberSettings {
 
     /// The advertised host. Clients cannot resolve names from a hosts file, so they then get the IP address.
     fn host(&self) -> String {
-        match (&self.advertised_host, &self.hosts_file) {
+        match (&self.advertised_host, &self.common.hosts_file) {
             (Some(name), None) => name.clone(),
-            _ => self.bind_address.to_string(),
+            _ => self.common.bind_address.to_string(),
         }
     }
 
@@ -167,11 +114,11 @@ impl MemberSettings {
             bytes: None,
         };
         BrokerSettings {
-            cluster: self.cluster.clone(),
+            cluster: self.common.cluster.clone(),
             broker: self.broker_id(),
             host: self.host(),
             port: self.client_port,
-            zone: self.zone.clone(),
+            zone: self.placement.zone.clone(),
             brokers: self.brokers.into(),
             heartbeat_interval: HEARTBEAT_INTERVAL,
             max_replica_lag: MAX_REPLICA_LAG,
@@ -207,20 +154,16 @@ impl Settings for MemberSettings {
         let ports = [
             ("client_port", self.client_port),
             ("http_port", self.http_port),
-            ("peer_port", self.peer_port),
-            ("admin_port", self.admin_port),
+            ("peer_port", self.raft.peer_port),
+            ("admin_port", self.raft.admin_port),
             ("bus_port", self.bus_port),
-            ("health_port", self.health_port),
         ];
-        let names = (self.cluster.as_str(), self.name.as_str());
-        check_member(names, self.bind_address, &ports, faults);
+        self.common.check(&ports, faults);
         if self.brokers == 0 {
             faults.add("brokers", "must be at least 1");
         }
         if self.brokers > 1 {
-            if let Some(fault) = peer_address_error(&self.peer_address) {
-                faults.add("peer_address", fault);
-            }
+            self.common.check_peer_address(faults);
             if self.split_name().is_none() {
                 faults.add("name", "must end with the broker id, as in name-0");
             }
@@ -279,7 +222,7 @@ mod tests {
     #[test]
     fn the_broker_id_is_the_ordinal_of_its_name() {
         let mut settings = load(&[]).unwrap();
-        settings.name = "a-1-12".into();
+        settings.common.name = "a-1-12".into();
         assert_eq!(
             (settings.split_name(), settings.broker_id()),
             (Some(("a-1-", 12)), 12)

@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use quorate_group_core::{GroupId, Refused, Reply, Request};
 use quorate_node::health::Heartbeat;
-use quorate_node::http_listeners::HttpListeners;
-use quorate_node::shutdown::drain;
-use tokio_util::sync::CancellationToken;
 
 use crate::handle::Handle;
 use crate::start::Running;
@@ -28,28 +25,24 @@ pub async fn probe_liveness(handle: Handle, group: GroupId, heartbeat: Heartbeat
     }
 }
 
-/// Waits until the groups fail or `stop` is cancelled. On `stop`, transfers leadership and drains requests concurrently,
-/// each within `timeout`.
-pub async fn until_stopped(
-    handle: Handle,
+/// Runs the groups until `until` completes. Then transfers leadership and stops them, within `timeout`.
+///
+/// # Errors
+/// The groups or `until` failed.
+pub async fn run_until(
+    handle: &Handle,
     mut running: Running,
-    listeners: &HttpListeners,
-    stop: &CancellationToken,
+    until: impl Future<Output = anyhow::Result<()>>,
     timeout: Duration,
 ) -> anyhow::Result<()> {
     let mut ended = std::pin::pin!(running.wait());
     tokio::select! {
         result = &mut ended => {
             result?;
-            anyhow::bail!("the group stopped unexpectedly");
+            anyhow::bail!("the Raft group stopped unexpectedly");
         }
-        () = stop.cancelled() => {}
+        result = until => result?,
     }
-    tokio::join!(
-        handle.shutdown(timeout),
-        drain("requests", timeout, listeners.drained())
-    );
-    ended.await?;
-    tracing::info!("stopped");
-    Ok(())
+    handle.shutdown(timeout).await;
+    Ok(ended.await?)
 }

@@ -1,8 +1,22 @@
-//! The runtime that the members of every kind share. Each part is optional.
+//! The runtime that the members of every kind share. Each part is optional; `tests/echo/kind.rs` is a minimal kind.
+//!
+//! | Part | Provides |
+//! |---|---|
+//! | [`CommonSettings`], [`RaftSettings`], [`ZoneSettings`] | flags, variables and file keys |
+//! | [`Member`] | startup, the health and admin listeners, and the drain after a signal |
+//! | [`Acceptor`] | the accept loop, which the HTTP and Raft listeners use too |
+//! | [`peer`], [`bus`] | connections between the members' data paths |
+//! | [`metadata`] | a Raft group for cluster metadata, and its controller |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod bus;
+mod lifecycle;
 pub mod metadata;
 pub mod peer;
+mod settings;
+mod zone;
 
+pub use lifecycle::{Kind, Member};
 pub use quorate_node::accept::{Acceptor, Incoming};
+pub use settings::{CommonSettings, RaftSettings};
+pub use zone::ZoneSettings;

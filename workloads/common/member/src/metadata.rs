@@ -2,21 +2,18 @@
 //! [`quorate_group_core::metadata`].
 
 use std::marker::PhantomData;
-use std::net::IpAddr;
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
 use bytes::Bytes;
-use prometheus::Registry;
 use quorate_group::admin::Admin;
+use quorate_group::lifecycle::run_until;
 use quorate_group::{GroupAccess, GroupHandle, GroupStatusSource, Handle, Options, Running, data};
 use quorate_group_core::metadata::{self, Action, Controller, Driver, GROUP, Machine, Outcome};
 use quorate_node::member_info::MemberInfo;
-use quorate_node::resolve::Resolver;
 use quorate_raft::MemberAddress;
 use quorate_rocks::{RocksOptions, RocksStore};
 use quorate_store::Disk;
@@ -24,6 +21,8 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
+
+use crate::lifecycle::Member;
 
 /// Small buffers: the metadata is small, and the workload needs the memory.
 const ROCKS_OPTIONS: RocksOptions = RocksOptions {
@@ -37,20 +36,6 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The capacity of the queues to and from a controller. Senders drop a message when a queue is full, and retry.
 pub const QUEUE_CAPACITY: usize = 1024;
-
-/// Where a replica stores its data, and how it reaches the others.
-pub struct MetadataOptions {
-    /// The member's identity, feature level and certificates.
-    pub info: MemberInfo,
-    /// The group's directory.
-    pub data_dir: PathBuf,
-    /// The address at which peers reach this replica.
-    pub peer_address: String,
-    /// The source address of outgoing connections.
-    pub bind_address: IpAddr,
-    /// Resolves peer names.
-    pub resolver: Arc<Resolver>,
-}
 
 /// This member's replica of the metadata group, with state machine `M`.
 pub struct MetadataGroup<M> {
@@ -66,11 +51,11 @@ pub struct MetadataGroup<M> {
 impl<M: Machine> MetadataGroup<M> {
     /// Opens the data directory and starts the replica. Peers connect to `listener`.
     pub async fn start(
-        options: MetadataOptions,
+        member: &Member,
+        data_dir: PathBuf,
         listener: TcpListener,
-        registry: &Registry,
     ) -> anyhow::Result<Self> {
-        let MetadataOptions { info, data_dir, .. } = options;
+        let (info, settings) = (member.info.clone(), &member.settings);
         let (cluster, name) = (info.cluster.clone(), info.name.clone());
         let data = spawn_blocking(move || {
             data::open(
@@ -84,18 +69,19 @@ impl<M: Machine> MetadataGroup<M> {
         let data = data.await??;
         let contact = MemberAddress {
             name: info.name.clone(),
-            address: options.peer_address,
+            address: settings.peer_address.clone(),
         };
         let core = metadata::config(contact, info.feature_level, fastrand::u64(..));
         let options = Options {
-            resolver: options.resolver,
+            resolver: Arc::clone(&member.resolver),
             tls: info.tls.clone(),
-            ..Options::new(info.cluster.clone(), core, options.bind_address)
+            ..Options::new(info.cluster.clone(), core, settings.bind_address)
         };
         let (disks, machine) = (data.disks.clone(), Arc::new(M::default()));
-        let (handle, running) = quorate_group::start(options, disks, machine, listener, registry)
-            .await
-            .context("data-dir: the member cannot start; check the disk and its free space")?;
+        let (handle, running) =
+            quorate_group::start(options, disks, machine, listener, &member.registry)
+                .await
+                .context("data-dir: the member cannot start; check the disk and its free space")?;
         Ok(Self {
             info,
             handle,
@@ -191,22 +177,20 @@ impl<M: Machine> MetadataGroup<M> {
         });
     }
 
-    /// Runs until `drained` completes, then transfers leadership and stops. The group stops last, because a graceful failover
-    /// needs it. Fails if the group stops first.
+    /// Runs `group`, if there is one, until `drained` completes. Then transfers leadership and stops it. The group stops last,
+    /// because a graceful failover needs it. Fails if the group stops first.
     pub async fn run_until(
-        mut self,
+        group: Option<Self>,
         drained: impl Future<Output = anyhow::Result<()>>,
     ) -> anyhow::Result<()> {
-        let mut ended = pin!(self.running.wait());
-        tokio::select! {
-            ended = &mut ended => {
-                ended?;
-                anyhow::bail!("the metadata group stopped unexpectedly");
-            }
-            drained = drained => drained?,
-        }
-        self.controller.abort_all();
-        self.handle.shutdown(SHUTDOWN_TIMEOUT).await;
-        Ok(ended.await?)
+        let Some(mut group) = group else {
+            return drained.await;
+        };
+        let drained = async {
+            drained.await?;
+            group.controller.abort_all();
+            Ok(())
+        };
+        run_until(&group.handle, group.running, drained, SHUTDOWN_TIMEOUT).await
     }
 }

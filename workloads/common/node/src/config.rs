@@ -8,7 +8,6 @@ mod errors;
 mod file;
 mod flags;
 mod limits;
-mod member;
 mod names;
 
 use std::ffi::OsString;
@@ -19,7 +18,6 @@ use serde::Serialize;
 
 pub use errors::{ConfigError, ConfigErrors};
 pub use limits::check_limits;
-pub use member::check_member;
 pub use names::SettingNames;
 
 /// The settings of a program: a struct with `#[derive(clap::Args, serde::Serialize)]`, `#[arg(long)]` on each

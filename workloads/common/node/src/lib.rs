@@ -1,4 +1,4 @@
-//! The runtime shared by members of every kind: configuration, telemetry, health, TLS, listeners and shutdown.
+//! Building blocks of a member process: configuration, telemetry, health, TLS, listeners and signals.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod accept;
@@ -25,4 +25,3 @@ pub mod tls;
 pub mod trace;
 pub mod watched_file;
 pub mod write_timeout;
-pub mod zone;

@@ -1,6 +1,7 @@
 //! A member's `main`: loads the settings, starts the runtime and maps errors to exit codes.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use crate::config::{Loaded, Program, Settings, load};
 
@@ -11,6 +12,8 @@ const CONFIG: u8 = 78;
 /// Minimum worker threads for programs that read from disk, where a slow read blocks a thread. Other programs get one per
 /// core, since more would only add wakeups.
 const MIN_THREADS: usize = 4;
+/// How long a failed program waits for its blocking tasks. One of them may be joining a thread that was never told to stop.
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Loads the settings and calls `run`. `exit_code` maps run-time errors; any other error counts as a startup failure.
 pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
@@ -36,20 +39,31 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     };
     let threads = std::thread::available_parallelism()
         .map_or(min_threads, |cores| cores.get().max(min_threads));
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(threads)
-        .enable_all()
-        .build();
-    match runtime
-        .map_err(anyhow::Error::from)
-        .and_then(|runtime| runtime.block_on(run(settings)))
-    {
-        Ok(()) => ExitCode::SUCCESS,
+    match block_on(threads, || run(settings)) {
+        Ok(()) => {
+            tracing::info!("stopped");
+            ExitCode::SUCCESS
+        }
         Err(error) => {
             eprintln!("{}: {}", program.name, format_error(&error));
             ExitCode::from(exit_code(&error).unwrap_or(CONFIG))
         }
     }
+}
+
+fn block_on<F: Future<Output = anyhow::Result<()>>>(
+    threads: usize,
+    run: impl FnOnce() -> F,
+) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(threads)
+        .enable_all()
+        .build()?;
+    let ended = runtime.block_on(run());
+    if ended.is_err() {
+        runtime.shutdown_timeout(FAILURE_TIMEOUT);
+    }
+    ended
 }
 
 /// Formats an error with its causes, skipping those that its message already contains.
@@ -68,6 +82,22 @@ mod tests {
     use anyhow::{Context, anyhow};
 
     use super::*;
+
+    #[test]
+    fn a_failure_does_not_wait_for_a_blocked_task() {
+        let (release, blocked) = std::sync::mpsc::channel::<()>();
+        let ended = block_on(1, || async {
+            let (started, has_started) = tokio::sync::oneshot::channel();
+            tokio::task::spawn_blocking(move || {
+                started.send(()).unwrap();
+                blocked.recv_timeout(60 * FAILURE_TIMEOUT)
+            });
+            has_started.await?;
+            Err(anyhow!("failed"))
+        });
+        assert_eq!(ended.unwrap_err().to_string(), "failed");
+        assert!(release.send(()).is_ok(), "the task is still blocked");
+    }
 
     #[test]
     fn each_cause_is_printed_once() {

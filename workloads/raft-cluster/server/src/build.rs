@@ -1,6 +1,9 @@
 //! Build variants: the hooks by which test builds differ from the released one.
 
+use std::time::Duration;
+
 use axum::Router;
+use quorate_member::Kind;
 use quorate_store::Disk;
 
 use crate::VERSION;
@@ -21,6 +24,18 @@ pub struct Build {
     pub unready: Option<&'static str>,
     /// Whether it uses a wrong cluster ID, so that its peers reject it.
     pub has_wrong_cluster_id: bool,
+}
+
+impl Build {
+    pub(crate) fn kind(&self) -> Kind {
+        Kind {
+            name: "RaftCluster",
+            version: self.version,
+            feature_level: self.feature_level,
+            stalled_after: Duration::from_secs(60),
+            requires_peer_name: true,
+        }
+    }
 }
 
 impl Default for Build {

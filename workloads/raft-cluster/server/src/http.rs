@@ -52,7 +52,7 @@ impl<G: GroupAccess> Api<G> {
     /// The API of a group.
     pub fn new(group: G, settings: MemberSettings) -> Self {
         let admission = Admission::new(settings.max_pending_requests, settings.max_pending_bytes);
-        let resolver = Resolver::new(settings.hosts_file.clone());
+        let resolver = Resolver::new(settings.common.hosts_file.clone());
         Self {
             group,
             settings,
@@ -114,11 +114,7 @@ impl<G: GroupAccess> Api<G> {
             Some(address) => SocketAddr::new(address, port).to_string(),
             None => format!("{name}:{port}"),
         };
-        let scheme = if self.settings.tls_dir.is_some() {
-            "https"
-        } else {
-            "http"
-        };
+        let scheme = self.settings.common.scheme();
         Some(format!("{scheme}://{host}"))
     }
 

@@ -1,57 +1,34 @@
 //! The member's settings.
 
-use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_node::address::{own_names, peer_address_error};
-use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
+use quorate_member::{CommonSettings, RaftSettings};
+use quorate_node::config::{ConfigErrors, Settings, check_limits};
 use quorate_node::http::origin_policy::OriginPolicy;
 use quorate_node::patterns::Patterns;
-use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::raft_cluster as limits;
 use serde::Serialize;
 
 /// The member's settings: identity, listeners, Raft tuning, resource limits and logging.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[command(mut_arg("peer_address", |arg| arg.default_value(None).required(true)))]
 pub struct MemberSettings {
-    /// UID of the resource that the member belongs to; members of another cluster are refused
-    #[arg(long)]
-    pub cluster: String,
-    /// Name of the member, which is its pod's name
-    #[arg(long)]
-    pub name: String,
+    /// The settings of every member.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub common: CommonSettings,
+    /// The Raft ports.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub raft: RaftSettings,
     /// Directory for the log, state, snapshots and identity
     #[arg(long)]
     pub data_dir: PathBuf,
-    /// IP address for the listeners and for outbound connections to peers
-    #[arg(long)]
-    pub bind_address: IpAddr,
-    /// Whether the client and health ports listen on all addresses, including loopback
-    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
-    pub bind_all: bool,
-    /// DNS name and port at which peers reach this member, such as name-0.name-peers.default.svc:7071
-    #[arg(long)]
-    pub peer_address: String,
     /// Port of the HTTP API for clients
     #[arg(long, default_value_t = 7070)]
     pub client_port: u16,
-    /// Port for Raft traffic between members
-    #[arg(long, default_value_t = 7071)]
-    pub peer_port: u16,
-    /// Port for membership changes by the operator
-    #[arg(long, default_value_t = 7072)]
-    pub admin_port: u16,
-    /// Port of /livez, /readyz, /metrics and /status
-    #[arg(long, default_value_t = 7073)]
-    pub health_port: u16,
-    /// Hosts file with `IP NAME` lines; checked before DNS and reloaded when it changes
-    #[arg(long)]
-    pub hosts_file: Option<PathBuf>,
-    /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
-    #[arg(long)]
-    pub tls_dir: Option<PathBuf>,
 
     /// Host names accepted without TLS, in addition to the member's own: name,*.name,...
     #[arg(long, default_value = "")]
@@ -115,25 +92,9 @@ pub struct MemberSettings {
     /// Time in milliseconds after which a request fails; the outcome of a write is then unknown
     #[arg(long, default_value_t = limits::REQUEST_TIMEOUT_MS.default as u64)]
     pub request_timeout_ms: u64,
-    /// Time in milliseconds that in-flight requests get to finish after SIGTERM
-    #[arg(long, default_value_t = 10_000)]
-    pub drain_timeout_ms: u64,
-
-    /// Log format
-    #[arg(long, value_enum, default_value_t = LogFormat::Human)]
-    pub log_format: LogFormat,
-    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_group=debug
-    #[arg(long, default_value = "info")]
-    pub log_filter: LogFilter,
 }
 
 impl MemberSettings {
-    /// Where a listener binds.
-    pub fn listen(&self, port: u16) -> SocketAddr {
-        let is_public = [self.client_port, self.health_port].contains(&port);
-        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
-    }
-
     /// The group's limit on pending command bytes. It leaves room for the largest admitted body plus its key and encoding.
     pub fn max_pending_command_bytes(&self) -> usize {
         self.max_pending_bytes
@@ -143,21 +104,12 @@ impl MemberSettings {
     /// The accepted hosts and origins. Without TLS, only the member's own names and `allowed_hosts` are accepted.
     pub fn origin_policy(&self) -> OriginPolicy {
         let origins = self.allowed_origins.clone();
-        if self.tls_dir.is_some() {
-            return OriginPolicy::any_host(origins);
-        }
-        let names = own_names(&self.name, &self.peer_address);
-        OriginPolicy::new(names, self.allowed_hosts.clone(), origins)
+        self.common.origin_policy(&self.allowed_hosts, origins)
     }
 
     /// The request timeout.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.request_timeout_ms)
-    }
-
-    /// How long in-flight requests get to finish at shutdown.
-    pub fn drain_timeout(&self) -> Duration {
-        Duration::from_millis(self.drain_timeout_ms)
     }
 }
 
@@ -165,15 +117,11 @@ impl Settings for MemberSettings {
     fn check(&self, faults: &mut ConfigErrors) {
         let ports = [
             ("client_port", self.client_port),
-            ("peer_port", self.peer_port),
-            ("admin_port", self.admin_port),
-            ("health_port", self.health_port),
+            ("peer_port", self.raft.peer_port),
+            ("admin_port", self.raft.admin_port),
         ];
-        let names = (self.cluster.as_str(), self.name.as_str());
-        check_member(names, self.bind_address, &ports, faults);
-        if let Some(fault) = peer_address_error(&self.peer_address) {
-            faults.add("peer_address", fault);
-        }
+        self.common.check(&ports, faults);
+        self.common.check_peer_address(faults);
         if let Some(fault) = self.allowed_hosts.host_error() {
             faults.add("allowed_hosts", fault);
         }
@@ -229,9 +177,15 @@ mod tests {
         let Loaded::Run(settings) = load(&[]).unwrap() else {
             panic!("nothing to print")
         };
+        assert_eq!(settings.common.bind_address.to_string(), "127.1.0.1");
         assert_eq!(
-            settings.listen(settings.client_port).to_string(),
-            "127.1.0.1:7070"
+            (settings.client_port, settings.common.bind_all),
+            (7070, false)
+        );
+        let error = read(GOOD[..5].iter().map(Into::into).collect()).unwrap_err();
+        assert!(
+            error.contains("file key peerAddress): is required"),
+            "{error}"
         );
     }
 

@@ -6,6 +6,7 @@
 
 mod batch;
 mod checkpointer;
+mod clients;
 mod counter_store;
 mod envoy;
 mod grpc;
@@ -30,19 +31,25 @@ mod unary;
 mod verdict;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
+use quorate_member::Kind;
 use quorate_node::config::Program;
 
 pub use settings::MemberSettings;
 
-/// The kind of resource that a member belongs to.
-const KIND: &str = "RateLimiter";
-
 /// The version of this build.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The highest feature level that this build knows (DESIGN, section 4).
-const FEATURE_LEVEL: u32 = quorate_rate_limiter_core::ring::RULES_V2_LEVEL;
+const KIND: Kind = Kind {
+    name: "RateLimiter",
+    version: VERSION,
+    feature_level: quorate_rate_limiter_core::ring::RULES_V2_LEVEL,
+    // Counters are swept several times per second.
+    stalled_after: Duration::from_secs(30),
+    // Released members start without it, and a cluster of one works.
+    requires_peer_name: false,
+};
 
 /// Runs a member with the settings from the command line.
 pub fn start() -> ExitCode {

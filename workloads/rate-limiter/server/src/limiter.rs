@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use quorate_node::health::Heartbeat;
 use quorate_rate_limiter_core::{Debit, Decision, DecisionMode, Descriptor, Overdraft};
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
+use tokio::time::interval;
 
 use crate::counter_store::CounterStore;
 use crate::metrics::Metrics;
@@ -14,6 +17,8 @@ use crate::verdict::Verdict;
 
 /// Requests of one batch or pipeline that are decided concurrently, so that their forwarded requests share a write.
 pub const MAX_CONCURRENT_CHECKS: usize = 256;
+/// How often counters are swept. Each sweep also proves that their lock is not stuck.
+const TICK: Duration = Duration::from_millis(100);
 
 /// Matches descriptors against the rules, and decides locally or through the cluster.
 pub struct Limiter {
@@ -103,5 +108,15 @@ impl Limiter {
     /// Why the latest rules could not be loaded, if so.
     pub fn problem(&self) -> Option<String> {
         self.rule_store.problem()
+    }
+}
+
+/// Sweeps the counters forever.
+pub async fn tick(limiter: Arc<Limiter>, heartbeat: Heartbeat) {
+    let mut ticks = interval(TICK);
+    loop {
+        ticks.tick().await;
+        limiter.tick();
+        heartbeat.touch();
     }
 }

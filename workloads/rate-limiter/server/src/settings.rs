@@ -1,12 +1,9 @@
 //! The member's settings.
 
-use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
 
-use quorate_node::address::peer_address_error;
-use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
-use quorate_node::telemetry::{LogFilter, LogFormat};
+use quorate_member::{CommonSettings, RaftSettings};
+use quorate_node::config::{ConfigErrors, Settings, check_limits};
 use quorate_wire::rate_limiter as limits;
 use serde::Serialize;
 
@@ -14,48 +11,26 @@ use serde::Serialize;
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSettings {
-    /// UID of the resource that the member belongs to
-    #[arg(long)]
-    pub cluster: String,
-    /// Name of the member, which is its pod's name
-    #[arg(long)]
-    pub name: String,
-    /// IP address that the listeners bind to
-    #[arg(long)]
-    pub bind_address: IpAddr,
-    /// Whether the client and health ports listen on all addresses, including loopback
-    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
-    pub bind_all: bool,
+    /// The settings of every member.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub common: CommonSettings,
+    /// The Raft ports.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub raft: RaftSettings,
     /// Port for Envoy (gRPC) and for plain HTTP
     #[arg(long, default_value_t = 8081)]
     pub client_port: u16,
     /// Port for the Redis protocol (CL.THROTTLE)
     #[arg(long, default_value_t = 6379)]
     pub redis_port: u16,
-    /// Port for Raft traffic in cluster mode
-    #[arg(long, default_value_t = 7071)]
-    pub peer_port: u16,
-    /// Port for Raft membership changes by the operator
-    #[arg(long, default_value_t = 7072)]
-    pub admin_port: u16,
     /// Port for forwarded requests, leases and gossip between members
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// DNS name and port of this member's Raft listener, such as name-0.name-peers.default.svc:7071
-    #[arg(long, default_value = "")]
-    pub peer_address: String,
-    /// Hosts file with `IP NAME` lines; checked before DNS and reloaded when it changes
-    #[arg(long)]
-    pub hosts_file: Option<PathBuf>,
     /// Directory for Raft state and for checkpoints of counters with windows longer than an hour
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// Port of /livez, /readyz, /metrics and /status
-    #[arg(long, default_value_t = 7073)]
-    pub health_port: u16,
-    /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
-    #[arg(long)]
-    pub tls_dir: Option<PathBuf>,
     /// File with the password that clients must send
     #[arg(long)]
     pub password_file: Option<PathBuf>,
@@ -86,16 +61,6 @@ pub struct MemberSettings {
     /// Maximum total size of in-flight HTTP requests in bytes
     #[arg(long, default_value_t = limits::MAX_PENDING_BYTES.default as usize)]
     pub max_pending_bytes: usize,
-    /// Time in milliseconds that in-flight requests get to finish after SIGTERM
-    #[arg(long, default_value_t = 10_000)]
-    pub drain_timeout_ms: u64,
-
-    /// Log format
-    #[arg(long, value_enum, default_value_t = LogFormat::Human)]
-    pub log_format: LogFormat,
-    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_group=debug
-    #[arg(long, default_value = "info")]
-    pub log_filter: LogFilter,
 }
 
 /// Whether a member enforces limits alone or as part of a cluster.
@@ -108,35 +73,18 @@ pub enum Mode {
     Cluster,
 }
 
-impl MemberSettings {
-    /// Where a listener binds.
-    pub fn listen(&self, port: u16) -> SocketAddr {
-        let is_public = [self.client_port, self.redis_port, self.health_port].contains(&port);
-        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
-    }
-
-    /// How long in-flight requests get to finish at shutdown.
-    pub fn drain_timeout(&self) -> Duration {
-        Duration::from_millis(self.drain_timeout_ms)
-    }
-}
-
 impl Settings for MemberSettings {
     fn check(&self, faults: &mut ConfigErrors) {
         let ports = [
             ("client_port", self.client_port),
             ("redis_port", self.redis_port),
-            ("peer_port", self.peer_port),
-            ("admin_port", self.admin_port),
+            ("peer_port", self.raft.peer_port),
+            ("admin_port", self.raft.admin_port),
             ("bus_port", self.bus_port),
-            ("health_port", self.health_port),
         ];
-        let names = (self.cluster.as_str(), self.name.as_str());
-        check_member(names, self.bind_address, &ports, faults);
+        self.common.check(&ports, faults);
         if self.mode == Mode::Cluster {
-            if let Some(fault) = peer_address_error(&self.peer_address) {
-                faults.add("peer_address", fault);
-            }
+            self.common.check_peer_address(faults);
             if self.data_dir.is_none() {
                 faults.add("data_dir", "is required in a cluster");
             }

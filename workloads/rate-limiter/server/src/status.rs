@@ -4,14 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_group::GroupStatusSource;
+use quorate_member::Member;
+use quorate_member::metadata::MetadataGroup;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
+use quorate_rate_limiter_core::ring::Machine;
 use quorate_wire::rate_limiter::BAD_RULES;
 use quorate_wire::{MemberProblem, MemberState, MemberStatus, SummaryPair};
 use tokio_util::sync::CancellationToken;
 
 use crate::limiter::Limiter;
-use crate::peers::Peers;
+use crate::peers::{Peers, is_voter};
 
 /// The member as the health listener sees it.
 pub struct StatusReporter {
@@ -25,30 +28,34 @@ pub struct StatusReporter {
 }
 
 /// The sources of status in cluster mode.
-pub struct ClusterStatus {
+struct ClusterStatus {
     /// The status of the metadata group.
-    pub group: GroupStatusSource,
+    group: GroupStatusSource,
     /// Whether this member is a voter. A non-voter's group stays empty.
-    pub is_voter: bool,
+    is_voter: bool,
     /// The state of counter ownership.
-    pub peers: Arc<Peers>,
+    peers: Arc<Peers>,
 }
 
 impl StatusReporter {
     /// Creates the reporter of a member that is not serving yet.
     pub fn new(
-        info: MemberInfo,
+        member: &Member,
         limiter: Arc<Limiter>,
-        cluster: Option<ClusterStatus>,
-        stop: CancellationToken,
+        cluster: Option<(&Arc<Peers>, &MetadataGroup<Machine>)>,
     ) -> Self {
+        let cluster = cluster.map(|(peers, group)| ClusterStatus {
+            group: group.status_source(member.stop.clone()),
+            is_voter: is_voter(&member.info.name),
+            peers: Arc::clone(peers),
+        });
         Self {
-            info,
+            info: member.info.clone(),
             incarnation: format!("{:016x}", fastrand::u64(1..)),
             limiter,
             cluster,
             is_open: AtomicBool::new(false),
-            stop,
+            stop: member.stop.clone(),
         }
     }
 

@@ -8,24 +8,22 @@ mod node_driver;
 use std::sync::Arc;
 
 use anyhow::Context;
-use prometheus::Registry;
 use quorate_cache_core::cluster::control::{Controller, Event};
 use quorate_cache_core::cluster::{
     Acknowledge, Endpoint, MapStateMachine, Message, Name, ProcessId, Settings,
 };
-use quorate_member::metadata::{MetadataGroup, MetadataOptions, QUEUE_CAPACITY};
+use quorate_member::Member;
+use quorate_member::metadata::{MetadataGroup, QUEUE_CAPACITY};
 use quorate_member::peer::PeerConfig;
-use quorate_node::dial::Dialler;
-use quorate_node::member_info::MemberInfo;
-use quorate_node::resolve::{Resolver, split};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
-pub use admin::{AdminApi, layout_status};
+pub use admin::layout_status;
 pub use clock::Clock;
 pub use node_driver::{NodeDriver, NodeStatus};
 
 use crate::settings::MemberSettings;
+use admin::AdminApi;
 
 /// What the data thread needs to run a cluster node.
 pub struct ClusterContext {
@@ -48,33 +46,20 @@ pub struct Cluster {
     pub node_status: watch::Receiver<NodeStatus>,
     /// Whether this member is a Raft voter.
     pub is_voter: bool,
-    pub admin_api: AdminApi,
 }
 
-/// Starts the Raft member and the controller, and returns the data thread's context.
+/// Starts the Raft member, the controller and the admin listener, and returns the data thread's context.
 pub async fn start(
+    member: &Member,
     settings: &MemberSettings,
-    peers: TcpListener,
-    listener: TcpListener,
-    info: &MemberInfo,
-    registry: &Registry,
 ) -> anyhow::Result<(ClusterContext, Cluster)> {
-    let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
+    let peer = member.bind("peer", settings.raft.peer_port).await?;
+    let listener = member.bind("bus", settings.bus_port).await?;
+    let admin = member.bind("admin", settings.raft.admin_port).await?;
     let data_dir = settings.data_dir.clone();
-    let options = MetadataOptions {
-        info: info.clone(),
-        data_dir: data_dir.context("data-dir: is required in a cluster")?,
-        peer_address: settings.peer_address.clone(),
-        bind_address: settings.bind_address,
-        resolver: Arc::clone(&resolver),
-    };
-    let mut group = MetadataGroup::start(options, peers, registry).await?;
-    let (host, _) = split(&settings.peer_address)?;
-    let domain: Arc<str> = host
-        .strip_prefix(settings.name.as_str())
-        .unwrap_or("")
-        .into();
-    let name: Name = settings.name.as_str().into();
+    let data_dir = data_dir.context("data-dir: is required in a cluster")?;
+    let mut group = MetadataGroup::start(member, data_dir, peer).await?;
+    let name: Name = settings.common.name.as_str().into();
     let id = ProcessId {
         name: Arc::clone(&name),
         incarnation: fastrand::u64(1..),
@@ -100,26 +85,17 @@ pub async fn start(
     let (node_status, status_receiver) = watch::channel(NodeStatus::default());
     let step_down = Arc::new(Notify::new());
     // Clients cannot resolve names that are only in the members' hosts file.
-    let address = resolver.in_hosts_file(host);
+    let host = settings.common.peer_host();
+    let address = member.resolver.in_hosts_file(host);
     let context = ClusterContext {
         endpoint: Endpoint {
             host: address.map_or_else(|| host.to_owned(), |address| address.to_string()),
             client: settings.client_port,
             http: settings.http_port,
-            zone: settings.zone.clone(),
+            zone: settings.placement.zone.clone(),
         },
         id,
-        peer_config: PeerConfig {
-            dialler: Dialler {
-                from: settings.bind_address,
-                resolver,
-                tls: info.tls.clone(),
-                timeout: cluster.replication_timeout,
-            },
-            cluster: settings.cluster.as_str().into(),
-            domain,
-            port: settings.bus_port,
-        },
+        peer_config: member.peer_config(settings.bus_port, cluster.replication_timeout),
         settings: cluster,
         clock,
         listener,
@@ -134,17 +110,32 @@ pub async fn start(
         step_down,
         node_status: status_receiver.clone(),
     };
+    member.serve_admin(admin, group.admin_routes().merge(admin_api.routes()));
     let cluster = Cluster {
         group,
         node_status: status_receiver,
         is_voter,
-        admin_api,
     };
     Ok((context, cluster))
 }
 
+/// Completes if the cluster node reports a fatal error.
+pub async fn failure(node_status: Option<watch::Receiver<NodeStatus>>) -> anyhow::Error {
+    if let Some(mut node_status) = node_status
+        && let Ok(status) = node_status.wait_for(|status| status.fatal.is_some()).await
+    {
+        let why = status.fatal.unwrap_or_default();
+        return anyhow::anyhow!("{why}: exiting so that the member is restarted");
+    }
+    std::future::pending().await
+}
+
 fn cluster_settings(settings: &MemberSettings) -> Settings {
-    let set = settings.name.rsplit_once('-').map_or("", |(set, _)| set);
+    let set = settings
+        .common
+        .name
+        .rsplit_once('-')
+        .map_or("", |(set, _)| set);
     Settings {
         acknowledge: match settings.acknowledge {
             crate::settings::Acknowledge::Replica => Acknowledge::Replica,

@@ -44,6 +44,8 @@ pub use metrics::Metrics;
 pub use resp_value::RespValue;
 pub use rss::RssSampler;
 
+pub use crate::limits::Limits;
+
 use crate::cluster::ClusterContext;
 use connection::Connection;
 use server::Server;
@@ -71,21 +73,6 @@ pub struct Options {
     pub heartbeat: Heartbeat,
     /// Counts requests and their times.
     pub metrics: Metrics,
-}
-
-/// Limits on clients.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// The maximum number of connections.
-    pub clients: usize,
-    /// The maximum key size in bytes.
-    pub key: usize,
-    /// The maximum value size in bytes.
-    pub value: usize,
-    /// The maximum buffered input in bytes.
-    pub request: usize,
-    /// The maximum buffered output in bytes.
-    pub output: usize,
 }
 
 /// A periodic snapshot of the data thread's statistics.

@@ -2,24 +2,19 @@
 
 mod admin;
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use prometheus::Registry;
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{Envelope, Message, MetadataMachine};
-use quorate_member::metadata::{MetadataGroup, MetadataOptions, QUEUE_CAPACITY};
+use quorate_member::Member;
+use quorate_member::metadata::{MetadataGroup, QUEUE_CAPACITY};
 use quorate_member::peer::PeerConfig;
-use quorate_node::dial::Dialler;
-use quorate_node::member_info::MemberInfo;
-use quorate_node::resolve::{Resolver, split};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use crate::settings::MemberSettings;
-
-pub use admin::ResizeApi;
+use admin::ResizeApi;
 
 /// The group's directory, inside the data directory.
 const GROUP_DIR: &str = "group";
@@ -40,23 +35,15 @@ pub struct ClusterLinks {
     pub from_controller: mpsc::Receiver<(i32, Message)>,
 }
 
-/// Starts the metadata group and the controller.
+/// Starts the metadata group, the controller and the admin listener.
 pub async fn start(
+    member: &Member,
     settings: &MemberSettings,
-    peers: TcpListener,
-    listener: TcpListener,
-    info: &MemberInfo,
-    registry: &Registry,
 ) -> anyhow::Result<(ClusterLinks, MetadataGroup<MetadataMachine>)> {
-    let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
-    let options = MetadataOptions {
-        info: info.clone(),
-        data_dir: settings.data_dir.join(GROUP_DIR),
-        peer_address: settings.peer_address.clone(),
-        bind_address: settings.bind_address,
-        resolver: Arc::clone(&resolver),
-    };
-    let mut group = MetadataGroup::start(options, peers, registry).await?;
+    let peer = member.bind("peer", settings.raft.peer_port).await?;
+    let listener = member.bind("bus", settings.bus_port).await?;
+    let admin = member.bind("admin", settings.raft.admin_port).await?;
+    let mut group = MetadataGroup::start(member, settings.data_dir.join(GROUP_DIR), peer).await?;
     let (inbox, events) = mpsc::channel(QUEUE_CAPACITY);
     let (outbox, from_controller) = mpsc::channel(QUEUE_CAPACITY);
     let controller = Controller::new(settings.broker_id(), SESSION_TIMEOUT, Duration::ZERO);
@@ -70,23 +57,16 @@ pub async fn start(
             None
         },
     );
-    let (host, _) = split(&settings.peer_address)?;
-    let domain = host.strip_prefix(settings.name.as_str()).unwrap_or("");
+    let resize = ResizeApi {
+        group: group.handle(),
+        controller: inbox.clone(),
+    };
+    member.serve_admin(admin, group.admin_routes().merge(resize.routes()));
     let (prefix, _) = settings
         .split_name()
         .context("name: it does not end with a broker id")?;
     let links = ClusterLinks {
-        peers: PeerConfig {
-            dialler: Dialler {
-                from: settings.bind_address,
-                resolver,
-                tls: info.tls.clone(),
-                timeout: SESSION_TIMEOUT,
-            },
-            cluster: settings.cluster.as_str().into(),
-            domain: domain.into(),
-            port: settings.bus_port,
-        },
+        peers: member.peer_config(settings.bus_port, SESSION_TIMEOUT),
         prefix: prefix.to_owned(),
         listener,
         controller: inbox,

@@ -63,6 +63,8 @@ pub struct Options {
     pub max_request_bytes: usize,
     /// Limit on the request and response bytes buffered by all connections.
     pub max_held_bytes: usize,
+    /// How long connections get to finish after `stop`, before the logs are closed.
+    pub drain_timeout: Duration,
     /// If set, clients connect with TLS.
     pub tls: Option<Arc<Tls>>,
     /// The liveness signal, touched on every tick.
@@ -114,6 +116,18 @@ pub struct Running {
 }
 
 impl Running {
+    /// Completes if another process registers with this broker id.
+    pub fn replaced(&self) -> impl Future<Output = anyhow::Error> + use<> {
+        let mut reports = self.reports.clone();
+        async move {
+            if reports.wait_for(|report| report.is_replaced).await.is_err() {
+                // The thread has ended, and `join` returns its error.
+                std::future::pending::<()>().await;
+            }
+            anyhow::anyhow!("another process has registered with this broker id")
+        }
+    }
+
     /// Waits for the thread to exit.
     ///
     /// # Errors
@@ -198,6 +212,7 @@ async fn serve(
         ended = cleaning => return ended?,
         ended = scrubbing => return ended?,
     };
+    let deadline = tokio::time::sleep(options.drain_timeout);
     // Controlled shutdown: keep serving until leadership has moved, so that clients learn the new leaders.
     let others_lead = async {
         while !shard.borrow_mut().controlled_shutdown() {
@@ -206,7 +221,10 @@ async fn serve(
     };
     let _ = tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, others_lead).await;
     closing.cancel();
-    connections.wait().await;
+    tokio::select! {
+        () = connections.wait() => {}
+        () = deadline => {}
+    }
     // The other tasks of this thread stop when this function returns.
     shard.borrow_mut().close()
 }

@@ -55,6 +55,7 @@ impl Member {
             max_clients: 4,
             max_request_bytes: 4 << 20,
             max_held_bytes: HELD,
+            drain_timeout: Duration::from_secs(60),
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
@@ -220,6 +221,25 @@ fn wait(what: &str, condition: impl Fn() -> bool) {
         assert!(started.elapsed() < Duration::from_secs(60), "{what}");
         std::thread::sleep(Duration::from_millis(10));
     }
+}
+
+#[test]
+fn an_in_flight_fetch_is_answered_at_shutdown() {
+    let member = Member::start(&MemFs::default());
+    member.write(&[]);
+    wait("the broker has been without clients", || {
+        let report = member.running.reports.borrow();
+        report.topics > 0 && report.clients == 0
+    });
+    let (consumer, requests) = (member.client(), member.metrics.requests.get());
+    let request = FetchRequest {
+        max_wait_ms: 500,
+        ..fetch(0)
+    };
+    send(&consumer, 12, &request);
+    wait("the fetch is in flight", || member.metrics.requests.get() > requests);
+    member.stop();
+    assert_eq!(receive::<FetchRequest>(&consumer, 12).topics.len(), 1);
 }
 
 #[test]

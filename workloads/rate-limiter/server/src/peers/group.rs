@@ -1,97 +1,110 @@
-//! Starts the metadata group: the Raft group that stores the ring and the rules.
+//! Starts cluster mode: the metadata group, which stores the ring and the rules, and the tasks that talk to peers.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use prometheus::{IntCounter, Registry};
-use quorate_member::metadata::{MetadataGroup, MetadataOptions};
-use quorate_member::peer::PeerConfig;
-use quorate_node::dial::Dialler;
-use quorate_node::member_info::MemberInfo;
-use quorate_node::resolve::{Resolver, split};
+use prometheus::IntCounter;
+use quorate_member::Member;
+use quorate_member::metadata::MetadataGroup;
+use quorate_node::http_listeners::ADMIN_MAX_FDS;
 use quorate_rate_limiter_core::Checkpoint;
 use quorate_rate_limiter_core::ring::{Machine, ProcessId};
-use tokio::net::TcpListener;
-use tokio::sync::mpsc;
 
-use super::{Event, Peers};
-use crate::checkpointer::Checkpointer;
+use super::Peers;
+use super::handover::hand_over;
+use super::listener::serve_peers;
+use super::membership::start_controller;
+use super::notifications::run_notifier;
+use super::replication::replicate;
+use crate::checkpointer::{self, Checkpointer};
 use crate::counter_store::CounterStore;
+use crate::rule_store::RuleStore;
 use crate::settings::MemberSettings;
 
 /// The timeout of a connection attempt to a peer.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// File descriptors reserved for the Raft group's storage and connections, and for peer connections.
+pub const CLUSTER_FDS: usize = 2 * ADMIN_MAX_FDS + 192 + MAX_PEER_CONNECTIONS + MAX_MEMBERS;
+const MAX_MEMBERS: usize = 100;
+/// Inbound peer connections. Each member may have one, a second while reconnecting, and one for forwarded requests.
+const MAX_PEER_CONNECTIONS: usize = 3 * MAX_MEMBERS;
 
 /// The parts of a member that exist only in a cluster.
 pub struct Cluster {
     /// The state of counter ownership, and the connections to the other members.
     pub peers: Arc<Peers>,
-    /// This process's replica of the metadata group.
-    pub group: MetadataGroup<Machine>,
     /// Checkpoints counters to the group's disk.
     pub checkpointer: Arc<Checkpointer>,
-    /// The controller's inbox, until the controller starts.
-    pub(super) events: Option<mpsc::Receiver<Event>>,
 }
 
-/// Starts the group and restores the checkpoint.
+/// Starts the group and the admin listener, restores the checkpoint, and begins to join the ring.
 pub async fn start(
+    member: &Member,
     settings: &MemberSettings,
-    store: Arc<CounterStore>,
-    listener: TcpListener,
-    info: &MemberInfo,
-    registry: &Registry,
-) -> anyhow::Result<Cluster> {
-    let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
+    store: &Arc<CounterStore>,
+    rule_store: &Arc<RuleStore>,
+) -> anyhow::Result<(Cluster, MetadataGroup<Machine>)> {
+    let peer = member.bind("peer", settings.raft.peer_port).await?;
+    let admin = member.bind("admin", settings.raft.admin_port).await?;
+    let bus = member.bind("bus", settings.bus_port).await?;
     let data_dir = settings.data_dir.clone();
-    let options = MetadataOptions {
-        info: info.clone(),
-        data_dir: data_dir.context("data-dir: is required in a cluster")?,
-        peer_address: settings.peer_address.clone(),
-        bind_address: settings.bind_address,
-        resolver: Arc::clone(&resolver),
-    };
-    let group = MetadataGroup::start(options, listener, registry).await?;
+    let data_dir = data_dir.context("data-dir: is required in a cluster")?;
+    let mut group = MetadataGroup::start(member, data_dir, peer).await?;
     let file = Checkpoint::new(Arc::clone(group.disk()));
-    let checkpointer = Arc::new(Checkpointer::new(file, Arc::clone(&store)));
+    let checkpointer = Arc::new(Checkpointer::new(file, Arc::clone(store)));
     let kept = Arc::clone(&checkpointer);
     let has_checkpoint = tokio::task::spawn_blocking(move || kept.restore()).await?;
-    let (host, _) = split(&settings.peer_address)?;
-    let peer_config = PeerConfig {
-        dialler: Dialler {
-            from: settings.bind_address,
-            resolver,
-            tls: info.tls.clone(),
-            timeout: CONNECT_TIMEOUT,
-        },
-        cluster: settings.cluster.as_str().into(),
-        domain: host
-            .strip_prefix(settings.name.as_str())
-            .unwrap_or("")
-            .into(),
-        port: settings.bus_port,
-    };
+    member.serve_admin(admin, group.admin_routes());
+
+    let peer_config = member.peer_config(settings.bus_port, CONNECT_TIMEOUT);
     let id = ProcessId {
-        name: settings.name.clone(),
+        name: settings.common.name.clone(),
         incarnation: fastrand::u64(1..),
     };
     let local_fallbacks = IntCounter::new(
         "quorate_rate_limiter_alone_total",
         "Requests decided by local fallback because other members were unreachable",
     )?;
-    registry.register(Box::new(local_fallbacks.clone()))?;
+    member
+        .registry
+        .register(Box::new(local_fallbacks.clone()))?;
     let local_fallback = IntCounter::new(
         "quorate_rate_limiter_local_fallback_total",
         "Requests decided locally because the responsible members were unreachable",
     )?;
-    registry.register(Box::new(local_fallback.clone()))?;
-    let (mut peers, events) = Peers::new(id, peer_config, store, has_checkpoint, local_fallbacks);
+    member.registry.register(Box::new(local_fallback.clone()))?;
+    let (mut peers, events) = Peers::new(
+        id,
+        peer_config,
+        Arc::clone(store),
+        has_checkpoint,
+        local_fallbacks,
+    );
     peers.local_fallback = Some(local_fallback);
-    Ok(Cluster {
-        peers: Arc::new(peers),
+    let peers = Arc::new(peers);
+
+    tokio::spawn(serve_peers(Arc::clone(&peers), bus, MAX_PEER_CONNECTIONS));
+    tokio::spawn(checkpointer::run(Arc::clone(&checkpointer)));
+    tokio::spawn(replicate(Arc::clone(&peers)));
+    let (trigger, rules) = (Arc::clone(&checkpointer), Arc::clone(rule_store));
+    tokio::spawn(hand_over(Arc::clone(&peers), move || {
+        trigger.request_checkpoint()
+    }));
+    tokio::spawn(run_notifier(Arc::clone(&peers), move || {
+        rules.snapshot().has_gossip
+    }));
+    start_controller(
+        &mut group,
+        Arc::clone(&peers),
+        events,
+        Arc::clone(rule_store),
+    );
+    Ok((
+        Cluster {
+            peers,
+            checkpointer,
+        },
         group,
-        checkpointer,
-        events: Some(events),
-    })
+    ))
 }

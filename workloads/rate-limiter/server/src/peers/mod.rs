@@ -32,12 +32,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub use group::{Cluster, start};
-pub use handover::hand_over;
-pub use listener::serve_peers;
-pub use membership::start_controller;
-pub use notifications::run_notifier;
-pub use replication::replicate;
+pub use group::{CLUSTER_FDS, start};
 
 use crate::counter_store::{CounterStore, uptime};
 use connection::PeerConnection;

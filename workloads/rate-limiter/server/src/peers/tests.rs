@@ -12,7 +12,10 @@ use quorate_rate_limiter_core::{
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::handover::hand_over;
 use super::listener::serve_connection;
+use super::notifications::run_notifier;
+use super::replication::replicate;
 use super::*;
 
 const LIMIT: u32 = 9;

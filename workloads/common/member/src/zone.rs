@@ -1,9 +1,10 @@
 //! The member's zone, from a setting or from a file that may be filled only after the process has started.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use serde::Serialize;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -13,17 +14,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// File content for "there is no zone". An empty file means "not known yet".
 const NO_ZONE: &str = "-";
 
-/// Returns `zone` if it is set, and otherwise the content of `file`. The result is empty if there is no zone.
-pub async fn resolve(
-    zone: &str,
-    file: Option<&Path>,
-    stop: &CancellationToken,
-) -> anyhow::Result<String> {
-    let Some(file) = file.filter(|_| zone.is_empty()) else {
-        return Ok(zone.to_owned());
-    };
-    let zone = stop.run_until_cancelled(wait_for(file, TIMEOUT)).await;
-    Ok(zone.transpose()?.unwrap_or_default())
+/// The settings of a kind that places replicas by zone.
+#[derive(Clone, Debug, clap::Args, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ZoneSettings {
+    /// Zone of the member, for replica placement; empty if unknown
+    #[arg(long, default_value = "")]
+    pub zone: String,
+    /// File with the zone, or `-` for none, read if --zone is empty; the start waits up to 15 s while the file is empty
+    #[arg(long)]
+    pub zone_file: Option<PathBuf>,
+}
+
+impl ZoneSettings {
+    /// Sets an empty `zone` from the file. It stays empty if there is no zone.
+    pub async fn resolve(&mut self, stop: &CancellationToken) -> anyhow::Result<()> {
+        if let Some(file) = self.zone_file.as_deref().filter(|_| self.zone.is_empty()) {
+            let zone = stop.run_until_cancelled(wait_for(file, TIMEOUT)).await;
+            self.zone = zone.transpose()?.unwrap_or_default();
+        }
+        Ok(())
+    }
 }
 
 async fn wait_for(file: &Path, timeout: Duration) -> anyhow::Result<String> {
@@ -55,6 +66,19 @@ async fn wait_for(file: &Path, timeout: Duration) -> anyhow::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    async fn resolve(
+        zone: &str,
+        file: Option<&Path>,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<String> {
+        let mut settings = ZoneSettings {
+            zone: zone.into(),
+            zone_file: file.map(Path::to_owned),
+        };
+        settings.resolve(stop).await?;
+        Ok(settings.zone)
+    }
 
     #[tokio::test]
     async fn the_setting_wins_and_an_empty_file_is_waited_for() {

@@ -1,0 +1,41 @@
+//! Divides the open-file limit between Redis clients, HTTP clients and the cluster.
+
+use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
+use quorate_node::http_listeners::ADMIN_MAX_FDS;
+
+use crate::settings::{MemberSettings, Mode};
+
+/// File descriptors for the health and admin listeners and the Raft member's storage.
+const CLUSTER_FDS: usize = 2 * ADMIN_MAX_FDS + 256;
+/// File descriptors per peer: Raft connections, the bus in both directions, and a stale bus connection after a restart.
+const FDS_PER_PEER: usize = 5;
+/// Descriptors are reserved for this many members. Larger clusters need a file limit above what clients may use.
+const RESERVED_PEERS: usize = 64;
+/// The maximum number of HTTP connections. They get at most an eighth of the file limit.
+const MAX_HTTP_CONNECTIONS: usize = 4096;
+const HTTP_FD_DIVISOR: usize = 8;
+/// One HTTP connection is allowed per this much memory. Its buffers take a third of that.
+const MEMORY_PER_HTTP_CONNECTION: u64 = 128 << 10;
+
+/// The maximum numbers of client connections.
+pub struct ConnectionLimits {
+    pub redis: usize,
+    pub http: usize,
+}
+
+impl ConnectionLimits {
+    /// Raises the open-file limit and divides it.
+    pub fn new(settings: &MemberSettings) -> Result<Self, FdLimitTooLow> {
+        let reserved = match settings.mode {
+            Mode::Cluster => CLUSTER_FDS + FDS_PER_PEER * RESERVED_PEERS,
+            Mode::Standalone => ADMIN_MAX_FDS,
+        };
+        let descriptors = FdLimit::raise();
+        let http =
+            MAX_HTTP_CONNECTIONS.min((settings.memory_bytes / MEMORY_PER_HTTP_CONNECTION) as usize);
+        let http = descriptors.share(settings.max_clients.min(http), HTTP_FD_DIVISOR);
+        let redis =
+            descriptors.max_clients(reserved + http + ADMIN_MAX_FDS, settings.max_clients)?;
+        Ok(Self { redis, http })
+    }
+}

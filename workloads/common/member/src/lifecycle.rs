@@ -1,0 +1,215 @@
+//! The startup and drain sequence of a member process.
+//!
+//! 1. [`Member::start`] sets up logging, signal handlers, certificates and metrics.
+//! 2. The kind binds its ports, opens its storage and starts its listeners.
+//! 3. [`Member::serve`] waits for a signal or a failure. A signal cancels [`Member::stop`]: readiness fails and the HTTP
+//!    listeners close. The kind hands over its work and drains its own connections, within the drain timeout.
+//! 4. The kind does what must follow the drain, such as a final checkpoint. A metadata group stops last, because a handover
+//!    needs it.
+//!
+//! The health listener serves until the process exits.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use axum::Router;
+use prometheus::Registry;
+use quorate_node::address::own_names;
+use quorate_node::conn::ClientAuth;
+use quorate_node::dial::Dialler;
+use quorate_node::health::{Health, Heartbeat, StatusSource};
+use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_node::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener, HttpListeners};
+use quorate_node::listen::{self, BindError};
+use quorate_node::member_info::MemberInfo;
+use quorate_node::patterns::Patterns;
+use quorate_node::resolve::Resolver;
+use quorate_node::shutdown::{drain, on_signal};
+use quorate_node::tls::{self, Tls};
+use quorate_node::{metrics, telemetry};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::peer::PeerConfig;
+use crate::settings::CommonSettings;
+
+/// The constants of a kind's build.
+#[derive(Clone, Copy, Debug)]
+pub struct Kind {
+    /// The kind of resource.
+    pub name: &'static str,
+    /// The version of the build.
+    pub version: &'static str,
+    /// The highest feature level that the build knows.
+    pub feature_level: u32,
+    /// Liveness fails after this long without a touch of [`Member::heartbeat`].
+    pub stalled_after: Duration,
+    /// Whether a certificate that lacks the peer host name is rejected. Otherwise [`Member::peer_config`] logs a warning.
+    pub requires_peer_name: bool,
+}
+
+/// The process-wide state of a running member.
+pub struct Member {
+    /// The common settings.
+    pub settings: CommonSettings,
+    /// The identity and the certificates.
+    pub info: MemberInfo,
+    /// Cancelled by the first SIGTERM or SIGINT.
+    pub stop: CancellationToken,
+    /// The metrics at `/metrics`.
+    pub registry: Registry,
+    /// The liveness signal. The kind's main loop touches it, idle or not.
+    pub heartbeat: Heartbeat,
+    /// Resolves peer names.
+    pub resolver: Arc<Resolver>,
+    /// The HTTP listeners. They drain when `stop` is cancelled.
+    pub http: HttpListeners,
+    stalled_after: Duration,
+}
+
+impl Member {
+    /// Sets up the process. Call it once, in a tokio runtime.
+    pub fn start(kind: Kind, settings: &CommonSettings) -> anyhow::Result<Self> {
+        telemetry::init(settings.log_format, &settings.log_filter)?;
+        let stop = on_signal().context("cannot install signal handlers")?;
+        let host = settings.peer_host();
+        let names = (kind.requires_peer_name && !host.is_empty()).then_some(host);
+        let tls = tls::open(settings.tls_dir.as_deref(), names.as_slice())?;
+        let registry = metrics::registry(kind.name, kind.version)?;
+        Ok(Self {
+            settings: settings.clone(),
+            http: HttpListeners::new(tls.clone(), &registry, stop.clone())?,
+            info: MemberInfo {
+                kind: kind.name,
+                version: kind.version,
+                feature_level: kind.feature_level,
+                cluster: settings.cluster.clone(),
+                name: settings.name.clone(),
+                tls,
+            },
+            stop,
+            registry,
+            heartbeat: Heartbeat::default(),
+            resolver: Arc::new(Resolver::new(settings.hosts_file.clone())),
+            stalled_after: kind.stalled_after,
+        })
+    }
+
+    /// Opens a port for peers or the operator. Errors refer to the setting `{name}_port`.
+    pub async fn bind(&self, name: &'static str, port: u16) -> Result<TcpListener, BindError> {
+        self.listen(name, port, false).await
+    }
+
+    /// Like [`Self::bind`], for a port to which `--bind-all` applies.
+    pub async fn bind_public(
+        &self,
+        name: &'static str,
+        port: u16,
+    ) -> Result<TcpListener, BindError> {
+        self.listen(name, port, self.settings.bind_all).await
+    }
+
+    /// Opens the health port.
+    pub async fn bind_health(&self) -> Result<TcpListener, BindError> {
+        self.bind_public("health", self.settings.health_port).await
+    }
+
+    async fn listen(
+        &self,
+        name: &'static str,
+        port: u16,
+        bind_all: bool,
+    ) -> Result<TcpListener, BindError> {
+        let address = listen::address(self.settings.bind_address, port, bind_all);
+        listen::bind(name, address, "bind_address", &format!("{name}_port")).await
+    }
+
+    /// Serves `/livez`, `/readyz`, `/metrics` and `/status`.
+    pub fn serve_health(&self, listener: TcpListener, status: impl StatusSource) {
+        let health = Health {
+            member: status,
+            heartbeat: self.heartbeat.clone(),
+            stalled_after: self.stalled_after,
+            registry: self.registry.clone(),
+        };
+        self.http.serve_health(listener, health.router());
+    }
+
+    /// Serves the operator's requests. They must name this member as their host and, with TLS, present a certificate.
+    pub fn serve_admin(&self, listener: TcpListener, routes: Router) {
+        let names = own_names(&self.settings.name, &self.settings.peer_address);
+        self.http.serve(HttpListener {
+            name: "admin",
+            listener,
+            client_auth: ClientAuth::Required,
+            origin_policy: OriginPolicy::new(names, Patterns::default(), Patterns::default()),
+            max_connections: ADMIN_MAX_CONNECTIONS,
+            routes,
+        });
+    }
+
+    /// Configures the peer transport, for members that all listen on `port`.
+    pub fn peer_config(&self, port: u16, connect_timeout: Duration) -> PeerConfig {
+        let (settings, host) = (&self.settings, self.settings.peer_host());
+        if let Some(dir) = &settings.tls_dir
+            && let Err(error) = Tls::load_for_names(dir, &[host])
+        {
+            tracing::warn!(%error, "peers will reject this member's certificate");
+        }
+        PeerConfig {
+            dialler: Dialler {
+                from: settings.bind_address,
+                resolver: Arc::clone(&self.resolver),
+                tls: self.info.tls.clone(),
+                timeout: connect_timeout,
+            },
+            cluster: settings.cluster.as_str().into(),
+            domain: host.strip_prefix(&settings.name).unwrap_or("").into(),
+            port,
+        }
+    }
+
+    /// Runs `service` until a signal, then waits for it and for the HTTP listeners to drain, within the drain timeout. `service`
+    /// watches [`Self::stop`] and returns when it has drained.
+    ///
+    /// # Errors
+    /// `service` or `failure` completed before a signal. After a signal, the shutdown always continues.
+    pub async fn serve<E: Into<anyhow::Error>>(
+        &self,
+        service: impl Future<Output = Result<(), E>>,
+        failure: impl Future<Output = anyhow::Error>,
+    ) -> anyhow::Result<()> {
+        let info = &self.info;
+        tracing::info!(
+            version = info.version,
+            name = info.name,
+            cluster = info.cluster,
+            "serving"
+        );
+        let mut service = pin!(service);
+        let ended = tokio::select! {
+            biased;
+            () = self.stop.cancelled() => None,
+            ended = &mut service => Some(ended),
+            error = failure => return Err(error),
+        };
+        if !self.stop.is_cancelled() {
+            ended.transpose().map_err(Into::into)?;
+            anyhow::bail!("the member stopped serving unexpectedly");
+        }
+        let drained = async {
+            let ended = match ended {
+                Some(ended) => ended,
+                None => service.await,
+            };
+            if let Err(error) = ended.map_err(Into::into) {
+                tracing::error!(%error, "the member failed while it was draining");
+            }
+            self.http.drained().await;
+        };
+        drain("requests", self.settings.drain_timeout(), drained).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! The settings that several kinds share. A kind includes each group with `#[command(flatten)]` and `#[serde(flatten)]`.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_node::address::{bind_address_error, name_error, own_names, peer_address_error};
+use quorate_node::config::ConfigErrors;
+use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_node::patterns::Patterns;
+use quorate_node::resolve::split;
+use quorate_node::telemetry::{LogFilter, LogFormat};
+use serde::Serialize;
+
+/// The settings of every member: identity, addresses, certificates, shutdown and logging.
+#[derive(Clone, Debug, clap::Args, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CommonSettings {
+    /// UID of the resource that the member belongs to; members of another cluster are refused
+    #[arg(long)]
+    pub cluster: String,
+    /// Name of the member, which is its pod's name
+    #[arg(long)]
+    pub name: String,
+    /// IP address for the listeners and for outbound connections to peers
+    #[arg(long)]
+    pub bind_address: IpAddr,
+    /// Whether the client and health ports listen on all addresses, including loopback
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub bind_all: bool,
+    /// DNS name and port at which peers reach this member, such as name-0.name-peers.default.svc:7071
+    #[arg(long, default_value = "")]
+    pub peer_address: String,
+    /// Hosts file with `IP NAME` lines; checked before DNS and reloaded when it changes
+    #[arg(long)]
+    pub hosts_file: Option<PathBuf>,
+    /// Port of /livez, /readyz, /metrics and /status
+    #[arg(long, default_value_t = 7073)]
+    pub health_port: u16,
+    /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
+    #[arg(long)]
+    pub tls_dir: Option<PathBuf>,
+    /// Time in milliseconds that in-flight requests get to finish after SIGTERM
+    #[arg(long, default_value_t = 10_000)]
+    pub drain_timeout_ms: u64,
+    /// Log format
+    #[arg(long, value_enum, default_value_t = LogFormat::Human)]
+    pub log_format: LogFormat,
+    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_group=debug
+    #[arg(long, default_value = "info")]
+    pub log_filter: LogFilter,
+}
+
+/// The settings of a member that runs Raft.
+#[derive(Clone, Debug, clap::Args, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RaftSettings {
+    /// Port for Raft traffic between members
+    #[arg(long, default_value_t = 7071)]
+    pub peer_port: u16,
+    /// Port for the operator's admin requests, such as membership changes
+    #[arg(long, default_value_t = 7072)]
+    pub admin_port: u16,
+}
+
+impl CommonSettings {
+    /// Reports invalid names, an unusable bind address, and ports that are 0 or used twice. `ports` are the member's other
+    /// ports, by field name.
+    pub fn check(&self, ports: &[(&str, u16)], faults: &mut ConfigErrors) {
+        for (id, text) in [("cluster", &self.cluster), ("name", &self.name)] {
+            if let Some(fault) = name_error(text) {
+                faults.add(id, fault);
+            }
+        }
+        if let Some(fault) = bind_address_error(self.bind_address) {
+            faults.add(
+                "bind_address",
+                format_args!("{} {fault}", self.bind_address),
+            );
+        }
+        let ports = [ports, &[("health_port", self.health_port)]].concat();
+        for (at, (id, port)) in ports.iter().enumerate() {
+            if *port == 0 {
+                faults.add(id, "must not be 0: peers and clients need a fixed port");
+            } else if ports[..at].iter().any(|(_, other)| other == port) {
+                faults.add(
+                    id,
+                    format_args!("{port} is the port of another listener too; each needs its own"),
+                );
+            }
+        }
+    }
+
+    /// Reports a missing or invalid peer address. A standalone member needs none.
+    pub fn check_peer_address(&self, faults: &mut ConfigErrors) {
+        if let Some(fault) = peer_address_error(&self.peer_address) {
+            faults.add("peer_address", fault);
+        }
+    }
+
+    /// The host name that peers dial; empty without a peer address.
+    pub fn peer_host(&self) -> &str {
+        split(&self.peer_address).map_or("", |(host, _)| host)
+    }
+
+    /// How long in-flight requests get to finish at shutdown.
+    pub fn drain_timeout(&self) -> Duration {
+        Duration::from_millis(self.drain_timeout_ms)
+    }
+
+    /// The URL scheme of the member's HTTP API.
+    pub fn scheme(&self) -> &'static str {
+        match self.tls_dir {
+            Some(_) => "https",
+            None => "http",
+        }
+    }
+
+    /// The policy of an HTTP API. Without TLS it accepts only the member's own names and `hosts`, which prevents DNS rebinding.
+    pub fn origin_policy(&self, hosts: &Patterns, origins: Patterns) -> OriginPolicy {
+        if self.tls_dir.is_some() {
+            return OriginPolicy::any_host(origins);
+        }
+        let names = own_names(&self.name, &self.peer_address);
+        OriginPolicy::new(names, hosts.clone(), origins)
+    }
+}

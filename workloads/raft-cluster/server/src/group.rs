@@ -1,0 +1,130 @@
+//! Opens the data directory and starts the Raft group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use quorate_group::data::{self, Data};
+use quorate_group::{Handle, Options, Running, TransportLimits};
+use quorate_group_core::Config;
+use quorate_member::Member;
+use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
+use quorate_node::http_listeners::ADMIN_MAX_FDS;
+use quorate_raft::MemberAddress;
+use quorate_raft_cluster_core::KeyValue;
+use quorate_rocks::{RocksOptions, RocksStore};
+use tokio::net::TcpListener;
+
+use crate::build::Build;
+use crate::settings::MemberSettings;
+
+/// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
+const RESERVED_REQUESTS: usize = 64;
+
+/// The division of the process's file descriptors.
+#[derive(Clone, Copy)]
+pub struct FdBudget {
+    tables: usize,
+    peers: usize,
+    /// The limit on client connections.
+    pub clients: usize,
+}
+
+impl FdBudget {
+    /// Raises the open-file limit and divides it.
+    pub fn new(settings: &MemberSettings) -> Result<Self, FdLimitTooLow> {
+        let descriptors = FdLimit::raise();
+        let tables = usize::try_from(RocksOptions::default().max_open_files).unwrap_or_default();
+        let tables = descriptors.share(tables, 4);
+        let peers = descriptors.share(TransportLimits::default().incoming_connections, 8);
+        // The admin and health listeners.
+        let reserved = tables + peers + 2 * ADMIN_MAX_FDS;
+        Ok(Self {
+            tables,
+            peers,
+            clients: descriptors.max_clients(reserved, settings.max_connections)?,
+        })
+    }
+}
+
+/// Starts the group. Peers connect to `listener`. The returned [`Data`] holds the lock on the data directory.
+pub async fn start(
+    member: &Member,
+    settings: &MemberSettings,
+    build: Build,
+    fd_budget: FdBudget,
+    listener: TcpListener,
+) -> anyhow::Result<(Handle, Running, Data)> {
+    let opened = settings.clone();
+    let data = tokio::task::spawn_blocking(move || open_data(&opened, build, fd_budget)).await??;
+    let info = &member.info;
+    tracing::info!(version = info.version, name = info.name, cluster = info.cluster, incarnation = %data.disks.identity.id, "starting");
+    let (options, disks) = (
+        options(member, settings, build, fd_budget),
+        data.disks.clone(),
+    );
+    let started = quorate_group::start(
+        options,
+        disks,
+        Arc::new(KeyValue),
+        listener,
+        &member.registry,
+    );
+    let (handle, running) = started.await.with_context(|| {
+        let dir = settings.data_dir.display();
+        format!("data-dir: the member cannot start on {dir}; check the disk and its free space")
+    })?;
+    Ok((handle, running, data))
+}
+
+/// Opens the data directory. Blocks.
+fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> anyhow::Result<Data> {
+    let options = RocksOptions {
+        max_open_files: i32::try_from(fd_budget.tables)?,
+        ..RocksOptions::default()
+    };
+    let (cluster, name) = (&settings.common.cluster, &settings.common.name);
+    data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
+        Ok(Arc::new(RocksStore::open(dir, &options)?))
+    })
+}
+
+fn options(
+    member: &Member,
+    settings: &MemberSettings,
+    build: Build,
+    fd_budget: FdBudget,
+) -> Options {
+    let contact = MemberAddress {
+        name: settings.common.name.clone(),
+        address: settings.common.peer_address.clone(),
+    };
+    let core = Config {
+        election_timeout: Duration::from_millis(settings.election_timeout_ms),
+        heartbeat_interval: Duration::from_millis(settings.heartbeat_interval_ms),
+        lag_bound_entries: settings.lag_bound_entries,
+        max_pending_requests: settings.max_pending_requests + RESERVED_REQUESTS,
+        max_pending_bytes: settings.max_pending_command_bytes(),
+        request_timeout: settings.request_timeout(),
+        max_sessions: settings.max_sessions as u64,
+        compact_after_entries: settings.compact_after_entries,
+        compact_after_bytes: settings.compact_after_bytes,
+        keep_entries: settings.keep_entries,
+        feature_level: build.feature_level,
+        ..Config::new(contact, fastrand::u64(..))
+    };
+    let mut cluster = settings.common.cluster.clone();
+    if build.has_wrong_cluster_id {
+        cluster += "-of-another";
+    }
+    Options {
+        resolver: Arc::clone(&member.resolver),
+        tls: member.info.tls.clone(),
+        free_space_reserve_bytes: settings.free_space_reserve_bytes,
+        transport: TransportLimits {
+            incoming_connections: fd_budget.peers,
+            ..TransportLimits::default()
+        },
+        ..Options::new(cluster, core, settings.common.bind_address)
+    }
+}
