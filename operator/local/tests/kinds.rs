@@ -33,7 +33,7 @@ const LAUNCH: &str = "launch";
 const NAME: &str = "demo";
 
 /// Longer than any machine needs.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Where members listen for the operator and for probes.
 const PORTS: [u16; 2] = [7072, 7073];
@@ -139,7 +139,7 @@ impl World {
             if resources.iter().all(runs) {
                 return;
             }
-            assert!(started_at.elapsed() < PATIENCE, "{resources:#?}");
+            assert!(started_at.elapsed() < TIMEOUT, "{resources:#?}");
             for kind in testing::KINDS {
                 self.step(node, kind).await;
             }

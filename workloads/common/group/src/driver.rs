@@ -285,7 +285,7 @@ impl Driver {
             .collect();
         tracing::info!(
             groups_led = led.len(),
-            patience_ms = timeout.as_millis() as u64,
+            timeout_ms = timeout.as_millis() as u64,
             "shutting down: leadership is handed over"
         );
         let mut shutdown = Shutdown {

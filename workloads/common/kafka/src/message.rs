@@ -11,13 +11,13 @@ macro_rules! message {
     ($(
         $(#[$about:meta])*
         struct $name:ident {
-            $( $(#[$told:meta])* $field:ident: $value:ty $([$versions:expr])? $(= $absent:expr)?, )*
+            $( $(#[$field_meta:meta])* $field:ident: $value:ty $([$versions:expr])? $(= $absent:expr)?, )*
         }
     )*) => {$(
         $(#[$about])*
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct $name {
-            $( $(#[$told])* pub $field: $value, )*
+            $( $(#[$field_meta])* pub $field: $value, )*
         }
 
         impl Default for $name {

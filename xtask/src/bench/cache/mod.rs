@@ -126,7 +126,7 @@ impl Bench {
         let clients = clients(root)?;
         let mut out = Output::default();
         out.line(&format!(
-            "one server on one processor, its clients on another (50 unless told), closed loop, {} rounds of {} s in turns",
+            "one server on one processor, its clients on another (50 by default), closed loop, {} rounds of {} s in turns",
             self.rounds, self.seconds
         ))?;
         out.line(&format!(

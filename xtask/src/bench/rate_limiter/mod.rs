@@ -102,7 +102,7 @@ impl Bench {
         }
         let programs = Programs::get(root, release, folder.path().to_owned())?;
         out.line(&format!(
-            "50 clients by gRPC, closed loop unless told, {} rounds of {} s in turns",
+            "50 clients by gRPC, closed loop by default, {} rounds of {} s in turns",
             self.rounds, self.seconds
         ))?;
         out.line(&format!(

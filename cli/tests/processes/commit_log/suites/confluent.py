@@ -1,4 +1,4 @@
-"""What a user of confluent-kafka does, step by step; each is told as passed or failed."""
+"""What a user of confluent-kafka does, step by step; each step is reported as passed or failed."""
 import os
 import time
 
@@ -68,8 +68,8 @@ def records_are_written_in_each_codec():
         for number in range(at * EACH, (at + 1) * EACH):
             _, key, value, headers = record(number)
             when = NOW + (ALL if number == 300 else number)
-            told = lambda error, message: offsets.append(error or message.offset())
-            producer.produce("t", value, key, headers=headers, timestamp=when, on_delivery=told)
+            delivered = lambda error, message: offsets.append(error or message.offset())
+            producer.produce("t", value, key, headers=headers, timestamp=when, on_delivery=delivered)
         assert producer.flush(60) == 0
     assert offsets == list(range(ALL)), offsets
 

@@ -306,8 +306,8 @@ mod tests {
                 first.decide(&debit(cost), DecisionMode::Decide, time);
             }
             let mut stays = Counters::new(99);
-            for (heir, piece) in first.hand_over(0..9, &ring_change(), time) {
-                prop_assert_eq!(heir, "a-1");
+            for (owner, piece) in first.hand_over(0..9, &ring_change(), time) {
+                prop_assert_eq!(owner, "a-1");
                 stays.take_over(&piece, time).unwrap();
                 prop_assert!(next.take_over(&piece[..piece.len() - 1], time + HOUR).is_err());
                 next.take_over(&piece, time + HOUR).unwrap();
