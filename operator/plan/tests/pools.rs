@@ -1,4 +1,4 @@
-//! Decision tests for pools without a Raft group, and for resources with two pools.
+//! Decision tests for pools (StatefulSets) without a Raft group, and for resources with two pools.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! `decide` for single-pool kinds, whose members form a Raft group or run independently, depending on the spec.
+//! `decide` for kinds with one StatefulSet, whose members form a Raft group or run independently, depending on the spec.
 
 use jiff::Timestamp;
 use kube::core::Resource;

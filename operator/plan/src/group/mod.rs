@@ -1,4 +1,4 @@
-//! Manages the Raft group of a pool, in which all members or the first few vote.
+//! Manages the Raft group of a pool (a StatefulSet of members), in which all members or the first few vote.
 
 mod alerts;
 mod bootstrap;

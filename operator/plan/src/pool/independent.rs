@@ -1,4 +1,4 @@
-//! Pools without a Raft group: each member serves alone, and at most one may be down at a time.
+//! Pools (StatefulSets) without a Raft group: each member serves alone, and at most one may be down at a time.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The [`MemberSet`] trait: health and disruption rules that a kind, or its Raft group, defines for a pool.
+//! The [`MemberSet`] trait: health and disruption rules that a kind, or its Raft group, defines for a pool (StatefulSet).
 
 use super::observed_members::Member;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step};

@@ -1,5 +1,8 @@
-//! Pools: the members of one StatefulSet. Rollout, repair, volume expansion and status are shared by all kinds.
-//! Each pool's [`MemberSet`] decides when a member may be disrupted.
+//! A pool is one StatefulSet with its members: the pods, their volume claims and the status that they report. A resource has
+//! one or more pools.
+//!
+//! Rollout, repair, volume expansion and status are shared by all kinds. Each pool's [`MemberSet`] decides when a member may be
+//! disrupted.
 
 mod adoption;
 mod analysis;

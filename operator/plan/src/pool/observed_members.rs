@@ -1,4 +1,4 @@
-//! The observed members of a pool: pod, claim and status by ordinal, independent of the spec.
+//! The observed members of a pool (StatefulSet): pod, claim and status by ordinal, independent of the spec.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The validated specification of a pool, from which its objects are built.
+//! The validated specification of a pool (a StatefulSet of members), from which its objects are built.
 
 use std::ops::Deref;
 

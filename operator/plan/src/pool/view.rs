@@ -1,4 +1,4 @@
-//! [`View`]: the desired and the observed state of one pool.
+//! [`View`]: the desired and the observed state of one pool (a StatefulSet of members).
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -22,7 +22,7 @@ use crate::{
     template_digest,
 };
 
-/// The desired and the observed state of one pool.
+/// The desired and the observed state of one pool (a StatefulSet of members).
 pub struct View<'a> {
     /// The pool as specified.
     pub pool: &'a Pool,

@@ -1,4 +1,4 @@
-//! The constants of the Cache kind: names, pool, Raft group and ports.
+//! The constants of the Cache kind: names, pool (StatefulSet), Raft group and ports.
 
 use quorate_wire::cache::VOTERS;
 

@@ -1,4 +1,4 @@
-//! The constants of the CommitLog kind: names, pool, Raft group and ports.
+//! The constants of the CommitLog kind: names, pool (StatefulSet), Raft group and ports.
 
 use crate::pool::{Audience, KindNames, PoolName, Port};
 

@@ -1,4 +1,4 @@
-//! The constants of the RaftCluster kind: names, pool, Raft group and ports.
+//! The constants of the RaftCluster kind: names, pool (StatefulSet), Raft group and ports.
 
 use crate::group::{GroupSpec, Voters};
 use crate::pool::{Audience, KindNames, PoolName, Port};

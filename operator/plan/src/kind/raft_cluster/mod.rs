@@ -1,4 +1,4 @@
-//! RaftCluster: one raft group, in which every member of the only pool votes.
+//! RaftCluster: one raft group, in which every member of the only StatefulSet votes.
 
 mod config;
 mod constants;

@@ -1,4 +1,4 @@
-//! The constants of the RateLimiter kind: names, pool, Raft group and ports.
+//! The constants of the RateLimiter kind: names, pool (StatefulSet), Raft group and ports.
 
 use quorate_wire::rate_limiter::VOTERS;
 

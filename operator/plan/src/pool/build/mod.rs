@@ -1,4 +1,4 @@
-//! Builds the Kubernetes objects of a pool. Pure and infallible, because the spec is validated.
+//! Builds the Kubernetes objects of a pool: a StatefulSet and what it needs. Pure and infallible, because the spec is validated.
 
 mod config;
 mod disruption_budget;
