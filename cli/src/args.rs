@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::{EnumValueParser, OsStringValueParser, PossibleValue, TypedValueParser};
+use clap::builder::{OsStringValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use super::KafkaArgs;
@@ -237,14 +237,22 @@ impl TypedValueParser for OutputParser {
         if value.as_encoded_bytes().starts_with(b"jsonpath") {
             return json_path.parse_ref(command, arg, value);
         }
-        let format = EnumValueParser::new().parse_ref(command, arg, value);
-        format.map(Output::Format)
+        let names = PossibleValuesParser::new(output_formats());
+        let format = names.try_map(|name| Format::from_str(&name, false));
+        format.parse_ref(command, arg, value).map(Output::Format)
     }
 
     fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
-        let formats = Format::value_variants().iter();
-        Some(Box::new(formats.filter_map(Format::to_possible_value)))
+        Some(Box::new(output_formats()))
     }
+}
+
+fn output_formats() -> impl Iterator<Item = PossibleValue> {
+    let json_path = PossibleValue::new("jsonpath").help("A JSONPath template: jsonpath=TEMPLATE");
+    let formats = Format::value_variants().iter();
+    formats
+        .filter_map(Format::to_possible_value)
+        .chain([json_path])
 }
 
 fn json_path(text: &str) -> Result<Output, String> {
@@ -498,6 +506,10 @@ mod tests {
         assert_eq!(parse("jsonpath={.a[0]}").unwrap(), path);
         for bad in ["xml", "jsonpath", "jsonpath=.a", "jsonpath={.a}:{.b"] {
             assert!(parse(bad).is_err(), "{bad}");
+        }
+        for arguments in [["quorate", "get", "-h"], ["quorate", "get", "-oxml"]] {
+            let printed = Quorate::try_parse_from(arguments).unwrap_err().to_string();
+            assert!(printed.contains("jsonpath]"), "{printed}");
         }
     }
 
