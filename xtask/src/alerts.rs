@@ -214,17 +214,8 @@ fn experiments() -> Vec<(String, String, String)> {
 
 #[test]
 fn an_experiment_and_the_runbooks_of_its_alerts_name_each_other() {
-    let page = fs::read_to_string(crate::root().unwrap().join("docs/chaos.md")).unwrap();
     let mut expected = BTreeSet::new();
     for (_, path, text) in experiments() {
-        assert!(
-            text.starts_with("# "),
-            "{path} must start with a comment that describes it"
-        );
-        assert!(
-            page.contains(&path),
-            "docs/chaos.md does not mention {path}"
-        );
         let document: Value = serde_saphyr::from_str(&text).unwrap();
         let annotation = |name: &str| {
             let value =

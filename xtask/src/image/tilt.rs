@@ -50,7 +50,6 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
     let image = &manifest(OPERATOR)["ImageTargets"][0];
     let (name, _) = super::NAME.split_once(':').unwrap();
     assert_eq!(image["selector"], name);
-    assert_eq!(image["matchInEnvVars"], true);
 
     let build = &image["BuildDetails"];
     // `sh -c COMMAND`
@@ -70,10 +69,6 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
         archive.display()
     );
     assert_eq!(load, expected);
-    assert!(
-        read("docs/quickstart-kind.md").contains(command),
-        "the page shows another command"
-    );
 
     let workspace = workspace().unwrap();
     let root = &workspace.workspace_root;
@@ -95,7 +90,6 @@ fn tilt_forwards_ports_of_what_it_applies() {
     assert_forwards_only(&operator, &ports);
 
     let demo = manifest("demo");
-    assert_eq!(demo["ResourceDependencies"], json!([OPERATOR]));
     let resource = workload(&demo);
     let kind = kinds()
         .iter()

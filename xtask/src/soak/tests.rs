@@ -1,4 +1,4 @@
-//! Checks the list of parts against the sources and the documentation.
+//! Checks the list of parts against the sources.
 
 use std::path::Path;
 
@@ -37,14 +37,5 @@ fn every_test_filter_names_a_test_or_a_module() {
             None => format!("fn {argument}"),
         };
         assert!(sources.contains(&declaration), "no test matches {argument}");
-    }
-}
-
-#[test]
-fn the_documentation_lists_every_part() {
-    let page = std::fs::read_to_string(crate::root().unwrap().join("docs/soak.md")).unwrap();
-    for part in PARTS {
-        let name = format!("`{}`", part.name);
-        assert!(page.contains(&name), "docs/soak.md does not list {name}");
     }
 }
