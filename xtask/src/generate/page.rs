@@ -203,7 +203,7 @@ fn overrides(page: &mut String, kind: &dyn AnyKind) -> Result<()> {
         "## What podOverrides must leave alone\n\n| path | why |\n|---|---|"
     )?;
     for (path, reason) in forbidden_overrides(kind.kind_names()) {
-        writeln!(page, "| `{}` | {reason} |", path.join("."))?;
+        writeln!(page, "| `{}` | {reason} |", path.replace(' ', "."))?;
     }
     Ok(())
 }

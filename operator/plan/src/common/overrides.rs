@@ -31,9 +31,9 @@ const OWN_VOLUME: &str =
     "the operator mounts data, config, tmp and tls itself: choose another name";
 const OWN_MOUNT: &str = "the operator mounts something there, above or below: choose another path";
 
-/// A path pattern into a pod template. List items are addressed by merge key, and a trailing `*` matches any suffix.
-/// A mount path also matches its parents and children.
-type FieldPath = &'static [&'static str];
+/// A path pattern into a pod template. Spaces separate its steps, because keys contain dots and slashes. List items are
+/// addressed by merge key, and a trailing `*` matches any suffix. A mount path also matches its parents and children.
+type FieldPath = &'static str;
 
 /// The fields that `podOverrides` must not set, each with the reason.
 pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (FieldPath, String)> {
@@ -48,207 +48,99 @@ pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (FieldPath, 
         .chain([(PORTS, ports)])
 }
 
-const PORTS: FieldPath = &["spec", "containers", "member", "ports"];
+const PORTS: FieldPath = "spec containers member ports";
 
 /// The fields that are forbidden for every kind.
 const FORBIDDEN: &[(FieldPath, &str)] = &[
-    (&["metadata", "name"], IDENTITY),
-    (&["metadata", "generateName"], IDENTITY),
+    ("metadata name", IDENTITY),
+    ("metadata generateName", IDENTITY),
+    ("metadata namespace", "pods live where the resource does"),
+    ("metadata ownerReferences", "the StatefulSet owns its pods"),
     (
-        &["metadata", "namespace"],
-        "pods live where the resource does",
-    ),
-    (
-        &["metadata", "ownerReferences"],
-        "the StatefulSet owns its pods",
-    ),
-    (
-        &["metadata", "finalizers"],
+        "metadata finalizers",
         "a pod that cannot be deleted blocks every repair",
     ),
-    (&["metadata", "labels", "app.kubernetes.io/*"], OWN_LABEL),
-    (&["metadata", "labels", "quorate.dev/*"], OWN_LABEL),
+    ("metadata labels app.kubernetes.io/*", OWN_LABEL),
+    ("metadata labels quorate.dev/*", OWN_LABEL),
+    ("metadata labels statefulset.kubernetes.io/*", SET_LABEL),
+    ("metadata labels apps.kubernetes.io/*", SET_LABEL),
+    ("metadata labels controller-revision-hash", SET_LABEL),
+    ("metadata annotations quorate.dev/*", OWN_LABEL),
     (
-        &["metadata", "labels", "statefulset.kubernetes.io/*"],
-        SET_LABEL,
-    ),
-    (&["metadata", "labels", "apps.kubernetes.io/*"], SET_LABEL),
-    (
-        &["metadata", "labels", "controller-revision-hash"],
-        SET_LABEL,
-    ),
-    (&["metadata", "annotations", "quorate.dev/*"], OWN_LABEL),
-    (
-        &[
-            "metadata",
-            "annotations",
-            "container.apparmor.security.beta.kubernetes.io/*",
-        ],
+        "metadata annotations container.apparmor.security.beta.kubernetes.io/*",
         RESTRICTED,
     ),
-    (&["spec", "hostNetwork"], ADDRESS),
-    (&["spec", "hostPID"], RESTRICTED),
-    (&["spec", "hostIPC"], RESTRICTED),
-    (&["spec", "os"], "members run only on Linux"),
-    (&["spec", "hostname"], IDENTITY),
-    (&["spec", "hostnameOverride"], IDENTITY),
-    (&["spec", "setHostnameAsFQDN"], IDENTITY),
-    (&["spec", "subdomain"], IDENTITY),
-    (&["spec", "nodeName"], "use pods.nodeSelector"),
-    (&["spec", "nodeSelector"], "use pods.nodeSelector"),
-    (&["spec", "tolerations"], "use pods.tolerations"),
-    (&["spec", "priorityClassName"], "use pods.priorityClassName"),
-    (&["spec", "imagePullSecrets"], "use pods.imagePullSecrets"),
+    ("spec hostNetwork", ADDRESS),
+    ("spec hostPID", RESTRICTED),
+    ("spec hostIPC", RESTRICTED),
+    ("spec os", "members run only on Linux"),
+    ("spec hostname", IDENTITY),
+    ("spec hostnameOverride", IDENTITY),
+    ("spec setHostnameAsFQDN", IDENTITY),
+    ("spec subdomain", IDENTITY),
+    ("spec nodeName", "use pods.nodeSelector"),
+    ("spec nodeSelector", "use pods.nodeSelector"),
+    ("spec tolerations", "use pods.tolerations"),
+    ("spec priorityClassName", "use pods.priorityClassName"),
+    ("spec imagePullSecrets", "use pods.imagePullSecrets"),
     (
-        &["spec", "terminationGracePeriodSeconds"],
+        "spec terminationGracePeriodSeconds",
         "use pods.terminationGracePeriodSeconds",
     ),
+    ("spec restartPolicy", "a StatefulSet takes Always only"),
+    ("spec activeDeadlineSeconds", "a StatefulSet takes none"),
+    ("spec ephemeralContainers", "a pod template takes none"),
+    ("spec serviceAccount", ACCOUNT),
+    ("spec serviceAccountName", ACCOUNT),
+    ("spec automountServiceAccountToken", ACCOUNT),
+    ("spec volumes data", OWN_VOLUME),
+    ("spec volumes config", OWN_VOLUME),
+    ("spec volumes tmp", OWN_VOLUME),
+    ("spec volumes tls", OWN_VOLUME),
+    ("spec volumes quorate-*", OWN_VOLUME),
+    ("spec containers member image", "use image"),
+    ("spec containers member command", START),
+    ("spec containers member args", START),
+    ("spec containers member resources", "use resources"),
     (
-        &["spec", "restartPolicy"],
-        "a StatefulSet takes Always only",
-    ),
-    (
-        &["spec", "activeDeadlineSeconds"],
-        "a StatefulSet takes none",
-    ),
-    (
-        &["spec", "ephemeralContainers"],
-        "a pod template takes none",
-    ),
-    (&["spec", "serviceAccount"], ACCOUNT),
-    (&["spec", "serviceAccountName"], ACCOUNT),
-    (&["spec", "automountServiceAccountToken"], ACCOUNT),
-    (&["spec", "volumes", "data"], OWN_VOLUME),
-    (&["spec", "volumes", "config"], OWN_VOLUME),
-    (&["spec", "volumes", "tmp"], OWN_VOLUME),
-    (&["spec", "volumes", "tls"], OWN_VOLUME),
-    (&["spec", "volumes", "quorate-*"], OWN_VOLUME),
-    (&["spec", "containers", "member", "image"], "use image"),
-    (&["spec", "containers", "member", "command"], START),
-    (&["spec", "containers", "member", "args"], START),
-    (
-        &["spec", "containers", "member", "resources"],
-        "use resources",
-    ),
-    (
-        &["spec", "containers", "member", "env", "QUORATE_*"],
+        "spec containers member env QUORATE_*",
         "use the fields of the spec: this prefix is reserved for the operator",
     ),
     (
-        &[
-            "spec",
-            "containers",
-            "member",
-            "volumeMounts",
-            "/var/lib/quorate",
-        ],
+        "spec containers member volumeMounts /var/lib/quorate",
         OWN_MOUNT,
     ),
     (
-        &[
-            "spec",
-            "containers",
-            "member",
-            "volumeMounts",
-            "/etc/quorate*",
-        ],
+        "spec containers member volumeMounts /etc/quorate*",
         OWN_MOUNT,
     ),
-    (
-        &["spec", "containers", "member", "volumeMounts", "/tmp"],
-        OWN_MOUNT,
-    ),
-    (&["spec", "containers", "member", "livenessProbe"], PROBES),
-    (&["spec", "containers", "member", "readinessProbe"], PROBES),
-    (&["spec", "containers", "member", "startupProbe"], PROBES),
-    (&["spec", "securityContext", "runAsNonRoot"], RESTRICTED),
-    (&["spec", "securityContext", "runAsUser"], RESTRICTED),
-    (&["spec", "securityContext", "seccompProfile"], RESTRICTED),
-    (&["spec", "securityContext", "seLinuxOptions"], RESTRICTED),
-    (&["spec", "securityContext", "appArmorProfile"], RESTRICTED),
-    (&["spec", "securityContext", "sysctls"], RESTRICTED),
-    (&["spec", "securityContext", "windowsOptions"], RESTRICTED),
-    (
-        &["spec", "containers", "*", "ports", "*", "hostPort"],
-        RESTRICTED,
-    ),
-    (
-        &["spec", "initContainers", "*", "ports", "*", "hostPort"],
-        RESTRICTED,
-    ),
+    ("spec containers member volumeMounts /tmp", OWN_MOUNT),
+    ("spec containers member livenessProbe", PROBES),
+    ("spec containers member readinessProbe", PROBES),
+    ("spec containers member startupProbe", PROBES),
+    ("spec securityContext runAsNonRoot", RESTRICTED),
+    ("spec securityContext runAsUser", RESTRICTED),
+    ("spec securityContext seccompProfile", RESTRICTED),
+    ("spec securityContext seLinuxOptions", RESTRICTED),
+    ("spec securityContext appArmorProfile", RESTRICTED),
+    ("spec securityContext sysctls", RESTRICTED),
+    ("spec securityContext windowsOptions", RESTRICTED),
+    ("spec containers * ports * hostPort", RESTRICTED),
+    ("spec initContainers * ports * hostPort", RESTRICTED),
     // In any probe or lifecycle hook.
+    ("spec containers * * httpGet host", RESTRICTED),
+    ("spec containers * * tcpSocket host", RESTRICTED),
+    ("spec containers * lifecycle * httpGet host", RESTRICTED),
+    ("spec containers * lifecycle * tcpSocket host", RESTRICTED),
+    ("spec initContainers * * httpGet host", RESTRICTED),
+    ("spec initContainers * * tcpSocket host", RESTRICTED),
+    ("spec initContainers * lifecycle * httpGet host", RESTRICTED),
     (
-        &["spec", "containers", "*", "*", "httpGet", "host"],
+        "spec initContainers * lifecycle * tcpSocket host",
         RESTRICTED,
     ),
-    (
-        &["spec", "containers", "*", "*", "tcpSocket", "host"],
-        RESTRICTED,
-    ),
-    (
-        &[
-            "spec",
-            "containers",
-            "*",
-            "lifecycle",
-            "*",
-            "httpGet",
-            "host",
-        ],
-        RESTRICTED,
-    ),
-    (
-        &[
-            "spec",
-            "containers",
-            "*",
-            "lifecycle",
-            "*",
-            "tcpSocket",
-            "host",
-        ],
-        RESTRICTED,
-    ),
-    (
-        &["spec", "initContainers", "*", "*", "httpGet", "host"],
-        RESTRICTED,
-    ),
-    (
-        &["spec", "initContainers", "*", "*", "tcpSocket", "host"],
-        RESTRICTED,
-    ),
-    (
-        &[
-            "spec",
-            "initContainers",
-            "*",
-            "lifecycle",
-            "*",
-            "httpGet",
-            "host",
-        ],
-        RESTRICTED,
-    ),
-    (
-        &[
-            "spec",
-            "initContainers",
-            "*",
-            "lifecycle",
-            "*",
-            "tcpSocket",
-            "host",
-        ],
-        RESTRICTED,
-    ),
-    (
-        &["spec", "containers", "*", "securityContext"],
-        OWN_SECURITY,
-    ),
-    (
-        &["spec", "initContainers", "*", "securityContext"],
-        OWN_SECURITY,
-    ),
+    ("spec containers * securityContext", OWN_SECURITY),
+    ("spec initContainers * securityContext", OWN_SECURITY),
 ];
 
 /// The sources of a volume that the restricted profile of Pod Security Standards admits.
@@ -290,7 +182,8 @@ impl Overrides {
         let understood = serde_json::to_value(&template).unwrap_or_default();
         check_unknown_fields(ROOT, &given, &understood, faults);
         for (pattern, reason) in forbidden_overrides(kind) {
-            forbidden(ROOT, &given, pattern, &reason, faults);
+            let steps: Vec<_> = pattern.split(' ').collect();
+            forbidden(ROOT, &given, &steps, &reason, faults);
         }
         volumes(&given, faults);
         names(&given, faults);
