@@ -44,7 +44,7 @@ fn is_startup_noise(
     started_at: Timestamp,
     now: Timestamp,
 ) -> bool {
-    let waits = Refusal::OF_BOTH
+    let waits = Refusal::ALL
         .iter()
         .any(|refusal| refusal.name() == event.reason && !refusal.needs_attention());
     let created = resource["metadata"]["creationTimestamp"].as_str();

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 
 use quorate_wire::MemberRequest;
 use serde::Serialize;
+use strum::{IntoStaticStr, VariantNames};
 
 use crate::pool::Member;
 
 /// A side effect other than applying objects and writing status.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, IntoStaticStr, VariantNames)]
 pub enum Action {
     /// Annotates a claim with its group membership, which is then known even if no member responds.
     MarkClaim {
@@ -61,7 +62,7 @@ pub enum Action {
         /// Precondition: the observed pod's UID.
         uid: String,
     },
-    /// Sends a request to a member's admin listener.
+    /// Sends a request to a member's admin listener. It must stay the last variant, for [`Action::NAMES`].
     #[serde(rename = "Ask")]
     AdminRequest {
         /// The pod's name.
@@ -90,23 +91,12 @@ impl Action {
     /// A stable name, for events, metric labels and counters.
     pub fn name(&self) -> &'static str {
         match self {
-            Action::MarkClaim { .. } => "MarkClaim",
-            Action::GrowClaim { .. } => "GrowClaim",
-            Action::OwnPod { .. } => "OwnPod",
-            Action::OrphanSet { .. } => "OrphanSet",
-            Action::DeleteClaim { .. } => "DeleteClaim",
-            Action::DeletePod { .. } => "DeletePod",
             Action::AdminRequest { request, .. } => request.name,
+            other => other.into(),
         }
     }
 
     /// The values of [`Action::name`], except the names of member requests.
-    pub const NAMES: [&'static str; 6] = [
-        "MarkClaim",
-        "GrowClaim",
-        "OwnPod",
-        "OrphanSet",
-        "DeleteClaim",
-        "DeletePod",
-    ];
+    pub const NAMES: [&'static str; Action::VARIANTS.len() - 1] =
+        *Action::VARIANTS.first_chunk().expect("it is a prefix");
 }

@@ -16,8 +16,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-use kube::core::object::HasStatus;
+use kube::core::object::{HasSpec, HasStatus};
 use kube::core::{ObjectMeta, Resource};
+use quorate_api::spec::KindSpec;
 use quorate_api::{ConditionType, Status, condition};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,6 +26,7 @@ use serde_json::Value;
 
 use crate::common::claim_owner::adopted_cluster_id;
 use crate::common::names::set_name;
+use crate::common::rules::Rules;
 use crate::history;
 use crate::pool::rollout_plan::RolloutPlan;
 use crate::pool::{self, KindNames, ObservedMembers, Pool, PoolName, revision};
@@ -36,6 +38,7 @@ pub trait Kind: Send + Sync + 'static {
     /// The custom resource.
     type Resource: Resource<DynamicType = ()>
         + CustomResourceExt
+        + HasSpec<Spec: KindSpec>
         + HasStatus<Status = Self::Status>
         + Serialize
         + DeserializeOwned
@@ -45,6 +48,8 @@ pub trait Kind: Send + Sync + 'static {
     type Valid: Send + Sync;
     /// The resource's status.
     type Status: KindStatus;
+    /// The CRD's validation rules. A `static`, because it caches their compiled form and their results.
+    const RULES: &'static Rules<Self::Resource>;
     /// The names and labels of its objects.
     const NAMES: KindNames;
     /// The name of the members' binary, which an image has on its PATH.
@@ -54,7 +59,7 @@ pub trait Kind: Send + Sync + 'static {
     /// Status fields, at any depth, that change constantly. Writes that change only these are rate-limited.
     const VOLATILE: &'static [&'static str];
     /// The refusals that this kind can report.
-    const REFUSALS: &'static [Refusal];
+    const REFUSALS: &'static [Refusal] = Refusal::ALL;
     /// The names of requests to members.
     const REQUESTS: &'static [&'static str];
     /// The fixture for tests that run over all kinds.
@@ -70,8 +75,6 @@ pub trait Kind: Send + Sync + 'static {
     fn migrate(_resource: &mut Value, _objects: StoredObjects<'_>) {}
     /// Validates the resource and returns all errors at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
-    /// Checks the CRD's transition rules, for a host without an API server.
-    fn validate_update(old: &Self::Resource, new: &Self::Resource) -> Result<(), Vec<Invalid>>;
     /// The pools that a spec asks for, in the order of [`Kind::POOLS`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
@@ -101,8 +104,6 @@ pub trait Kind: Send + Sync + 'static {
     );
     /// Example commands that use a ready resource at one of its client endpoints.
     fn example_commands(resource: &Self::Resource, endpoint: &str) -> Vec<String>;
-    /// The Secret with the members' certificates.
-    fn tls_secret_name(resource: &Self::Resource) -> Option<&str>;
 }
 
 /// The objects that hold a resource's data, by name, as in [`Observed`].
@@ -119,7 +120,7 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
     /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
     /// Clears the fields that are valid only while an operator observes the members.
-    fn clear_observed(&mut self);
+    fn clear_observed(&mut self) {}
 }
 
 /// For kinds without status fields of their own.
@@ -127,8 +128,6 @@ impl KindStatus for Status {
     fn common(&mut self) -> &mut Status {
         self
     }
-
-    fn clear_observed(&mut self) {}
 }
 
 /// A status whose type was erased.
@@ -222,7 +221,7 @@ impl<K: Kind + ?Sized> Desired<K> {
             before["spec"]["storage"] = storage;
         }
         let before = read::<K>(&before)?;
-        K::validate_update(resource, &before).ok()?;
+        K::RULES.validate_update(resource, &before).ok()?;
         Some(K::pools(&K::validate(&before, env).ok()?))
     }
 
@@ -303,13 +302,13 @@ pub trait AnyKind: Send + Sync {
         observed: &Observed,
         now: Timestamp,
     ) -> Option<Box<dyn AnyStatus>>;
-    /// See [`Kind::validate_update`]. Both resources are valid.
+    /// Checks the CRD's transition rules, for a host without an API server. Both resources are valid.
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
     /// See [`Kind::fake_kind_status`].
     fn fake_kind_status(&self, requested: Option<(&str, &Value)>) -> Option<Value>;
     /// See [`Kind::example_commands`].
     fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String>;
-    /// See [`Kind::tls_secret_name`].
+    /// The Secret with the members' certificates.
     fn tls_secret_name(&self, resource: &Value) -> Option<String>;
     /// The status after [`KindStatus::clear_observed`].
     fn without_observed(&self, status: &Value) -> Value;
@@ -462,7 +461,7 @@ where
 
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
         match (read::<K>(old), read::<K>(new)) {
-            (Some(old), Some(new)) => K::validate_update(&old, &new),
+            (Some(old), Some(new)) => K::RULES.validate_update(&old, &new),
             // Allow any update of a resource that only an older schema accepted, so that it can be fixed.
             _ => Ok(()),
         }
@@ -480,7 +479,7 @@ where
 
     fn tls_secret_name(&self, resource: &Value) -> Option<String> {
         let resource = read::<K>(resource)?;
-        K::tls_secret_name(&resource).map(str::to_owned)
+        Some(resource.spec().common().tls?.secret_name.clone())
     }
 
     fn without_observed(&self, status: &Value) -> Value {

@@ -35,6 +35,7 @@ pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, is_pod_of, owner_reference,
 };
 pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME};
+pub use common::rules::Rules;
 pub use decision::*;
 pub use defaults::{ConditionalDefault, conditional_defaults};
 pub use group::{

@@ -7,11 +7,13 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use strum::{EnumDiscriminants, IntoStaticStr};
 
 use crate::PrometheusRule;
 
 /// An object that the operator owns. Variants are in apply order: what a pod mounts or runs as exists before its StatefulSet.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, IntoStaticStr, EnumDiscriminants)]
+#[strum_discriminants(vis(pub(crate)))]
 #[serde(untagged)]
 #[expect(clippy::large_enum_variant, reason = "seven of them exist at a time")]
 pub enum Object {
@@ -54,15 +56,7 @@ impl Object {
 
     /// The kind, such as `StatefulSet`.
     pub fn kind(&self) -> &'static str {
-        match self {
-            Object::ServiceAccount(_) => "ServiceAccount",
-            Object::ConfigMap(_) => "ConfigMap",
-            Object::Service(_) => "Service",
-            Object::NetworkPolicy(_) => "NetworkPolicy",
-            Object::PodDisruptionBudget(_) => "PodDisruptionBudget",
-            Object::StatefulSet(_) => "StatefulSet",
-            Object::PrometheusRule(_) => "PrometheusRule",
-        }
+        self.into()
     }
 
     /// The object's metadata.
@@ -85,14 +79,6 @@ impl Object {
 
     /// Its position in the apply order.
     pub fn order(&self) -> u8 {
-        match self {
-            Object::ServiceAccount(_) => 0,
-            Object::ConfigMap(_) => 1,
-            Object::Service(_) => 2,
-            Object::NetworkPolicy(_) => 3,
-            Object::PodDisruptionBudget(_) => 4,
-            Object::StatefulSet(_) => 5,
-            Object::PrometheusRule(_) => 6,
-        }
+        ObjectDiscriminants::from(self) as u8
     }
 }

@@ -1,9 +1,12 @@
 //! Refusals: the reasons why a disruptive action is postponed.
 
 use serde::Serialize;
+use strum::{VariantArray, VariantNames};
 
 /// The name of a refusal: the reason of a condition and an event, and the label of a metric.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, VariantNames, VariantArray,
+)]
 pub enum Refusal {
     /// The observation is older than the operator's last write.
     CachesBehind,
@@ -44,6 +47,9 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Every refusal.
+    pub const ALL: &'static [Refusal] = <Self as VariantArray>::VARIANTS;
+
     /// The refusals of a pool that forms a Raft group.
     pub const OF_GROUPS: [Refusal; 17] = [
         Refusal::CachesBehind,
@@ -81,50 +87,9 @@ impl Refusal {
         Refusal::BudgetUnknown,
     ];
 
-    /// The refusals of a kind that has both types of pool.
-    pub const OF_BOTH: [Refusal; 18] = [
-        Refusal::CachesBehind,
-        Refusal::Paused,
-        Refusal::ForeignClaim,
-        Refusal::GroupKnown,
-        Refusal::MemberSilent,
-        Refusal::NoLeader,
-        Refusal::ChangeInFlight,
-        Refusal::QuorumAtRisk,
-        Refusal::LeaderInPlace,
-        Refusal::LearnerBehind,
-        Refusal::RepairFirst,
-        Refusal::PreviousNotReady,
-        Refusal::UpgradeFirst,
-        Refusal::RestartBlocked,
-        Refusal::BadCertificates,
-        Refusal::MembersMissing,
-        Refusal::BudgetBurns,
-        Refusal::BudgetUnknown,
-    ];
-
     /// The name in CamelCase.
     pub const fn name(self) -> &'static str {
-        match self {
-            Refusal::CachesBehind => "CachesBehind",
-            Refusal::Paused => "Paused",
-            Refusal::ForeignClaim => "ForeignClaim",
-            Refusal::GroupKnown => "GroupKnown",
-            Refusal::MemberSilent => "MemberSilent",
-            Refusal::NoLeader => "NoLeader",
-            Refusal::ChangeInFlight => "ChangeInFlight",
-            Refusal::QuorumAtRisk => "QuorumAtRisk",
-            Refusal::LeaderInPlace => "LeaderInPlace",
-            Refusal::LearnerBehind => "LearnerBehind",
-            Refusal::RepairFirst => "RepairFirst",
-            Refusal::PreviousNotReady => "PreviousNotReady",
-            Refusal::UpgradeFirst => "UpgradeFirst",
-            Refusal::RestartBlocked => "RestartBlocked",
-            Refusal::BadCertificates => "BadCertificates",
-            Refusal::MembersMissing => "MembersMissing",
-            Refusal::BudgetBurns => "BudgetBurns",
-            Refusal::BudgetUnknown => "BudgetUnknown",
-        }
+        <Self as VariantNames>::VARIANTS[self as usize]
     }
 
     /// Whether the event is a warning. Transient and requested refusals are normal events. If one persists, the `Degraded`

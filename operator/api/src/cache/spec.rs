@@ -1,16 +1,13 @@
 //! The spec and its validation rules.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::{CustomResource, KubeSchema};
 use quorate_wire::cache as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, attach_bounds};
-use crate::{
-    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy,
-    RolloutSpec, Service, Slo, Storage, Tls,
-};
+use crate::rules::{Rule, attach_bounds};
+use crate::spec::custom_resource;
+use crate::{Auth, Storage};
 
 /// Bounds of `shards`.
 pub const SHARDS: Rule = (
@@ -93,132 +90,82 @@ pub const SLO_CLASSES: Rule = (
     "slo.classes must be command: members count reads and writes as one",
 );
 
-/// An in-memory cache that speaks Redis' protocol.
-#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[kube(
-    group = "quorate.dev",
-    version = "v1alpha1",
-    kind = "Cache",
-    doc = "An in-memory cache that speaks the Redis protocol and stays within its memory limit.",
-    namespaced,
-    status = "crate::CacheStatus",
-    derive = "PartialEq",
-    shortname = "che",
-    category = "quorate",
-    cel,
-    validation = NAME,
-    scale(
-        spec_replicas_path = ".spec.shards",
-        status_replicas_path = ".status.shards",
-        label_selector_path = ".status.shardSelector"
-    ),
-    printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
-    printcolumn(name = "Shards", type_ = "integer", json_path = ".spec.shards"),
-    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
-    printcolumn(name = "Memory", type_ = "string", json_path = ".spec.memory"),
-    printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
-    printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
-    printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
-)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(
-    validation = VALUES_FIT,
-    validation = CLUSTER_NEEDS_QUORUM,
-    validation = REPLICA_ACK_NEEDS_REPLICAS,
-    validation = REPLICAS_NEED_CLUSTER_MODE,
-    validation = MODE_IMMUTABLE,
-    validation = TLS_IMMUTABLE
-)]
-pub struct CacheSpec {
-    /// Whether members run independently or as a Redis Cluster.
-    #[serde(default)]
-    pub mode: CacheMode,
-    /// Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
-    /// themselves (a proxy, a hash ring) address the pods directly and cannot use the client Service. In mode `Cluster` a change
-    /// migrates slots online.
-    #[serde(default = "default_shards")]
-    #[x_kube(validation = SHARDS)]
-    pub shards: i32,
-    /// Number of replicas per shard, in addition to the primary, in mode `Cluster`. One is promoted when the primary fails.
-    #[serde(default = "default_replicas")]
-    #[x_kube(validation = REPLICAS)]
-    pub replicas: i32,
-    /// When a write is acknowledged, in mode `Cluster`.
-    #[serde(default)]
-    pub replication: Replication,
-    /// The volume of each member in mode `Cluster`. It holds the slot map and no keys.
-    /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
-    #[serde(default = "default_storage")]
-    pub storage: Storage,
-    /// Memory limit of each member, including all overhead. At the limit, keys are evicted according to `eviction`. The pod
-    /// requests an eighth more, plus 64Mi, for the process itself.
-    #[serde(default = "default_memory")]
-    #[schemars(schema_with = "crate::quantity::size_schema")]
-    #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MIN_MEMORY)]
-    pub memory: Quantity,
-    /// The eviction policy.
-    #[serde(default)]
-    pub eviction: Eviction,
-    /// Shortens each TTL by a random amount of up to this percentage, so that keys written together do not expire together. Do
-    /// not use it for caches that hold locks. Absolute expiry times (`EXAT`, `EXPIREAT`) are not changed.
-    #[serde(default)]
-    #[x_kube(validation = TTL_JITTER)]
-    pub ttl_jitter_percent: i32,
-    /// Requests per second from which a key counts as hot in the metric `quorate_cache_hot_keys`. A change needs no restart.
-    #[serde(default = "default_hot_key_requests")]
-    #[x_kube(validation = HOT_KEY_REQUESTS)]
-    pub hot_key_requests: i32,
-    /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 512))]
-    #[x_kube(validation = IMAGE)]
-    pub image: Option<String>,
-    /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
-    /// version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    #[x_kube(validation = VERSION)]
-    pub version: Option<String>,
-    /// Resource requests and limits of each member. Memory is raised to what `memory` needs.
-    #[serde(default)]
-    pub resources: Resources,
-    /// Per-member limits.
-    #[serde(default)]
-    pub limits: CacheLimits,
-    /// The password that clients must send with `AUTH`. Without it, any client that can reach a member has full access.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub auth: Option<Auth>,
-    /// TLS certificates. If set, clients must use TLS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<Tls>,
-    /// The client Service.
-    #[serde(default)]
-    pub service: Service,
-    /// Prometheus scrape settings.
-    #[serde(default)]
-    pub monitoring: Monitoring,
-    /// Service level objectives.
-    #[serde(default)]
-    #[x_kube(validation = SLO_CLASSES)]
-    pub slo: Slo,
-    /// Log format and filter.
-    #[serde(default)]
-    pub logging: Logging,
-    /// Canary steps and rollback policy. If absent, members are updated one at a time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutSpec>,
-    /// If true, the operator makes no changes but still updates the status.
-    #[serde(default)]
-    pub paused: bool,
-    /// Pod scheduling and lifecycle settings.
-    #[serde(default)]
-    pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
-    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pod_overrides: Option<PodOverrides>,
+custom_resource! {
+    /// An in-memory cache that speaks Redis' protocol.
+    #[kube(
+        kind = "Cache",
+        doc = "An in-memory cache that speaks the Redis protocol and stays within its memory limit.",
+        status = "crate::CacheStatus",
+        shortname = "che",
+        scale(
+            spec_replicas_path = ".spec.shards",
+            status_replicas_path = ".status.shards",
+            label_selector_path = ".status.shardSelector"
+        ),
+        printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
+        printcolumn(name = "Shards", type_ = "integer", json_path = ".spec.shards"),
+        printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
+        printcolumn(name = "Memory", type_ = "string", json_path = ".spec.memory")
+    )]
+    #[x_kube(
+        validation = VALUES_FIT,
+        validation = CLUSTER_NEEDS_QUORUM,
+        validation = REPLICA_ACK_NEEDS_REPLICAS,
+        validation = REPLICAS_NEED_CLUSTER_MODE,
+        validation = MODE_IMMUTABLE,
+        validation = TLS_IMMUTABLE
+    )]
+    pub struct CacheSpec {
+        /// Whether members run independently or as a Redis Cluster.
+        #[serde(default)]
+        pub mode: CacheMode,
+        /// Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
+        /// themselves (a proxy, a hash ring) address the pods directly and cannot use the client Service. In mode `Cluster` a change
+        /// migrates slots online.
+        #[serde(default = "default_shards")]
+        #[x_kube(validation = SHARDS)]
+        pub shards: i32,
+        /// Number of replicas per shard, in addition to the primary, in mode `Cluster`. One is promoted when the primary fails.
+        #[serde(default = "default_replicas")]
+        #[x_kube(validation = REPLICAS)]
+        pub replicas: i32,
+        /// When a write is acknowledged, in mode `Cluster`.
+        #[serde(default)]
+        pub replication: Replication,
+        /// The volume of each member in mode `Cluster`. It holds the slot map and no keys.
+        /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
+        #[serde(default = "Storage::disposable")]
+        pub storage: Storage,
+        /// Memory limit of each member, including all overhead. At the limit, keys are evicted according to `eviction`. The pod
+        /// requests an eighth more, plus 64Mi, for the process itself.
+        #[serde(default = "default_memory")]
+        #[schemars(schema_with = "crate::quantity::size_schema")]
+        #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MIN_MEMORY)]
+        pub memory: Quantity,
+        /// The eviction policy.
+        #[serde(default)]
+        pub eviction: Eviction,
+        /// Shortens each TTL by a random amount of up to this percentage, so that keys written together do not expire together. Do
+        /// not use it for caches that hold locks. Absolute expiry times (`EXAT`, `EXPIREAT`) are not changed.
+        #[serde(default)]
+        #[x_kube(validation = TTL_JITTER)]
+        pub ttl_jitter_percent: i32,
+        /// Requests per second from which a key counts as hot in the metric `quorate_cache_hot_keys`. A change needs no restart.
+        #[serde(default = "default_hot_key_requests")]
+        #[x_kube(validation = HOT_KEY_REQUESTS)]
+        pub hot_key_requests: i32,
+        /// Per-member limits.
+        #[serde(default)]
+        pub limits: CacheLimits,
+        /// The password that clients must send with `AUTH`. Without it, any client that can reach a member has full access.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub auth: Option<Auth>,
+    }
+    slo_classes = SLO_CLASSES;
+    describe {
+        /// Resource requests and limits of each member. Memory is raised to what `memory` needs.
+        resources,
+    }
 }
 
 /// The cache's topology.
@@ -294,51 +241,8 @@ fn default_hot_key_requests() -> i32 {
     1000
 }
 
-fn default_storage() -> Storage {
-    // The volumes hold no keys, and a recreated cache must not be blocked by its predecessor's claims.
-    let retention = Retention {
-        when_deleted: RetentionPolicy::Delete,
-        when_scaled: RetentionPolicy::Delete,
-    };
-    Storage {
-        size: Quantity("1Gi".into()),
-        retention,
-        ..Storage::default()
-    }
-}
-
 fn default_memory() -> Quantity {
     Quantity(format!("{}Mi", limits::MEMORY_BYTES.default >> 20))
-}
-
-impl Default for CacheSpec {
-    fn default() -> Self {
-        Self {
-            mode: CacheMode::default(),
-            shards: default_shards(),
-            replicas: default_replicas(),
-            replication: Replication::default(),
-            storage: default_storage(),
-            memory: default_memory(),
-            eviction: Eviction::default(),
-            ttl_jitter_percent: 0,
-            hot_key_requests: default_hot_key_requests(),
-            image: None,
-            version: None,
-            resources: Resources::default(),
-            limits: CacheLimits::default(),
-            auth: None,
-            tls: None,
-            service: Service::default(),
-            monitoring: Monitoring::default(),
-            slo: Slo::default(),
-            logging: Logging::default(),
-            rollout: None,
-            paused: false,
-            pods: Pods::default(),
-            pod_overrides: None,
-        }
-    }
 }
 
 impl Default for CacheLimits {

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{GroupBootstrap, Status};
+use crate::{GroupBootstrap, MemberSummary, Status};
 
 /// Observed state of a Cache.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -32,8 +32,9 @@ pub struct CacheStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CacheMember {
-    /// The pod name.
-    pub name: String,
+    /// Fields common to all kinds.
+    #[serde(flatten)]
+    pub common: MemberSummary,
     /// `Primary` or `Replica` and its shard, in mode `Cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
@@ -46,10 +47,4 @@ pub struct CacheMember {
     /// Hit ratio since the process started, in percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hit_percent: Option<i64>,
-    /// The version of its binary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Whether it can serve.
-    #[serde(default)]
-    pub ready: bool,
 }

@@ -1,14 +1,12 @@
 //! The spec and its validation rules.
 
-use kube::{CustomResource, KubeSchema};
 use quorate_wire::commit_log as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, attach_bounds};
-use crate::{
-    Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Storage, Tls,
-};
+use crate::Storage;
+use crate::rules::{Rule, attach_bounds};
+use crate::spec::custom_resource;
 
 /// Two brokers are not allowed: every write would need both.
 pub const BROKERS: Rule = (
@@ -35,95 +33,54 @@ pub const SLO_CLASSES: Rule = (
     "slo.classes must be produce: fetch requests mostly wait for records",
 );
 
-/// A partitioned log that speaks the Kafka protocol.
-#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[kube(
-    group = "quorate.dev",
-    version = "v1alpha1",
-    kind = "CommitLog",
-    doc = "A partitioned log that speaks the Kafka protocol. An acknowledged record is on the disks of all in-sync replicas.",
-    namespaced,
-    status = "crate::CommitLogStatus",
-    derive = "PartialEq",
-    shortname = "clg",
-    category = "quorate",
-    cel,
-    validation = NAME,
-    scale(
-        spec_replicas_path = ".spec.brokers",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
-    ),
-    printcolumn(name = "Brokers", type_ = "integer", json_path = ".spec.brokers"),
-    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
-    printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
-    printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
-    printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
-)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE)]
-pub struct CommitLogSpec {
-    /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
-    /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
-    /// from one broker replicates its topics; scaling up from several spreads new topics over all brokers. Scaling down, to no
-    /// fewer than 3, removes the highest ordinals after their partitions have been reassigned.
-    #[serde(default = "default_brokers")]
-    #[x_kube(validation = BROKERS)]
-    pub brokers: i32,
-    /// Defaults for topics.
-    #[serde(default)]
-    pub topics: CommitLogTopics,
-    /// Container image of the brokers. Defaults to the operator's image. Set it to control when brokers are upgraded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 512))]
-    #[x_kube(validation = IMAGE)]
-    pub image: Option<String>,
-    /// The version that the image's binary must report. If set, an upgrade stops at the first broker that reports another
-    /// version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    #[x_kube(validation = VERSION)]
-    pub version: Option<String>,
-    /// The volume of each broker.
-    #[serde(default)]
-    pub storage: Storage,
-    /// Resource requests and limits of each broker.
-    #[serde(default)]
-    pub resources: Resources,
-    /// Per-broker limits.
-    #[serde(default)]
-    pub limits: CommitLogLimits,
-    /// TLS certificates. If set, client and inter-broker connections use TLS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<Tls>,
-    /// The bootstrap Service. Brokers advertise the DNS names of their pods.
-    #[serde(default)]
-    pub service: Service,
-    /// Prometheus scrape settings.
-    #[serde(default)]
-    pub monitoring: Monitoring,
-    /// Service level objectives.
-    #[serde(default)]
-    #[x_kube(validation = SLO_CLASSES)]
-    pub slo: Slo,
-    /// Log format and filter.
-    #[serde(default)]
-    pub logging: Logging,
-    /// Canary steps and rollback policy. If absent, members are updated one at a time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutSpec>,
-    /// If true, the operator makes no changes but still updates the status.
-    #[serde(default)]
-    pub paused: bool,
-    /// Pod scheduling and lifecycle settings.
-    #[serde(default)]
-    pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
-    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pod_overrides: Option<PodOverrides>,
+custom_resource! {
+    /// A partitioned log that speaks the Kafka protocol.
+    #[kube(
+        kind = "CommitLog",
+        doc = "A partitioned log that speaks the Kafka protocol. An acknowledged record is on the disks of all in-sync replicas.",
+        status = "crate::CommitLogStatus",
+        shortname = "clg",
+        scale(
+            spec_replicas_path = ".spec.brokers",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        ),
+        printcolumn(name = "Brokers", type_ = "integer", json_path = ".spec.brokers"),
+        printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas")
+    )]
+    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE)]
+    pub struct CommitLogSpec {
+        /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
+        /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
+        /// from one broker replicates its topics; scaling up from several spreads new topics over all brokers. Scaling down, to no
+        /// fewer than 3, removes the highest ordinals after their partitions have been reassigned.
+        #[serde(default = "default_brokers")]
+        #[x_kube(validation = BROKERS)]
+        pub brokers: i32,
+        /// Defaults for topics.
+        #[serde(default)]
+        pub topics: CommitLogTopics,
+        /// The volume of each broker.
+        #[serde(default)]
+        pub storage: Storage,
+        /// Per-broker limits.
+        #[serde(default)]
+        pub limits: CommitLogLimits,
+    }
+    slo_classes = SLO_CLASSES;
+    describe {
+        /// Container image of the brokers. Defaults to the operator's image. Set it to control when brokers are upgraded.
+        image,
+        /// The version that the image's binary must report. If set, an upgrade stops at the first broker that reports another
+        /// version.
+        version,
+        /// Resource requests and limits of each broker.
+        resources,
+        /// TLS certificates. If set, client and inter-broker connections use TLS.
+        tls,
+        /// The bootstrap Service. Brokers advertise the DNS names of their pods.
+        service,
+    }
 }
 
 /// Defaults for topics.

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{GroupBootstrap, Status};
+use crate::{GroupBootstrap, MemberSummary, Status};
 
 /// Observed state of a CommitLog.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -26,8 +26,9 @@ pub struct CommitLogStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CommitLogBroker {
-    /// The pod name.
-    pub name: String,
+    /// Fields common to all kinds.
+    #[serde(flatten)]
+    pub common: MemberSummary,
     /// The identity on its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
@@ -40,10 +41,4 @@ pub struct CommitLogBroker {
     /// Number of its partitions that lag behind other replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lagging_partitions: Option<i64>,
-    /// The version of its binary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Whether it can serve.
-    #[serde(default)]
-    pub ready: bool,
 }

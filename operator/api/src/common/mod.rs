@@ -21,6 +21,8 @@ pub use rollout::{
 };
 pub use service::{Service, ServiceType};
 pub use slo::{ClassSlo, Share, Slo};
-pub use status::{ConditionType, Endpoints, GroupBootstrap, Status, condition, set_condition};
+pub use status::{
+    ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status, condition, set_condition,
+};
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::Tls;

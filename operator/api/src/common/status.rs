@@ -4,11 +4,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use strum::AsRefStr;
 
 use super::rollout::{Release, Rollout};
 
 /// The conditions of every kind; `Ready` is the last to be written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, AsRefStr)]
 pub enum ConditionType {
     /// The resource is as specified, and serves.
     Ready,
@@ -18,22 +19,11 @@ pub enum ConditionType {
     Degraded,
 }
 
-impl ConditionType {
-    /// Its name in `conditions[].type`.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Ready => "Ready",
-            Self::Progressing => "Progressing",
-            Self::Degraded => "Degraded",
-        }
-    }
-}
-
 /// The condition of a type, if it was ever set.
 pub fn condition(conditions: &[Condition], type_: ConditionType) -> Option<&Condition> {
     conditions
         .iter()
-        .find(|condition| condition.type_ == type_.as_str())
+        .find(|condition| condition.type_ == type_.as_ref())
 }
 
 /// Sets a condition. As in metav1, `lastTransitionTime` changes only when the status does.
@@ -54,7 +44,7 @@ pub fn set_condition(
         observed_generation: generation,
         reason: reason.to_owned(),
         status: status.to_owned(),
-        type_: type_.as_str().to_owned(),
+        type_: type_.as_ref().to_owned(),
     };
     match conditions.iter_mut().find(|old| old.type_ == new.type_) {
         Some(old) => *old = new,
@@ -124,6 +114,19 @@ pub struct Status {
     /// Whether any member has a listener that should use TLS but has no certificates.
     #[serde(default)]
     pub insecure: bool,
+}
+
+/// The fields of a member's status entry that are common to all kinds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberSummary {
+    /// The pod name.
+    pub name: String,
+    /// The version of its binary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// Whether it can serve.
+    #[serde(default)]
+    pub ready: bool,
 }
 
 /// Bootstrap record of a Raft group. It is written before bootstrap and never removed, so a group is bootstrapped only once.

@@ -74,6 +74,21 @@ pub enum RetentionPolicy {
     Delete,
 }
 
+impl Storage {
+    /// The default for volumes that hold nothing valuable. They are deleted with their members, so that a recreated resource
+    /// is not blocked by its predecessor's claims.
+    pub(crate) fn disposable() -> Self {
+        Self {
+            size: Quantity("1Gi".into()),
+            storage_class_name: None,
+            retention: Retention {
+                when_deleted: RetentionPolicy::Delete,
+                when_scaled: RetentionPolicy::Delete,
+            },
+        }
+    }
+}
+
 impl Default for Storage {
     fn default() -> Self {
         Self {

@@ -1,14 +1,12 @@
 //! The spec and its validation rules.
 
-use kube::{CustomResource, KubeSchema};
 use quorate_wire::raft_cluster as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, attach, attach_bounds, attach_relations};
-use crate::{
-    Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Storage, Tls,
-};
+use crate::Storage;
+use crate::rules::{Rule, attach, attach_bounds, attach_relations};
+use crate::spec::custom_resource;
 
 /// An even number needs a larger quorum and tolerates no more failures.
 pub const MEMBERS_ARE_ODD: Rule = (
@@ -75,110 +73,60 @@ pub const SLO_CLASSES: Rule = (
     "slo.classes must be read or write: GET and HEAD are reads, all other requests are writes",
 );
 
-/// A replicated key-value store: one raft group of 1, 3, 5 or 7 members.
-#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[kube(
-    group = "quorate.dev",
-    version = "v1alpha1",
-    kind = "RaftCluster",
-    doc = "A replicated key-value store: one raft group of 1, 3, 5 or 7 members, served over HTTP.",
-    namespaced,
-    status = "crate::RaftClusterStatus",
-    derive = "PartialEq",
-    shortname = "rcl",
-    category = "quorate",
-    cel,
-    validation = NAME,
-    scale(
-        spec_replicas_path = ".spec.members",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
-    ),
-    printcolumn(name = "Members", type_ = "integer", json_path = ".spec.members"),
-    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
-    printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader"),
-    printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
-    printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
-    printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Term", type_ = "integer", json_path = ".status.term", priority = "1"),
-    printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
-)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(validation = TLS_IMMUTABLE, validation = STORAGE_FITS_LOG)]
-pub struct RaftClusterSpec {
-    /// Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
-    #[serde(default = "default_members")]
-    #[x_kube(validation = MEMBERS_ARE_ODD, validation = MAX_MEMBERS)]
-    #[x_kube(validation = MEMBERS_NOT_ZERO, validation = MEMBERS_NOT_NEGATIVE)]
-    pub members: i32,
-    /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 512))]
-    #[x_kube(validation = IMAGE)]
-    pub image: Option<String>,
-    /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
-    /// version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    #[x_kube(validation = VERSION)]
-    pub version: Option<String>,
-    /// The volume of each member.
-    #[serde(default)]
-    pub storage: Storage,
-    /// Resource requests and limits of each member.
-    #[serde(default)]
-    pub resources: Resources,
-    /// Raft election and heartbeat timing.
-    #[serde(default)]
-    pub timing: RaftClusterTiming,
-    /// Log compaction thresholds.
-    #[serde(default)]
-    pub snapshots: RaftClusterSnapshots,
-    /// Per-member limits. A request that exceeds one is refused with an error that names the limit.
-    #[serde(default)]
-    pub limits: RaftClusterLimits,
-    /// TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
-    /// reports `insecure`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<Tls>,
-    /// The client Service.
-    #[serde(default)]
-    pub service: Service,
-    /// Additional `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod and the
-    /// client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS rebinding.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), inner(length(max = 253)))]
-    #[x_kube(validation = HOSTS)]
-    pub allowed_hosts: Vec<String>,
-    /// Origins whose web pages may write, such as https://panel.example.com. Writes from other origins get 403.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), inner(length(max = 270)))]
-    #[x_kube(validation = ORIGINS)]
-    pub allowed_origins: Vec<String>,
-    /// Prometheus scrape settings.
-    #[serde(default)]
-    pub monitoring: Monitoring,
-    /// Service level objectives.
-    #[serde(default)]
-    #[x_kube(validation = SLO_CLASSES)]
-    pub slo: Slo,
-    /// Log format and filter.
-    #[serde(default)]
-    pub logging: Logging,
-    /// Canary steps and rollback policy. If absent, members are updated one at a time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutSpec>,
-    /// If true, the operator makes no changes but still updates the status.
-    #[serde(default)]
-    pub paused: bool,
-    /// Pod scheduling and lifecycle settings.
-    #[serde(default)]
-    pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
-    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pod_overrides: Option<PodOverrides>,
+custom_resource! {
+    /// A replicated key-value store: one raft group of 1, 3, 5 or 7 members.
+    #[kube(
+        kind = "RaftCluster",
+        doc = "A replicated key-value store: one raft group of 1, 3, 5 or 7 members, served over HTTP.",
+        status = "crate::RaftClusterStatus",
+        shortname = "rcl",
+        scale(
+            spec_replicas_path = ".spec.members",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        ),
+        printcolumn(name = "Members", type_ = "integer", json_path = ".spec.members"),
+        printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
+        printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader")
+    )]
+    #[x_kube(validation = TLS_IMMUTABLE, validation = STORAGE_FITS_LOG)]
+    pub struct RaftClusterSpec {
+        /// Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
+        #[serde(default = "default_members")]
+        #[x_kube(validation = MEMBERS_ARE_ODD, validation = MAX_MEMBERS)]
+        #[x_kube(validation = MEMBERS_NOT_ZERO, validation = MEMBERS_NOT_NEGATIVE)]
+        pub members: i32,
+        /// The volume of each member.
+        #[serde(default)]
+        pub storage: Storage,
+        /// Raft election and heartbeat timing.
+        #[serde(default)]
+        pub timing: RaftClusterTiming,
+        /// Log compaction thresholds.
+        #[serde(default)]
+        pub snapshots: RaftClusterSnapshots,
+        /// Per-member limits. A request that exceeds one is refused with an error that names the limit.
+        #[serde(default)]
+        pub limits: RaftClusterLimits,
+        /// Additional `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod and the
+        /// client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS rebinding.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 32), inner(length(max = 253)))]
+        #[x_kube(validation = HOSTS)]
+        pub allowed_hosts: Vec<String>,
+        /// Origins whose web pages may write, such as https://panel.example.com. Writes from other origins get 403.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 32), inner(length(max = 270)))]
+        #[x_kube(validation = ORIGINS)]
+        pub allowed_origins: Vec<String>,
+    }
+    slo_classes = SLO_CLASSES;
+    wide_column(name = "Term", type_ = "integer", json_path = ".status.term");
+    describe {
+        /// TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
+        /// reports `insecure`.
+        tls,
+    }
 }
 
 /// Raft election and heartbeat timing.
@@ -240,32 +188,6 @@ pub struct RaftClusterLimits {
 
 fn default_members() -> i32 {
     3
-}
-
-impl Default for RaftClusterSpec {
-    fn default() -> Self {
-        Self {
-            members: default_members(),
-            image: None,
-            version: None,
-            storage: Storage::default(),
-            resources: Resources::default(),
-            timing: RaftClusterTiming::default(),
-            snapshots: RaftClusterSnapshots::default(),
-            limits: RaftClusterLimits::default(),
-            tls: None,
-            service: Service::default(),
-            allowed_hosts: Vec::new(),
-            allowed_origins: Vec::new(),
-            monitoring: Monitoring::default(),
-            slo: Slo::default(),
-            logging: Logging::default(),
-            rollout: None,
-            paused: false,
-            pods: Pods::default(),
-            pod_overrides: None,
-        }
-    }
 }
 
 impl Default for RaftClusterTiming {

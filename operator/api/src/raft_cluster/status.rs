@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{GroupBootstrap, Status};
+use crate::{GroupBootstrap, MemberSummary, Status};
 
 /// Observed state of a RaftCluster.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -36,8 +36,9 @@ pub struct RaftClusterStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RaftClusterMember {
-    /// The pod name.
-    pub name: String,
+    /// Fields common to all kinds.
+    #[serde(flatten)]
+    pub common: MemberSummary,
     /// The identity on its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
@@ -56,10 +57,4 @@ pub struct RaftClusterMember {
     /// How many committed entries it has yet to apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// The version of its binary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Whether it can serve.
-    #[serde(default)]
-    pub ready: bool,
 }

@@ -1,7 +1,5 @@
 //! The spec and its validation rules.
 
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::{CustomResource, KubeSchema};
 use quorate_wire::rate_limiter as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,11 +8,9 @@ use super::{
     RateLimitAlgorithm, RateLimitMode, RateLimitOnPartition, RateLimitRule, RateLimitSharing,
     RateLimitUnit,
 };
-use crate::rules::{IMAGE, NAME, Rule, VERSION, attach_bounds};
-use crate::{
-    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy,
-    RolloutSpec, Service, Slo, Storage, Tls,
-};
+use crate::rules::{Rule, attach_bounds};
+use crate::spec::custom_resource;
+use crate::{Auth, Storage};
 
 /// Bounds of `replicas`.
 pub const REPLICAS: Rule = ("self >= 1 && self <= 100", "replicas must be 1 to 100");
@@ -50,114 +46,64 @@ pub const SLO_CLASSES: Rule = (
     "slo.classes must be check: members count all requests as one class",
 );
 
-/// A rate limit service.
-#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[kube(
-    group = "quorate.dev",
-    version = "v1alpha1",
-    kind = "RateLimiter",
-    doc = "A rule-based rate limit service for Envoy (gRPC), HTTP and Redis clients.",
-    namespaced,
-    status = "crate::RateLimiterStatus",
-    derive = "PartialEq",
-    shortname = "rlm",
-    category = "quorate",
-    cel,
-    validation = NAME,
-    scale(
-        spec_replicas_path = ".spec.replicas",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
-    ),
-    printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
-    printcolumn(name = "Replicas", type_ = "integer", json_path = ".spec.replicas"),
-    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
-    printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
-    printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
-    printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
-)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[x_kube(
-    validation = STANDALONE_HAS_ONE_REPLICA,
-    validation = CLUSTER_NEEDS_QUORUM,
-    validation = MODE_IMMUTABLE,
-    validation = TLS_IMMUTABLE
-)]
-pub struct RateLimiterSpec {
-    /// The scope of a limit: global on one member (`Standalone`), global across several members (`Cluster`), or separate for each
-    /// member (`PerMember`).
-    #[serde(default)]
-    pub mode: RateLimiterMode,
-    /// Number of members. Counters survive restarts only in mode `Cluster`, where the first five members vote on counter
-    /// ownership.
-    #[serde(default = "default_replicas")]
-    #[x_kube(validation = REPLICAS)]
-    pub replicas: i32,
-    /// The volume of each member in mode `Cluster`. It holds counter ownership and the counters of limits longer than an hour.
-    /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
-    #[serde(default = "default_storage")]
-    pub storage: Storage,
-    /// The rate limit rules. The default allows each `remote_address` 100 requests per second. Members reload changes atomically
-    /// without a restart, and a rule keeps its usage when its `limit` or `burst` changes.
-    #[serde(default = "default_rules")]
-    #[schemars(length(max = 1000))]
-    pub rules: Vec<RateLimitRule>,
-    /// Whether Envoy adds the headers `RateLimit` and `RateLimit-Policy` to its responses, so that clients see their remaining
-    /// quota.
-    #[serde(default)]
-    pub response_headers: bool,
-    /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 512))]
-    #[x_kube(validation = IMAGE)]
-    pub image: Option<String>,
-    /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
-    /// version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    #[x_kube(validation = VERSION)]
-    pub version: Option<String>,
-    /// Resource requests and limits of each member. Memory is raised to what `limits.maxCounters` needs.
-    #[serde(default)]
-    pub resources: Resources,
-    /// Per-member limits.
-    #[serde(default)]
-    pub limits: RateLimiterLimits,
-    /// The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
-    /// Without it, any client that can reach a member can consume and refund quota.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub auth: Option<Auth>,
-    /// TLS certificates. If set, clients must use TLS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<Tls>,
-    /// The client Service.
-    #[serde(default)]
-    pub service: Service,
-    /// Prometheus scrape settings.
-    #[serde(default)]
-    pub monitoring: Monitoring,
-    /// Service level objectives.
-    #[serde(default)]
-    #[x_kube(validation = SLO_CLASSES)]
-    pub slo: Slo,
-    /// Log format and filter.
-    #[serde(default)]
-    pub logging: Logging,
-    /// Canary steps and rollback policy. If absent, members are updated one at a time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutSpec>,
-    /// If true, the operator makes no changes but still updates the status.
-    #[serde(default)]
-    pub paused: bool,
-    /// Pod scheduling and lifecycle settings.
-    #[serde(default)]
-    pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
-    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pod_overrides: Option<PodOverrides>,
+custom_resource! {
+    /// A rate limit service.
+    #[kube(
+        kind = "RateLimiter",
+        doc = "A rule-based rate limit service for Envoy (gRPC), HTTP and Redis clients.",
+        status = "crate::RateLimiterStatus",
+        shortname = "rlm",
+        scale(
+            spec_replicas_path = ".spec.replicas",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        ),
+        printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
+        printcolumn(name = "Replicas", type_ = "integer", json_path = ".spec.replicas"),
+        printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas")
+    )]
+    #[x_kube(
+        validation = STANDALONE_HAS_ONE_REPLICA,
+        validation = CLUSTER_NEEDS_QUORUM,
+        validation = MODE_IMMUTABLE,
+        validation = TLS_IMMUTABLE
+    )]
+    pub struct RateLimiterSpec {
+        /// The scope of a limit: global on one member (`Standalone`), global across several members (`Cluster`), or separate for each
+        /// member (`PerMember`).
+        #[serde(default)]
+        pub mode: RateLimiterMode,
+        /// Number of members. Counters survive restarts only in mode `Cluster`, where the first five members vote on counter
+        /// ownership.
+        #[serde(default = "default_replicas")]
+        #[x_kube(validation = REPLICAS)]
+        pub replicas: i32,
+        /// The volume of each member in mode `Cluster`. It holds counter ownership and the counters of limits longer than an hour.
+        /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
+        #[serde(default = "Storage::disposable")]
+        pub storage: Storage,
+        /// The rate limit rules. The default allows each `remote_address` 100 requests per second. Members reload changes atomically
+        /// without a restart, and a rule keeps its usage when its `limit` or `burst` changes.
+        #[serde(default = "default_rules")]
+        #[schemars(length(max = 1000))]
+        pub rules: Vec<RateLimitRule>,
+        /// Whether Envoy adds the headers `RateLimit` and `RateLimit-Policy` to its responses, so that clients see their remaining
+        /// quota.
+        #[serde(default)]
+        pub response_headers: bool,
+        /// Per-member limits.
+        #[serde(default)]
+        pub limits: RateLimiterLimits,
+        /// The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
+        /// Without it, any client that can reach a member can consume and refund quota.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub auth: Option<Auth>,
+    }
+    slo_classes = SLO_CLASSES;
+    describe {
+        /// Resource requests and limits of each member. Memory is raised to what `limits.maxCounters` needs.
+        resources,
+    }
 }
 
 /// The scope of a limit.
@@ -196,19 +142,6 @@ fn default_replicas() -> i32 {
     1
 }
 
-fn default_storage() -> Storage {
-    // The volumes hold nothing valuable, and a recreated resource must not be blocked by its predecessor's claims.
-    let retention = Retention {
-        when_deleted: RetentionPolicy::Delete,
-        when_scaled: RetentionPolicy::Delete,
-    };
-    Storage {
-        size: Quantity("1Gi".into()),
-        retention,
-        ..Storage::default()
-    }
-}
-
 /// A default that does not affect human users but stops a runaway loop.
 fn default_rules() -> Vec<RateLimitRule> {
     vec![RateLimitRule {
@@ -228,32 +161,6 @@ fn default_rules() -> Vec<RateLimitRule> {
         sharing: RateLimitSharing::Owner,
         on_partition: RateLimitOnPartition::Local,
     }]
-}
-
-impl Default for RateLimiterSpec {
-    fn default() -> Self {
-        Self {
-            mode: RateLimiterMode::default(),
-            replicas: default_replicas(),
-            storage: default_storage(),
-            rules: default_rules(),
-            response_headers: false,
-            image: None,
-            version: None,
-            resources: Resources::default(),
-            limits: RateLimiterLimits::default(),
-            auth: None,
-            tls: None,
-            service: Service::default(),
-            monitoring: Monitoring::default(),
-            slo: Slo::default(),
-            logging: Logging::default(),
-            rollout: None,
-            paused: false,
-            pods: Pods::default(),
-            pod_overrides: None,
-        }
-    }
 }
 
 impl Default for RateLimiterLimits {

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{GroupBootstrap, Status};
+use crate::{GroupBootstrap, MemberSummary, Status};
 
 /// Observed state of a RateLimiter.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -26,8 +26,9 @@ pub struct RateLimiterStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RateLimiterMember {
-    /// The pod name.
-    pub name: String,
+    /// Fields common to all kinds.
+    #[serde(flatten)]
+    pub common: MemberSummary,
     /// Version of its active rules: the `metadata.generation` that they came from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_version: Option<i64>,
@@ -37,10 +38,4 @@ pub struct RateLimiterMember {
     /// How many requests it refused since its process began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<i64>,
-    /// The version of its binary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Whether it can serve.
-    #[serde(default)]
-    pub ready: bool,
 }

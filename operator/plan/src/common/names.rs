@@ -50,6 +50,15 @@ pub struct Port {
 }
 
 impl Port {
+    /// Raft traffic between members.
+    pub const PEER: Port = Port::new("peer", 7071, Audience::Members);
+    /// The admin API.
+    pub const ADMIN: Port = Port::new("admin", 7072, Audience::Operator);
+    /// Probes, metrics and status.
+    pub const HEALTH: Port = Port::new("health", 7073, Audience::Kubelet);
+    /// Data traffic between members.
+    pub const BUS: Port = Port::new("bus", 7074, Audience::Members);
+
     /// A port.
     #[must_use]
     pub const fn new(name: &'static str, number: i32, audience: Audience) -> Self {

@@ -15,14 +15,17 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::bounds;
+use super::check::ValidationErrors;
 use crate::Invalid;
 
 /// The cache is cleared when it reaches this size.
 const MAX_CACHED_RESULTS: usize = 2_000;
 
+const STORAGE_SIZE: &str = "/spec/storage/size";
+
 /// The rules of the CRD of `K`.
-pub(crate) struct Rules<K> {
-    /// The fields that rules parse as quantities, as JSON pointers.
+pub struct Rules<K> {
+    /// The fields besides [`STORAGE_SIZE`] that rules parse as quantities, as JSON pointers.
     quantities: &'static [&'static str],
     compiled: OnceLock<Compiled>,
     /// Results by name and spec. Evaluation costs as much as the rest of a reconcile, which runs every few seconds.
@@ -69,11 +72,12 @@ where
     }
 
     /// The errors from transition rules on update.
-    pub(crate) fn validate_update(&self, old: &K, new: &K) -> Vec<Invalid> {
+    pub(crate) fn validate_update(&self, old: &K, new: &K) -> Result<(), Vec<Invalid>> {
         let (old, new) = (self.comparable(old), self.comparable(new));
         let broken = validate_compiled(&self.compiled().rules, &new, Some(&old));
         let broken = broken.err().into_iter().flatten();
-        in_order(broken.filter(|error| error.rule.contains("oldSelf")))
+        let faults = in_order(broken.filter(|error| error.rule.contains("oldSelf")));
+        ValidationErrors::from(faults).into_result(())
     }
 
     fn evaluate(&self, resource: &K) -> Vec<Invalid> {
@@ -103,7 +107,7 @@ where
     /// Blanks unparsable and negative quantities, so that the rules reject them. The CEL validator overflows on huge exponents.
     fn comparable(&self, resource: &K) -> Value {
         let mut object = seen_by_rules(resource);
-        for pointer in self.quantities {
+        for pointer in self.quantities.iter().chain(&[STORAGE_SIZE]) {
             if let Some(Value::String(text)) = object.pointer_mut(pointer) {
                 let read = quantity::whole(&Quantity(text.clone()));
                 if read.is_none() || text.contains('-') {

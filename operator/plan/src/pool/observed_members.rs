@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::quantity;
 use quorate_wire::{GroupStatus, MemberState, MemberStatus};
+use serde::de::DeserializeOwned;
 
 use crate::Observed;
 use crate::common::claim_owner::owner_of;
@@ -128,6 +129,11 @@ impl<'a> ObservedMembers<'a> {
 }
 
 impl<'a> Member<'a> {
+    /// The kind-specific part of the status that it reports. `None` if it is missing or does not parse.
+    pub fn kind_status<T: DeserializeOwned>(&self) -> Option<T> {
+        T::deserialize(self.status?.kind_status.as_ref()?).ok()
+    }
+
     /// Whether its pod is terminating.
     pub fn is_terminating(&self) -> bool {
         self.pod

@@ -1,9 +1,9 @@
 //! Status fields that depend only on the observation and are common to all kinds.
 
 use k8s_openapi::api::core::v1::Pod;
-use quorate_api::{Endpoints, Status};
+use quorate_api::{Endpoints, MemberSummary, Status};
 
-use super::observed_members::{ObservedMembers, is_ready};
+use super::observed_members::{Member, ObservedMembers, is_ready};
 use crate::pod::named_port;
 
 /// Writes endpoints, replica counts and version. The first pool is the one that scales. `scheme` is the clients' URL scheme.
@@ -23,6 +23,30 @@ pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut 
         .map(|document| document.version.clone())
         .min_by_key(|version| version_numbers(version));
     status.insecure = statuses().any(|document| document.insecure);
+}
+
+/// One status entry per member that has a pod. `entry` adds the kind's own fields to the common ones.
+pub fn member_entries<T>(
+    pools: &[&ObservedMembers<'_>],
+    entry: impl Fn(MemberSummary, &Member<'_>) -> T,
+) -> Vec<T> {
+    let mut entries = Vec::new();
+    for pool in pools {
+        for member in pool.members.values().filter(|member| member.pod.is_some()) {
+            let common = MemberSummary {
+                name: pool.pod_name(member.ordinal),
+                version: member.status.map(|status| status.version.clone()),
+                ready: member.status.is_some_and(|status| status.ready),
+            };
+            entries.push(entry(common, member));
+        }
+    }
+    entries
+}
+
+/// Converts a counter for a status field. CRD schemas have no unsigned integers.
+pub fn saturating(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
 }
 
 /// The URL of the client listener at the pod's IP address.

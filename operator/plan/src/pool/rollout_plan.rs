@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::{Progress, Release, RolloutPhase, RolloutSpec, RolloutStep, Status};
 use serde_json::Value;
+use strum::{EnumString, IntoStaticStr};
 
 use crate::planted::planted;
 use crate::slo::Objective;
@@ -16,7 +17,8 @@ use crate::slo::Objective;
 pub const ROLLOUT: &str = "quorate.dev/rollout";
 
 /// A user's command to a rollout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum RolloutVerb {
     /// Continue with the next step.
     Promote,
@@ -27,17 +29,9 @@ pub enum RolloutVerb {
 }
 
 impl RolloutVerb {
-    /// All of them.
-    pub const ALL: [RolloutVerb; 3] =
-        [RolloutVerb::Promote, RolloutVerb::Abort, RolloutVerb::Retry];
-
     /// The verb as written in the annotation.
-    pub const fn name(self) -> &'static str {
-        match self {
-            RolloutVerb::Promote => "promote",
-            RolloutVerb::Abort => "abort",
-            RolloutVerb::Retry => "retry",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -126,10 +120,7 @@ impl RolloutPlan {
 
 fn parse_command(command: &str) -> Option<(RolloutVerb, Timestamp)> {
     let (name, at) = command.trim().split_once(' ')?;
-    let verb = RolloutVerb::ALL
-        .into_iter()
-        .find(|verb| verb.name() == name)?;
-    Some((verb, at.trim().parse().ok()?))
+    Some((name.parse().ok()?, at.trim().parse().ok()?))
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use std::ops::Deref;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::Resource;
 use quorate_api as api;
+use quorate_api::spec::CommonFields;
 use quorate_api::{Release, Resources, Storage, quantity};
 
 use super::rollout_plan::RolloutPlan;
@@ -47,32 +47,19 @@ pub struct CommonSpec {
 /// Annotation of a resource: `true` ignores the members' restart blockers and the error budget. Quorum checks still apply.
 pub const IGNORE_BLOCKERS: &str = "quorate.dev/ignore-restart-blockers";
 
-/// The common spec fields before validation.
-pub(crate) struct RawCommonSpec<'s> {
-    pub image: Option<&'s str>,
-    pub version: Option<&'s str>,
-    pub storage: Option<&'s Storage>,
-    pub resources: &'s Resources,
-    pub tls: Option<&'s api::Tls>,
-    pub service: &'s api::Service,
-    pub monitoring: &'s api::Monitoring,
-    pub slo: &'s api::Slo,
-    pub logging: &'s api::Logging,
-    pub rollout: Option<&'s api::RolloutSpec>,
-    pub paused: bool,
-    pub pods: &'s api::Pods,
-    pub pod_overrides: Option<&'s api::PodOverrides>,
-}
-
 impl CommonSpec {
-    /// Validates what CRD rules cannot check.
+    /// Validates what CRD rules cannot check. `raw` is the resource's [`KindSpec::common`], with the kind's adjustments.
+    ///
+    /// [`KindSpec::common`]: quorate_api::spec::KindSpec::common
     pub(crate) fn checked<K: Resource<DynamicType = ()>>(
         names: KindNames,
-        meta: &ObjectMeta,
-        raw: &RawCommonSpec<'_>,
+        resource: &K,
+        raw: CommonFields<'_>,
+        storage: Option<&Storage>,
         env: &Env,
         faults: &mut ValidationErrors,
     ) -> Self {
+        let meta = resource.meta();
         let annotations = meta.annotations.as_ref();
         let ignores_blockers = annotations.and_then(|annotations| annotations.get(IGNORE_BLOCKERS));
         let adopt = annotations.and_then(|annotations| annotations.get(ADOPT_CLAIMS));
@@ -88,7 +75,7 @@ impl CommonSpec {
                 image: raw.image.unwrap_or(&env.default_image).to_owned(),
                 version: raw.version.map(str::to_owned),
             },
-            storage: raw.storage.map(|storage| {
+            storage: storage.map(|storage| {
                 Checked::new(Storage {
                     size: quantity::canonical(&storage.size),
                     ..storage.clone()
@@ -235,6 +222,19 @@ impl Pool {
                 ..before.program
             },
             ..self
+        }
+    }
+
+    /// The pool during a scale-in that moves data first. All `current` members stay until the cluster reports how many it
+    /// still `needs`.
+    pub(crate) fn keeping(&self, current: Option<i32>, needs: Option<u32>) -> Self {
+        let current = current.unwrap_or(0);
+        let needs = needs.and_then(|needs| i32::try_from(needs).ok());
+        Pool {
+            members: self
+                .members
+                .max(needs.map_or(current, |needs| needs.min(current))),
+            ..self.clone()
         }
     }
 

@@ -63,7 +63,8 @@ pub struct Alert {
 }
 
 /// An alert's severity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 pub enum Severity {
     /// Needs a response now, even at night.
     Page,
@@ -74,11 +75,7 @@ pub enum Severity {
 impl Severity {
     /// The label `severity`.
     pub(super) fn label(self) -> (String, String) {
-        let word = match self {
-            Self::Page => "page",
-            Self::Ticket => "ticket",
-        };
-        ("severity".into(), word.into())
+        ("severity".into(), self.to_string())
     }
 }
 

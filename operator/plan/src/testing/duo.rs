@@ -2,23 +2,20 @@
 //! disrupted only while the group has a leader.
 
 use jiff::Timestamp;
-use kube::core::Resource;
-use kube::{CustomResource, KubeSchema};
-use quorate_api::rules::{IMAGE, NAME, Rule, VERSION};
-use quorate_api::{
-    GroupBootstrap, Logging, Monitoring, Pods, Resources, RolloutSpec, Service, Slo, Status,
-    Storage,
-};
+use kube::KubeSchema;
+use quorate_api::rules::Rule;
+use quorate_api::spec::{KindSpec, custom_resource};
+use quorate_api::{GroupBootstrap, Status, Storage};
 use quorate_wire::GroupRequest;
 use serde::{Deserialize, Serialize};
 
+use super::example::SLO_CLASSES;
 use super::{Example, PoolSize, defaults};
 use crate::common::check::ValidationErrors;
 use crate::common::rules::Rules;
 use crate::pool::{
     self, Audience, CommonSpec, Independent, KindNames, MemberSet, Pool, PoolName, Port, Program,
-    RawCommonSpec, Step, View, before_all, before_scaling, before_upgrades, claims, rollout,
-    volumes,
+    Step, View, before_all, before_scaling, before_upgrades, claims, rollout, volumes,
 };
 use crate::slo::{AlertSpec, KindPanels, RequestClass};
 use crate::{
@@ -35,55 +32,33 @@ pub const DUO_CONTROLLERS: Rule = (
 /// The CEL rule for `workers`.
 pub const DUO_WORKERS: Rule = ("self >= 1 && self <= 9", "workers must be 1 to 9");
 
-/// Workers, and the group that leads them.
-#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[kube(
-    group = "quorate.dev",
-    version = "v1alpha1",
-    kind = "Duo",
-    doc = "Workers, and the group that leads them.",
-    namespaced,
-    status = "DuoStatus",
-    derive = "PartialEq",
-    shortname = "duo",
-    category = "quorate",
-    cel,
-    validation = NAME,
-    scale(
-        spec_replicas_path = ".spec.controllers",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
-    )
-)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct DuoSpec {
-    /// How many controllers there are; the first three vote.
-    #[serde(default = "default_members")]
-    #[x_kube(validation = DUO_CONTROLLERS)]
-    pub controllers: i32,
-    /// How many workers there are.
-    #[serde(default = "default_members")]
-    #[x_kube(validation = DUO_WORKERS)]
-    pub workers: i32,
-    /// The members' image; the operator's own when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 512))]
-    #[x_kube(validation = IMAGE)]
-    pub image: Option<String>,
-    /// The version that the image's binary reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    #[x_kube(validation = VERSION)]
-    pub version: Option<String>,
-    /// The volume of each.
-    #[serde(default)]
-    pub storage: Storage,
-    /// The rollout policy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutSpec>,
-    /// While true nothing is changed.
-    #[serde(default)]
-    pub paused: bool,
+custom_resource! {
+    /// Workers, and the group that leads them.
+    #[kube(
+        kind = "Duo",
+        doc = "Workers, and the group that leads them.",
+        status = "DuoStatus",
+        shortname = "duo",
+        scale(
+            spec_replicas_path = ".spec.controllers",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        )
+    )]
+    pub struct DuoSpec {
+        /// How many controllers there are; the first three vote.
+        #[serde(default = "default_members")]
+        #[x_kube(validation = DUO_CONTROLLERS)]
+        pub controllers: i32,
+        /// How many workers there are.
+        #[serde(default = "default_members")]
+        #[x_kube(validation = DUO_WORKERS)]
+        pub workers: i32,
+        /// The volume of each.
+        #[serde(default)]
+        pub storage: Storage,
+    }
+    slo_classes = SLO_CLASSES;
 }
 
 fn default_members() -> i32 {
@@ -106,8 +81,6 @@ impl KindStatus for DuoStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
     }
-
-    fn clear_observed(&mut self) {}
 }
 
 const CONTROLLER: PoolName = PoolName {
@@ -129,12 +102,12 @@ const GROUP: GroupSpec = GroupSpec {
 
 const PORTS: [Port; 4] = [
     Port::new("client", 7070, Audience::Clients),
-    Port::new("peer", 7071, Audience::Members),
-    Port::new("admin", 7072, Audience::Operator),
-    Port::new("health", 7073, Audience::Kubelet),
+    Port::PEER,
+    Port::ADMIN,
+    Port::HEALTH,
 ];
 
-static RULES: Rules<Duo> = Rules::new(&["/spec/storage/size"]);
+static RULES: Rules<Duo> = Rules::new(&[]);
 
 /// This kind's test fixture.
 const EXAMPLE: Example = Example {
@@ -156,6 +129,7 @@ const EXAMPLE: Example = Example {
 - { case: nothing but defaults, spec: {} }
 - { case: two controllers, spec: { controllers: 2 }, error: "controllers must be 1, 3 or 5" }
 - { case: no worker, spec: { workers: 0 }, error: "workers must be 1 to 9" }
+- { case: an unknown class, spec: { slo: { classes: { other: {} } } }, error: "slo.classes must be request" }
 "#,
     golden: &[],
 };
@@ -176,6 +150,7 @@ impl Kind for Duos {
     type Resource = Duo;
     type Valid = ValidDuo;
     type Status = DuoStatus;
+    const RULES: &'static Rules<Duo> = &RULES;
     const NAMES: KindNames = KindNames {
         app: "duo",
         tag: "duo",
@@ -184,44 +159,19 @@ impl Kind for Duos {
     const BINARY: &'static str = "quorate-duo";
     const POOLS: &'static [PoolName] = &[CONTROLLER, WORKER];
     const VOLATILE: &'static [&'static str] = &[];
-    const REFUSALS: &'static [Refusal] = &Refusal::OF_BOTH;
     const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
     const EXAMPLE: &'static Example = &EXAMPLE;
 
     fn validate(resource: &Duo, env: &Env) -> Result<ValidDuo, Vec<Invalid>> {
         let spec = &resource.spec;
         let mut faults = ValidationErrors::from(RULES.validate(resource));
-        let raw = RawCommonSpec {
-            image: spec.image.as_deref(),
-            version: spec.version.as_deref(),
-            storage: Some(&spec.storage),
-            resources: &Resources::default(),
-            tls: None,
-            service: &Service::default(),
-            monitoring: &Monitoring::default(),
-            slo: &Slo::default(),
-            logging: &Logging::default(),
-            rollout: spec.rollout.as_ref(),
-            paused: spec.paused,
-            pods: &Pods::default(),
-            pod_overrides: None,
-        };
+        let (raw, storage) = (spec.common(), Some(&spec.storage));
         let valid = ValidDuo {
-            common: CommonSpec::checked::<Duo>(
-                Self::NAMES,
-                resource.meta(),
-                &raw,
-                env,
-                &mut faults,
-            ),
+            common: CommonSpec::checked(Self::NAMES, resource, raw, storage, env, &mut faults),
             controllers: spec.controllers,
             workers: spec.workers,
         };
         faults.into_result(valid)
-    }
-
-    fn validate_update(old: &Duo, new: &Duo) -> Result<(), Vec<Invalid>> {
-        ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
     }
 
     fn pools(valid: &ValidDuo) -> Vec<Pool> {
@@ -294,10 +244,6 @@ impl Kind for Duos {
 
     fn example_commands(_: &Duo, endpoint: &str) -> Vec<String> {
         vec![format!("curl {endpoint}/")]
-    }
-
-    fn tls_secret_name(_: &Duo) -> Option<&str> {
-        None
     }
 }
 

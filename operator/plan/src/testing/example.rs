@@ -1,11 +1,18 @@
 //! The per-kind fixture for tests that run over all kinds.
 
+use quorate_api::rules::Rule;
 use quorate_wire::Limit;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::Voters;
+
+/// The SLO classes of the test kinds.
+pub(super) const SLO_CLASSES: Rule = (
+    "!has(self.classes) || self.classes.all(name, name == 'request')",
+    "slo.classes must be request",
+);
 
 /// One pool of an example.
 #[derive(Clone, Copy, Debug)]

@@ -1,19 +1,18 @@
 //! Herd, a test kind with one pool (StatefulSet) of independent, stateless members that are drained before removal.
 
 use jiff::Timestamp;
-use kube::core::Resource;
-use kube::{CustomResource, KubeSchema};
-use quorate_api::rules::{IMAGE, NAME, Rule, VERSION};
-use quorate_api::{Logging, Monitoring, Pods, Resources, RolloutSpec, Service, Slo, Status};
+use quorate_api::Status;
+use quorate_api::rules::Rule;
+use quorate_api::spec::{KindSpec, custom_resource};
 use quorate_wire::MemberRequest;
-use serde::{Deserialize, Serialize};
 
+use super::example::SLO_CLASSES;
 use super::{Example, PoolSize, defaults};
 use crate::common::check::ValidationErrors;
 use crate::common::rules::Rules;
 use crate::pool::{
     self, Audience, CommonSpec, Independent, KindNames, Pool, PoolName, Port, Problem, Program,
-    RawCommonSpec, Step, View, before_all, before_scaling, rollout,
+    Step, View, before_all, before_scaling, rollout,
 };
 use crate::slo::{AlertSpec, KindPanels, RequestClass};
 use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Refusal, Voters};
@@ -21,48 +20,26 @@ use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Re
 /// The CEL rule for `members`.
 pub const HERD_MEMBERS: Rule = ("self >= 1 && self <= 9", "members must be 1 to 9");
 
-/// Members that each serve by themselves.
-#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[kube(
-    group = "quorate.dev",
-    version = "v1alpha1",
-    kind = "Herd",
-    doc = "Members that each serve by themselves.",
-    namespaced,
-    status = "Status",
-    derive = "PartialEq",
-    shortname = "hrd",
-    category = "quorate",
-    cel,
-    validation = NAME,
-    scale(
-        spec_replicas_path = ".spec.members",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
-    )
-)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct HerdSpec {
-    /// How many serve.
-    #[serde(default = "default_members")]
-    #[x_kube(validation = HERD_MEMBERS)]
-    pub members: i32,
-    /// The members' image; the operator's own when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 512))]
-    #[x_kube(validation = IMAGE)]
-    pub image: Option<String>,
-    /// The version that the image's binary reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    #[x_kube(validation = VERSION)]
-    pub version: Option<String>,
-    /// The rollout policy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutSpec>,
-    /// While true nothing is changed.
-    #[serde(default)]
-    pub paused: bool,
+custom_resource! {
+    /// Members that each serve by themselves.
+    #[kube(
+        kind = "Herd",
+        doc = "Members that each serve by themselves.",
+        status = "Status",
+        shortname = "hrd",
+        scale(
+            spec_replicas_path = ".spec.members",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        )
+    )]
+    pub struct HerdSpec {
+        /// How many serve.
+        #[serde(default = "default_members")]
+        #[x_kube(validation = HERD_MEMBERS)]
+        pub members: i32,
+    }
+    slo_classes = SLO_CLASSES;
 }
 
 fn default_members() -> i32 {
@@ -76,8 +53,8 @@ const POOL: PoolName = PoolName {
 
 const PORTS: [Port; 3] = [
     Port::new("client", 7070, Audience::Clients),
-    Port::new("admin", 7072, Audience::Operator),
-    Port::new("health", 7073, Audience::Kubelet),
+    Port::ADMIN,
+    Port::HEALTH,
 ];
 
 static RULES: Rules<Herd> = Rules::new(&[]);
@@ -95,6 +72,7 @@ const EXAMPLE: Example = Example {
     cases: r#"
 - { case: nothing but defaults, spec: {} }
 - { case: ten members, spec: { members: 10 }, error: "members must be 1 to 9" }
+- { case: an unknown class, spec: { slo: { classes: { other: {} } } }, error: "slo.classes must be request" }
 "#,
     golden: &[],
 };
@@ -125,6 +103,7 @@ impl Kind for Herds {
     type Resource = Herd;
     type Valid = ValidHerd;
     type Status = Status;
+    const RULES: &'static Rules<Herd> = &RULES;
     const NAMES: KindNames = KindNames {
         app: "herd",
         tag: "hrd",
@@ -140,36 +119,12 @@ impl Kind for Herds {
     fn validate(resource: &Herd, env: &Env) -> Result<ValidHerd, Vec<Invalid>> {
         let spec = &resource.spec;
         let mut faults = ValidationErrors::from(RULES.validate(resource));
-        let raw = RawCommonSpec {
-            image: spec.image.as_deref(),
-            version: spec.version.as_deref(),
-            storage: None,
-            resources: &Resources::default(),
-            tls: None,
-            service: &Service::default(),
-            monitoring: &Monitoring::default(),
-            slo: &Slo::default(),
-            logging: &Logging::default(),
-            rollout: spec.rollout.as_ref(),
-            paused: spec.paused,
-            pods: &Pods::default(),
-            pod_overrides: None,
-        };
+        let (raw, storage) = (spec.common(), None);
         let valid = ValidHerd {
-            common: CommonSpec::checked::<Herd>(
-                Self::NAMES,
-                resource.meta(),
-                &raw,
-                env,
-                &mut faults,
-            ),
+            common: CommonSpec::checked(Self::NAMES, resource, raw, storage, env, &mut faults),
             members: spec.members,
         };
         faults.into_result(valid)
-    }
-
-    fn validate_update(old: &Herd, new: &Herd) -> Result<(), Vec<Invalid>> {
-        ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
     }
 
     fn pools(valid: &ValidHerd) -> Vec<Pool> {
@@ -226,10 +181,6 @@ impl Kind for Herds {
 
     fn example_commands(_: &Herd, endpoint: &str) -> Vec<String> {
         vec![format!("curl {endpoint}/")]
-    }
-
-    fn tls_secret_name(_: &Herd) -> Option<&str> {
-        None
     }
 }
 

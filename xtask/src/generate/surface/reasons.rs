@@ -103,17 +103,12 @@ impl<'a> Visit<'a> for Collector<'a> {
         self.locals.clear();
     }
 
-    fn visit_item_impl(&mut self, node: &'a syn::ItemImpl) {
-        if matches!(&*node.self_ty, syn::Type::Path(name) if name.path.is_ident("ConditionType")) {
-            for item in &node.items {
-                if let syn::ImplItem::Fn(function) = item
-                    && let Some(result) = tail(&function.block)
-                {
-                    self.add("condition", result);
-                }
-            }
+    fn visit_item_enum(&mut self, node: &'a syn::ItemEnum) {
+        if node.ident == "ConditionType" {
+            let names = node.variants.iter().map(|variant| &variant.ident);
+            self.entries
+                .extend(names.map(|name| format!("condition {name}")));
         }
-        visit::visit_item_impl(self, node);
     }
 }
 
@@ -128,7 +123,7 @@ mod tests {
             reasons! { A = "InMacro" }
             const CODE: &str = "InConstant";
             const PROBLEM: Problem = Problem { code: CODE, message: "NotAReason" };
-            impl ConditionType { fn as_str(self) -> &str { match self { Self::R => "Ready" } } }
+            enum ConditionType { Ready }
             fn f() {
                 let reason = if a { "InIf" } else { match b { _ => "InMatch" } };
                 let events = vec![Event { reason }];

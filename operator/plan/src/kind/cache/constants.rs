@@ -34,9 +34,9 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 pub(super) const PORTS: [Port; 6] = [
     Port::new("client", 6379, Audience::Clients),
     Port::new("http", 7070, Audience::Clients),
-    Port::new("health", 7073, Audience::Kubelet),
-    Port::new("peer", 7071, Audience::Members),
-    Port::new("admin", 7072, Audience::Operator),
-    Port::new("bus", 7074, Audience::Members),
+    Port::HEALTH,
+    Port::PEER,
+    Port::ADMIN,
+    Port::BUS,
 ];
 pub(super) const STANDALONE_PORT_COUNT: usize = 3;

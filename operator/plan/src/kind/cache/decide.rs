@@ -1,13 +1,13 @@
 //! The reconcile decision and the status of a Cache.
 
 use jiff::Timestamp;
-use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus};
+use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus, MemberSummary};
 use quorate_wire::cache::CacheMemberStatus;
 
 use super::constants::{Caches, GROUP};
 use super::{resharding, restarts, scale};
 use crate::group;
-use crate::pool::{self, Member, ObservedMembers};
+use crate::pool::{self, Member, ObservedMembers, saturating};
 use crate::{Decision, Desired, Observed};
 
 /// Decides one step towards the desired state.
@@ -37,29 +37,21 @@ pub(super) fn report(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &
         None => "redis",
     };
     pool::report_status(pools, scheme, &mut status.common);
-    let members = pools.iter().flat_map(|pool| {
-        let existing = pool.members.values().filter(|member| member.pod.is_some());
-        existing.map(|member| member_status(pool, member))
-    });
-    status.members = members.collect();
+    status.members = pool::member_entries(pools, member_status);
     scale::report(resource.spec.mode, status);
 }
 
-fn member_status(observed_members: &ObservedMembers<'_>, member: &Member<'_>) -> CacheMember {
-    let own = member.status.and_then(|status| status.kind_status.clone());
-    let own = own.and_then(|own| serde_json::from_value::<CacheMemberStatus>(own).ok());
-    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+fn member_status(common: MemberSummary, member: &Member<'_>) -> CacheMember {
+    let own = member.kind_status::<CacheMemberStatus>();
     let used = |own: &CacheMemberStatus| (own.used_bytes * 100).checked_div(own.budget_bytes);
     CacheMember {
-        name: observed_members.pod_name(member.ordinal),
+        common,
         role: own.as_ref().and_then(|own| own.role.clone()),
-        keys: own.as_ref().map(|own| signed(own.keys)),
-        used_percent: own.as_ref().and_then(used).map(signed),
+        keys: own.as_ref().map(|own| saturating(own.keys)),
+        used_percent: own.as_ref().and_then(used).map(saturating),
         hit_percent: own
             .as_ref()
             .and_then(CacheMemberStatus::hit_percent)
-            .map(signed),
-        version: member.status.map(|status| status.version.clone()),
-        ready: member.status.is_some_and(|status| status.ready),
+            .map(saturating),
     }
 }

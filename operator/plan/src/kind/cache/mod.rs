@@ -22,13 +22,11 @@ use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
-use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
-};
+use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 pub use constants::{Caches, POOL};
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
-pub use validate::{ValidCache, validate, validate_update};
+pub use validate::{ValidCache, validate};
 
 /// The admin requests to its Raft group and to the cluster.
 const REQUESTS: [&str; 9] = {
@@ -43,21 +41,17 @@ impl Kind for Caches {
     type Resource = Cache;
     type Valid = ValidCache;
     type Status = CacheStatus;
+    const RULES: &'static Rules<Cache> = &validate::RULES;
     const NAMES: KindNames = NAMES;
     const BINARY: &'static str = "quorate-cache";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["keys", "usedPercent", "hitPercent"];
-    const REFUSALS: &'static [Refusal] = &Refusal::OF_BOTH;
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
 
     fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
         validate(resource, env)
-    }
-
-    fn validate_update(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
-        validate_update(old, new)
     }
 
     fn pools(valid: &ValidCache) -> Vec<Pool> {
@@ -144,17 +138,10 @@ impl Kind for Caches {
     fn example_commands(resource: &Cache, endpoint: &str) -> Vec<String> {
         example_commands::example_commands(resource, endpoint)
     }
-
-    fn tls_secret_name(resource: &Cache) -> Option<&str> {
-        let tls = resource.spec.tls.as_ref();
-        tls.map(|tls| tls.secret_name.as_str())
-    }
 }
 
 impl KindStatus for CacheStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
     }
-
-    fn clear_observed(&mut self) {}
 }

@@ -28,29 +28,16 @@ fn layout(
     observed_members: &ObservedMembers<'_>,
     lead: Option<&LeaderView<'_>>,
 ) -> Option<CacheLayout> {
-    let own = observed_members
-        .member(lead?.ordinal)
-        .status?
-        .kind_status
-        .clone()?;
-    serde_json::from_value::<CacheMemberStatus>(own)
-        .ok()?
-        .layout
+    let leader = observed_members.member(lead?.ordinal);
+    leader.kind_status::<CacheMemberStatus>()?.layout
 }
 
 /// The pool with the members needed now. All stay until the cluster has acknowledged the spec, and then those that hold slots.
 pub(super) fn pool(resource: &Cache, pool: &Pool, view: &View<'_>) -> Pool {
-    let current = view.replicas().unwrap_or(0);
     let lead = LeaderView::of(&view.observed_members, GROUP.number);
     let layout = layout(&view.observed_members, lead.as_ref());
     let acknowledged = layout.filter(|layout| layout.generation == wanted(resource).generation);
-    let needed = acknowledged.map_or(current, |layout| {
-        i32::try_from(layout.needed).map_or(current, |needed| needed.min(current))
-    });
-    Pool {
-        members: pool.members.max(needed),
-        ..pool.clone()
-    }
+    pool.keeping(view.replicas(), acknowledged.map(|layout| layout.needed))
 }
 
 /// Sends the desired layout, and waits until the cluster reaches it.

@@ -12,7 +12,11 @@ const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 /// Sets `shards` and `shardSelector` from `members`. Without a shard there is no selector, and an autoscaler does nothing.
 pub(super) fn report(mode: CacheMode, status: &mut CacheStatus) {
     let pods: Vec<&str> = match mode {
-        CacheMode::Standalone => status.members.iter().map(|it| it.name.as_str()).collect(),
+        CacheMode::Standalone => status
+            .members
+            .iter()
+            .map(|it| it.common.name.as_str())
+            .collect(),
         CacheMode::Cluster => one_per_shard(&status.members),
     };
     status.shards = i32::try_from(pods.len()).unwrap_or(i32::MAX);
@@ -26,9 +30,9 @@ fn one_per_shard(members: &[CacheMember]) -> Vec<&str> {
     for member in members {
         let role = member.role.as_deref();
         if let Some((role, shard)) = role.and_then(|role| role.split_once(" of ")) {
-            let rank = Reverse((member.ready, role == "Primary"));
+            let rank = Reverse((member.common.ready, role == "Primary"));
             let holders = shards.entry(shard).or_default();
-            holders.push((rank, member.name.as_str()));
+            holders.push((rank, member.common.name.as_str()));
         }
     }
     let best = shards.into_values().filter_map(|it| it.into_iter().min());
@@ -37,14 +41,19 @@ fn one_per_shard(members: &[CacheMember]) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_api::MemberSummary;
+
     use super::*;
 
     /// The count and the selector for pods `c-0`, `c-1`, ... with these roles. An empty role is a silent member.
     fn scale(mode: CacheMode, roles: &[&str]) -> (i32, Option<String>) {
         let members = roles.iter().enumerate().map(|(ordinal, role)| CacheMember {
-            name: format!("c-{ordinal}"),
+            common: MemberSummary {
+                name: format!("c-{ordinal}"),
+                version: None,
+                ready: !role.is_empty(),
+            },
             role: (!role.is_empty()).then(|| (*role).to_owned()),
-            ready: !role.is_empty(),
             ..CacheMember::default()
         });
         let mut status = CacheStatus {

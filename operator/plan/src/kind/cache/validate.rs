@@ -1,6 +1,6 @@
 //! Validates a Cache.
 
-use kube::core::Resource;
+use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{Acknowledge, Auth, Cache, CacheLimits, CacheMode, Eviction, quantity};
 
 use super::constants::{NAMES, POOL};
@@ -8,7 +8,7 @@ use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_patterns};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::rules::Rules;
-use crate::pool::{CommonSpec, RawCommonSpec};
+use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
 
 /// A Cache whose every field was checked. Only [`validate`] makes one.
@@ -41,12 +41,12 @@ impl ValidCache {
 }
 
 /// The rules of the CRD.
-static RULES: Rules<Cache> = Rules::new(&["/spec/memory", "/spec/storage/size"]);
+pub(super) static RULES: Rules<Cache> = Rules::new(&["/spec/memory"]);
 
 /// Explains [`required_memory`] in an error message.
 const MEMORY_BREAKDOWN: &str = "memory, an eighth of it and 64Mi";
 
-/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
+/// Checks the CRD's rules and what they cannot express, and returns all errors.
 pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
     let spec = &resource.spec;
     let mut faults = ValidationErrors::from(RULES.validate(resource));
@@ -59,23 +59,12 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         "memory",
         &mut faults,
     );
-    let raw = RawCommonSpec {
-        image: spec.image.as_deref(),
-        version: spec.version.as_deref(),
-        storage: (spec.mode == CacheMode::Cluster).then_some(&spec.storage),
+    let raw = CommonFields {
         resources: &resources,
-        tls: spec.tls.as_ref(),
-        service: &spec.service,
-        monitoring: &spec.monitoring,
-        slo: &spec.slo,
-        logging: &spec.logging,
-        rollout: spec.rollout.as_ref(),
-        paused: spec.paused,
-        pods: &spec.pods,
-        pod_overrides: spec.pod_overrides.as_ref(),
+        ..spec.common()
     };
-    let names = NAMES;
-    let common = CommonSpec::checked::<Cache>(names, resource.meta(), &raw, env, &mut faults);
+    let storage = (spec.mode == CacheMode::Cluster).then_some(&spec.storage);
+    let common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut faults);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let valid = ValidCache {
@@ -93,11 +82,6 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         allowed_hosts,
     };
     faults.into_result(valid)
-}
-
-/// Checks the CRD's transition rules, for a host without an API server.
-pub fn validate_update(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
-    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }
 
 /// A member's peak memory: the keys, an eighth for tables and fragmentation, and 64 MiB for the program.

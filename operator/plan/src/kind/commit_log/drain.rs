@@ -26,28 +26,16 @@ fn size(
     observed_members: &ObservedMembers<'_>,
     lead: Option<&LeaderView<'_>>,
 ) -> Option<CommitLogSize> {
-    let own = observed_members
-        .member(lead?.ordinal)
-        .status?
-        .kind_status
-        .clone()?;
-    let own = serde_json::from_value::<CommitLogMemberStatus>(own);
-    own.ok()?.size
+    let leader = observed_members.member(lead?.ordinal);
+    leader.kind_status::<CommitLogMemberStatus>()?.size
 }
 
 /// The pool with the brokers needed now. All stay until the cluster has acknowledged the spec, and then those with replicas.
 pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
-    let current = view.replicas().unwrap_or(0);
     let lead = LeaderView::of(&view.observed_members, GROUP);
     let acknowledged = size(&view.observed_members, lead.as_ref());
     let acknowledged = acknowledged.filter(|size| size.generation == wanted(resource).generation);
-    let needed = acknowledged.map_or(current, |size| {
-        i32::try_from(size.needed).map_or(current, |needed| needed.min(current))
-    });
-    Pool {
-        members: pool.members.max(needed),
-        ..pool.clone()
-    }
+    pool.keeping(view.replicas(), acknowledged.map(|size| size.needed))
 }
 
 /// Sends the desired broker count, and waits until the leaving brokers are drained.

@@ -10,21 +10,19 @@ mod example_commands;
 mod validate;
 
 use jiff::Timestamp;
-use quorate_api::{CommitLog, CommitLogBroker, CommitLogStatus, Status};
+use quorate_api::{CommitLog, CommitLogBroker, CommitLogStatus, MemberSummary, Status};
 use quorate_wire::GroupRequest;
 use quorate_wire::commit_log::{CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD, Resize};
 use serde_json::Value;
 
 use crate::group::{self, GroupSpec, Voters};
-use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program};
+use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, saturating};
 use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
-use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
-};
+use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 pub use constants::{CommitLogs, POOL};
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
-pub use validate::{ValidCommitLog, validate, validate_update};
+pub use validate::{ValidCommitLog, validate};
 
 /// Crash recovery reads the tail of every log, which is slow on a slow disk.
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
@@ -67,21 +65,17 @@ impl Kind for CommitLogs {
     type Resource = CommitLog;
     type Valid = ValidCommitLog;
     type Status = CommitLogStatus;
+    const RULES: &'static Rules<CommitLog> = &validate::RULES;
     const NAMES: KindNames = NAMES;
     const BINARY: &'static str = "quorate-commit-log";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["partitions", "laggingPartitions"];
-    const REFUSALS: &'static [Refusal] = &Refusal::OF_BOTH;
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
 
     fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<Invalid>> {
         validate(resource, env)
-    }
-
-    fn validate_update(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
-        validate_update(old, new)
     }
 
     fn pools(valid: &ValidCommitLog) -> Vec<Pool> {
@@ -204,20 +198,11 @@ impl Kind for CommitLogs {
             None => "kafka",
         };
         pool::report_status(pools, scheme, &mut status.common);
-        let brokers = pools.iter().flat_map(|pool| {
-            let current_replicas = pool.members.values().filter(|member| member.pod.is_some());
-            current_replicas.map(|member| broker_status(pool, member))
-        });
-        status.brokers = brokers.collect();
+        status.brokers = pool::member_entries(pools, broker_status);
     }
 
     fn example_commands(resource: &CommitLog, endpoint: &str) -> Vec<String> {
         example_commands::example_commands(resource, endpoint)
-    }
-
-    fn tls_secret_name(resource: &CommitLog) -> Option<&str> {
-        let tls = resource.spec.tls.as_ref();
-        tls.map(|tls| tls.secret_name.as_str())
     }
 }
 
@@ -225,21 +210,15 @@ impl KindStatus for CommitLogStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
     }
-
-    fn clear_observed(&mut self) {}
 }
 
-fn broker_status(observed_members: &ObservedMembers<'_>, member: &Member<'_>) -> CommitLogBroker {
-    let own = member.status.and_then(|status| status.kind_status.clone());
-    let own = own.and_then(|own| serde_json::from_value::<CommitLogMemberStatus>(own).ok());
-    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+fn broker_status(common: MemberSummary, member: &Member<'_>) -> CommitLogBroker {
+    let own = member.kind_status::<CommitLogMemberStatus>();
     CommitLogBroker {
-        name: observed_members.pod_name(member.ordinal),
+        common,
         incarnation: member.id().map(str::to_owned),
-        partitions: own.as_ref().map(|own| signed(own.partitions)),
-        offline_partitions: own.as_ref().map(|own| signed(own.offline_partitions)),
-        lagging_partitions: own.as_ref().map(|own| signed(own.lagging_partitions)),
-        version: member.status.map(|status| status.version.clone()),
-        ready: member.status.is_some_and(|status| status.ready),
+        partitions: own.as_ref().map(|own| saturating(own.partitions)),
+        offline_partitions: own.as_ref().map(|own| saturating(own.offline_partitions)),
+        lagging_partitions: own.as_ref().map(|own| saturating(own.lagging_partitions)),
     }
 }

@@ -1,13 +1,13 @@
 //! Validates a CommitLog.
 
-use kube::core::Resource;
+use quorate_api::spec::KindSpec;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 
 use super::constants::{NAMES, POOL};
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_host, pod_patterns};
 use crate::common::rules::Rules;
-use crate::pool::{CommonSpec, RawCommonSpec};
+use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
 
 /// A CommitLog whose every field was checked. Only [`validate`] makes one.
@@ -31,29 +31,14 @@ impl ValidCommitLog {
 }
 
 /// The rules of the CRD.
-static RULES: Rules<CommitLog> = Rules::new(&["/spec/storage/size"]);
+pub(super) static RULES: Rules<CommitLog> = Rules::new(&[]);
 
-/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
+/// Checks the CRD's rules and what they cannot express, and returns all errors.
 pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<Invalid>> {
     let spec = &resource.spec;
     let mut faults = ValidationErrors::from(RULES.validate(resource));
-    let raw = RawCommonSpec {
-        image: spec.image.as_deref(),
-        version: spec.version.as_deref(),
-        storage: Some(&spec.storage),
-        resources: &spec.resources,
-        tls: spec.tls.as_ref(),
-        service: &spec.service,
-        monitoring: &spec.monitoring,
-        slo: &spec.slo,
-        logging: &spec.logging,
-        rollout: spec.rollout.as_ref(),
-        paused: spec.paused,
-        pods: &spec.pods,
-        pod_overrides: spec.pod_overrides.as_ref(),
-    };
-    let names = NAMES;
-    let common = CommonSpec::checked::<CommitLog>(names, resource.meta(), &raw, env, &mut faults);
+    let storage = Some(&spec.storage);
+    let common = CommonSpec::checked(NAMES, resource, spec.common(), storage, env, &mut faults);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let valid = ValidCommitLog {
@@ -65,9 +50,4 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         limits: Checked::new(spec.limits.clone()),
     };
     faults.into_result(valid)
-}
-
-/// Checks the CRD's transition rules, for a host without an API server.
-pub fn validate_update(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
-    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }

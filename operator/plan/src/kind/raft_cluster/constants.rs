@@ -31,7 +31,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 
 pub(super) const PORTS: [Port; 4] = [
     Port::new("client", 7070, Audience::Clients),
-    Port::new("peer", 7071, Audience::Members),
-    Port::new("admin", 7072, Audience::Operator),
-    Port::new("health", 7073, Audience::Kubelet),
+    Port::PEER,
+    Port::ADMIN,
+    Port::HEALTH,
 ];

@@ -19,13 +19,13 @@ use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, KindPanels, RequestClass};
 use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
+    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal, Rules,
     StoredObjects,
 };
 
 use constants::{GROUP, NAMES, PORTS};
 pub use constants::{POOL, RaftClusters};
-pub use validate::{ValidRaftCluster, validate, validate_update};
+pub use validate::{ValidRaftCluster, validate};
 
 /// Startup replays the log, which is slow on a slow disk.
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
@@ -34,6 +34,7 @@ impl Kind for RaftClusters {
     type Resource = RaftCluster;
     type Valid = ValidRaftCluster;
     type Status = RaftClusterStatus;
+    const RULES: &'static Rules<RaftCluster> = &validate::RULES;
     const NAMES: KindNames = NAMES;
     const BINARY: &'static str = "quorate-raft-cluster";
     const POOLS: &'static [PoolName] = &[POOL];
@@ -53,10 +54,6 @@ impl Kind for RaftClusters {
 
     fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
         validate(resource, env)
-    }
-
-    fn validate_update(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
-        validate_update(old, new)
     }
 
     fn pools(valid: &ValidRaftCluster) -> Vec<Pool> {
@@ -112,11 +109,6 @@ impl Kind for RaftClusters {
 
     fn example_commands(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
         example_commands::example_commands(resource, endpoint)
-    }
-
-    fn tls_secret_name(resource: &RaftCluster) -> Option<&str> {
-        let tls = resource.spec.tls.as_ref();
-        tls.map(|tls| tls.secret_name.as_str())
     }
 }
 

@@ -1,8 +1,8 @@
 //! Validates a RaftCluster.
 
-use kube::core::Resource;
 use quorate_api as api;
 use quorate_api::RaftCluster;
+use quorate_api::spec::KindSpec;
 
 use super::constants::POOL;
 use super::legacy;
@@ -10,7 +10,7 @@ use crate::common::canonical;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::client_names;
 use crate::common::rules::Rules;
-use crate::pool::{CommonSpec, RawCommonSpec};
+use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
 
 /// A RaftCluster whose every field was checked. Only [`validate`] makes one.
@@ -28,29 +28,14 @@ pub struct ValidRaftCluster {
 }
 
 /// The rules of the CRD.
-static RULES: Rules<RaftCluster> = Rules::new(&["/spec/storage/size"]);
+pub(super) static RULES: Rules<RaftCluster> = Rules::new(&[]);
 
-/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
+/// Checks the CRD's rules and what they cannot express, and returns all errors.
 pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
     let spec = &resource.spec;
     let mut faults = ValidationErrors::from(RULES.validate(resource));
-    let raw = RawCommonSpec {
-        image: spec.image.as_deref(),
-        version: spec.version.as_deref(),
-        storage: Some(&spec.storage),
-        resources: &spec.resources,
-        tls: spec.tls.as_ref(),
-        service: &spec.service,
-        monitoring: &spec.monitoring,
-        slo: &spec.slo,
-        logging: &spec.logging,
-        rollout: spec.rollout.as_ref(),
-        paused: spec.paused,
-        pods: &spec.pods,
-        pod_overrides: spec.pod_overrides.as_ref(),
-    };
-    let names = legacy::names_of(resource);
-    let common = CommonSpec::checked::<RaftCluster>(names, resource.meta(), &raw, env, &mut faults);
+    let (names, storage) = (legacy::names_of(resource), Some(&spec.storage));
+    let common = CommonSpec::checked(names, resource, spec.common(), storage, env, &mut faults);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(canonical::set(&spec.allowed_hosts));
     let valid = ValidRaftCluster {
@@ -64,9 +49,4 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         is_legacy: legacy::is_legacy(resource),
     };
     faults.into_result(valid)
-}
-
-/// Checks the CRD's transition rules, for a host without an API server.
-pub fn validate_update(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
-    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }

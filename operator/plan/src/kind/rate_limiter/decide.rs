@@ -1,13 +1,15 @@
 //! The reconcile decision and the status of a RateLimiter.
 
 use jiff::Timestamp;
-use quorate_api::{RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterStatus};
+use quorate_api::{
+    MemberSummary, RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterStatus,
+};
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
 use super::constants::{GROUP, RateLimiters};
 use super::warnings::literal_wildcard;
 use crate::group;
-use crate::pool::{self, Member, ObservedMembers};
+use crate::pool::{self, Member, ObservedMembers, saturating};
 use crate::{Decision, Desired, Observed};
 
 /// Decides one step towards the desired state.
@@ -38,23 +40,15 @@ pub(super) fn report(
         None => "http",
     };
     pool::report_status(pools, scheme, &mut status.common);
-    let members = pools.iter().flat_map(|pool| {
-        let existing = pool.members.values().filter(|member| member.pod.is_some());
-        existing.map(|member| member_status(pool, member))
-    });
-    status.members = members.collect();
+    status.members = pool::member_entries(pools, member_status);
 }
 
-fn member_status(observed_members: &ObservedMembers<'_>, member: &Member<'_>) -> RateLimiterMember {
-    let own = member.status.and_then(|status| status.kind_status.clone());
-    let own = own.and_then(|own| serde_json::from_value::<RateLimiterMemberStatus>(own).ok());
-    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+fn member_status(common: MemberSummary, member: &Member<'_>) -> RateLimiterMember {
+    let own = member.kind_status::<RateLimiterMemberStatus>();
     RateLimiterMember {
-        name: observed_members.pod_name(member.ordinal),
-        rules_version: own.as_ref().map(|own| signed(own.rules_version)),
-        counters: own.as_ref().map(|own| signed(own.counters)),
-        refused: own.as_ref().map(|own| signed(own.refused)),
-        version: member.status.map(|status| status.version.clone()),
-        ready: member.status.is_some_and(|status| status.ready),
+        common,
+        rules_version: own.as_ref().map(|own| saturating(own.rules_version)),
+        counters: own.as_ref().map(|own| saturating(own.counters)),
+        refused: own.as_ref().map(|own| saturating(own.refused)),
     }
 }

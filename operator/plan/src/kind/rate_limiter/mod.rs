@@ -18,13 +18,11 @@ use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, KindPanels, RequestClass, Series};
-use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal,
-};
+use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use constants::{POOL, RateLimiters};
-pub use validate::{ValidRateLimiter, validate, validate_update};
+pub use validate::{ValidRateLimiter, validate};
 
 /// Startup is quick, because counters are not persisted.
 const STARTUP_TIMEOUT_SECONDS: i32 = 60;
@@ -33,21 +31,17 @@ impl Kind for RateLimiters {
     type Resource = RateLimiter;
     type Valid = ValidRateLimiter;
     type Status = RateLimiterStatus;
+    const RULES: &'static Rules<RateLimiter> = &validate::RULES;
     const NAMES: KindNames = NAMES;
     const BINARY: &'static str = "quorate-rate-limiter";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["counters", "refused"];
-    const REFUSALS: &'static [Refusal] = &Refusal::OF_BOTH;
     const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
 
     fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
         validate(resource, env)
-    }
-
-    fn validate_update(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
-        validate_update(old, new)
     }
 
     fn pools(valid: &ValidRateLimiter) -> Vec<Pool> {
@@ -118,17 +112,10 @@ impl Kind for RateLimiters {
     fn example_commands(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
         example_commands::example_commands(resource, endpoint)
     }
-
-    fn tls_secret_name(resource: &RateLimiter) -> Option<&str> {
-        let tls = resource.spec.tls.as_ref();
-        tls.map(|tls| tls.secret_name.as_str())
-    }
 }
 
 impl KindStatus for RateLimiterStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
     }
-
-    fn clear_observed(&mut self) {}
 }

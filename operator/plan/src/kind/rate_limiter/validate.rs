@@ -1,6 +1,6 @@
 //! Validates a RateLimiter.
 
-use kube::core::Resource;
+use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{Auth, RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
 use quorate_wire::rate_limiter as wire;
 
@@ -9,7 +9,7 @@ use crate::common::check::{Checked, ValidationErrors};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::owner::spec_version;
 use crate::common::rules::Rules;
-use crate::pool::{CommonSpec, RawCommonSpec};
+use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
 
 /// A RateLimiter whose every field was checked. Only [`validate`] makes one.
@@ -27,14 +27,14 @@ pub struct ValidRateLimiter {
 }
 
 /// The rules of the CRD.
-static RULES: Rules<RateLimiter> = Rules::new(&["/spec/storage/size"]);
+pub(super) static RULES: Rules<RateLimiter> = Rules::new(&[]);
 
 /// The size of a counter, including its index entry.
 const BYTES_PER_COUNTER: u128 = 80;
 /// Explains [`required_memory`] in an error message.
 const MEMORY_BREAKDOWN: &str = "80 bytes for each of limits.maxCounters, and 128Mi";
 
-/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
+/// Checks the CRD's rules and what they cannot express, and returns all errors.
 pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
     let spec = &resource.spec;
     let errors = RULES.validate(resource);
@@ -54,39 +54,23 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         field,
         &mut faults,
     );
-    let raw = RawCommonSpec {
-        image: spec.image.as_deref(),
-        version: spec.version.as_deref(),
-        storage: (spec.mode == RateLimiterMode::Cluster).then_some(&spec.storage),
+    let raw = CommonFields {
         resources: &resources,
-        tls: spec.tls.as_ref(),
-        service: &spec.service,
-        monitoring: &spec.monitoring,
-        slo: &spec.slo,
-        logging: &spec.logging,
-        rollout: spec.rollout.as_ref(),
-        paused: spec.paused,
-        pods: &spec.pods,
-        pod_overrides: spec.pod_overrides.as_ref(),
+        ..spec.common()
     };
-    let (names, meta) = (NAMES, resource.meta());
+    let storage = (spec.mode == RateLimiterMode::Cluster).then_some(&spec.storage);
     let status = resource.status.as_ref().map(|status| &status.common);
     let valid = ValidRateLimiter {
-        common: CommonSpec::checked::<RateLimiter>(names, meta, &raw, env, &mut faults),
+        common: CommonSpec::checked(NAMES, resource, raw, storage, env, &mut faults),
         mode: spec.mode,
         replicas: spec.replicas,
-        generation: spec_version(meta, status),
+        generation: spec_version(&resource.metadata, status),
         rules: Checked::new(rules),
         response_headers: spec.response_headers,
         auth: spec.auth.clone(),
         limits: Checked::new(spec.limits.clone()),
     };
     faults.into_result(valid)
-}
-
-/// Checks the CRD's transition rules, for a host without an API server.
-pub fn validate_update(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
-    ValidationErrors::from(RULES.validate_update(old, new)).into_result(())
 }
 
 /// Converts the rules to their wire form, and validates them with the members' own checks.

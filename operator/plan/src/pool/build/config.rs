@@ -2,7 +2,6 @@
 //! so that the embedded host can relocate the paths.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use quorate_api::LogFormat;
 use sha2::{Digest, Sha256};
 
 use crate::digest::short;
@@ -41,10 +40,7 @@ pub(super) fn hash(config: &ConfigMap) -> String {
 }
 
 fn yaml(pool: &Pool) -> String {
-    let format = match pool.logging.format {
-        LogFormat::Human => "human",
-        LogFormat::Json => "json",
-    };
+    let format = pool.logging.format;
     format!(
         "cluster: \"{}\"\n{}drainTimeoutMs: {}\nlogFormat: {format}\nlogFilter: \"{}\"\n",
         pool.owner.cluster_id(),

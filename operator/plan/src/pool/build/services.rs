@@ -2,7 +2,6 @@
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_api::ServiceType;
 
 use crate::common::names::{CLIENT, PEERS};
 use crate::pool::{Audience, Pool};
@@ -29,13 +28,8 @@ pub(super) fn client(pool: &Pool) -> Option<Service> {
     let mut metadata = pool.meta(CLIENT);
     metadata.annotations =
         (!pool.service.annotations.is_empty()).then(|| pool.service.annotations.clone());
-    let type_ = match pool.service.type_ {
-        ServiceType::ClusterIP => "ClusterIP",
-        ServiceType::NodePort => "NodePort",
-        ServiceType::LoadBalancer => "LoadBalancer",
-    };
     let spec = ServiceSpec {
-        type_: Some(type_.into()),
+        type_: Some(pool.service.type_.to_string()),
         selector: Some(pool.selector()),
         ports: Some(ports).filter(|ports| !ports.is_empty()),
         ..ServiceSpec::default()

@@ -4,12 +4,12 @@
 mod tests;
 
 use jiff::Timestamp;
-use quorate_api::{RaftCluster, RaftClusterMember, RaftClusterStatus};
+use quorate_api::{MemberSummary, RaftCluster, RaftClusterMember, RaftClusterStatus};
 
 use super::constants::{GROUP, RaftClusters};
 use super::legacy;
 use crate::group::{self, Group, LeaderView};
-use crate::pool::{self, Member, MemberSet, ObservedMembers, View};
+use crate::pool::{self, Member, MemberSet, ObservedMembers, View, saturating};
 use crate::{Decision, Desired, Observed};
 
 /// Decides one step towards the desired state. The first busy phase ends the reconcile.
@@ -61,13 +61,9 @@ pub(super) fn report(
         return;
     };
     let lead = LeaderView::of(observed_members, GROUP.number);
-    let existing = observed_members
-        .members
-        .values()
-        .filter(|member| member.pod.is_some());
-    status.members = existing
-        .map(|member| member_status(observed_members, member, lead.as_ref()))
-        .collect();
+    status.members = pool::member_entries(pools, |common, member| {
+        member_status(common, member, lead.as_ref())
+    });
     status.leader = lead
         .as_ref()
         .map(|lead| observed_members.pod_name(lead.ordinal));
@@ -75,7 +71,7 @@ pub(super) fn report(
 }
 
 fn member_status(
-    observed_members: &ObservedMembers<'_>,
+    common: MemberSummary,
     member: &Member<'_>,
     lead: Option<&LeaderView<'_>>,
 ) -> RaftClusterMember {
@@ -85,7 +81,7 @@ fn member_status(
     let configured = configured.find(|configured| Some(configured.id.as_str()) == member.id());
     let group = member.group(GROUP.number);
     RaftClusterMember {
-        name: observed_members.pod_name(member.ordinal),
+        common,
         incarnation: member.id().map(str::to_owned),
         role: group::role(member, GROUP.number),
         term: group.map(|group| saturating(group.term)),
@@ -94,11 +90,5 @@ fn member_status(
             .map(saturating),
         applied: group.map(|group| saturating(group.applied)),
         lag: group.map(|group| saturating(group.commit.saturating_sub(group.applied))),
-        version: member.status.map(|status| status.version.clone()),
-        ready: member.status.is_some_and(|status| status.ready),
     }
-}
-
-fn saturating(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -1,0 +1,150 @@
+//! The part of a CRD that all kinds share: API group, common spec fields, their rules, and printer columns.
+
+use schemars::Schema;
+
+use crate::common::{
+    Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Tls,
+};
+
+/// Declares a kind's spec and its custom resource. The struct lists the kind's own attributes and fields, and the macro adds
+/// the common ones. After the struct come:
+///
+/// - `slo_classes = RULE;`: the rule that restricts `slo.classes` to the kind's request classes.
+/// - `wide_column(...);`: any number of printer columns for `-o wide`.
+/// - `describe { ... }`: optional doc comments that replace the descriptions of common fields in the CRD.
+///
+/// It is a macro because `#[serde(flatten)]` drops the field path from errors and does not support `deny_unknown_fields`.
+#[macro_export]
+macro_rules! custom_resource {
+    (
+        $(#[$($attribute:tt)*])*
+        pub struct $spec:ident { $($own:tt)* }
+        slo_classes = $slo_classes:ident;
+        $(wide_column($($column:tt)*);)*
+        $(describe { $($(#[doc = $line:literal])+ $field:ident,)+ })?
+    ) => {
+        #[derive(::kube::CustomResource, ::kube::KubeSchema, Clone, Debug, PartialEq, ::serde::Serialize, ::serde::Deserialize)]
+        $(#[$($attribute)*])*
+        #[kube(
+            group = "quorate.dev",
+            version = "v1alpha1",
+            namespaced,
+            derive = "PartialEq",
+            category = "quorate",
+            cel,
+            validation = $crate::rules::NAME,
+            printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
+            printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
+            printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
+            printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+            $(printcolumn($($column)*, priority = "1"),)*
+            printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
+        )]
+        #[serde(rename_all = "camelCase", deny_unknown_fields)]
+        $($(#[schemars(transform = $crate::spec::describe(stringify!($field), &[$($line),+]))])+)?
+        pub struct $spec {
+            $($own)*
+            /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(length(max = 512))]
+            #[x_kube(validation = $crate::rules::IMAGE)]
+            pub image: Option<String>,
+            /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+            /// version.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(length(max = 63))]
+            #[x_kube(validation = $crate::rules::VERSION)]
+            pub version: Option<String>,
+            /// Resource requests and limits of each member.
+            #[serde(default)]
+            pub resources: $crate::Resources,
+            /// TLS certificates. If set, clients must use TLS.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub tls: Option<$crate::Tls>,
+            /// The client Service.
+            #[serde(default)]
+            pub service: $crate::Service,
+            /// Prometheus scrape settings.
+            #[serde(default)]
+            pub monitoring: $crate::Monitoring,
+            /// Service level objectives.
+            #[serde(default)]
+            #[x_kube(validation = $slo_classes)]
+            pub slo: $crate::Slo,
+            /// Log format and filter.
+            #[serde(default)]
+            pub logging: $crate::Logging,
+            /// Canary steps and rollback policy. If absent, members are updated one at a time.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub rollout: Option<$crate::RolloutSpec>,
+            /// If true, the operator makes no changes but still updates the status.
+            #[serde(default)]
+            pub paused: bool,
+            /// Pod scheduling and lifecycle settings.
+            #[serde(default)]
+            pub pods: $crate::Pods,
+            /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+            /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub pod_overrides: Option<$crate::PodOverrides>,
+        }
+
+        impl $crate::spec::KindSpec for $spec {
+            fn common(&self) -> $crate::spec::CommonFields<'_> {
+                $crate::spec::CommonFields {
+                    image: self.image.as_deref(),
+                    version: self.version.as_deref(),
+                    resources: &self.resources,
+                    tls: self.tls.as_ref(),
+                    service: &self.service,
+                    monitoring: &self.monitoring,
+                    slo: &self.slo,
+                    logging: &self.logging,
+                    rollout: self.rollout.as_ref(),
+                    paused: self.paused,
+                    pods: &self.pods,
+                    pod_overrides: self.pod_overrides.as_ref(),
+                }
+            }
+        }
+    };
+}
+pub use custom_resource;
+
+/// A spec that [`custom_resource!`] declared.
+pub trait KindSpec: serde::Serialize {
+    /// The fields common to all kinds.
+    fn common(&self) -> CommonFields<'_>;
+}
+
+/// The common fields of a spec, before validation.
+#[derive(Clone, Copy, Debug)]
+#[expect(missing_docs, reason = "`custom_resource!` documents the fields")]
+pub struct CommonFields<'a> {
+    pub image: Option<&'a str>,
+    pub version: Option<&'a str>,
+    pub resources: &'a Resources,
+    pub tls: Option<&'a Tls>,
+    pub service: &'a Service,
+    pub monitoring: &'a Monitoring,
+    pub slo: &'a Slo,
+    pub logging: &'a Logging,
+    pub rollout: Option<&'a RolloutSpec>,
+    pub paused: bool,
+    pub pods: &'a Pods,
+    pub pod_overrides: Option<&'a PodOverrides>,
+}
+
+/// A schema transform that replaces the description of a field with the lines of a doc comment.
+#[doc(hidden)]
+pub fn describe(field: &str, lines: &[&str]) -> impl FnMut(&mut Schema) + use<> {
+    let pointer = format!("/properties/{field}/description");
+    let lines: Vec<_> = lines.iter().map(|line| line.trim()).collect();
+    let text = lines.join("\n");
+    move |schema| {
+        // `KubeSchema` also applies it to schemas that hold a single other field.
+        if let Some(description) = schema.pointer_mut(&pointer) {
+            *description = text.as_str().into();
+        }
+    }
+}
