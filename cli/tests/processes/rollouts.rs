@@ -21,9 +21,9 @@ const DEADLINE: Duration = Duration::from_secs(180);
 const CLIENT_PAUSE: Duration = Duration::from_millis(10);
 
 #[test]
-fn bad_builds_are_rolled_back_and_a_good_one_is_promoted() -> Result<()> {
-    // The next test tries every bad build.
-    try_builds(&BAD[..1], KillPoint::Analysed)
+fn a_good_build_is_promoted() -> Result<()> {
+    // `make e2e` rolls back one bad build, and the next test rolls back all of them.
+    try_builds(&[], KillPoint::Analysed)
 }
 
 #[test]

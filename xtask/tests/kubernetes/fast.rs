@@ -73,12 +73,18 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         let all: Vec<&dyn FaultTarget> = targets.iter().map(|target| &**target).collect();
         run_node_faults(&all)?;
     }
-    for target in &targets {
-        target.run_own_faults(Tier::Fast)?;
-    }
-    for target in targets {
-        stage("verified and deleted", || target.finish())?;
-    }
+    // The RaftCluster's scenarios kill and pause operators, so they run alone.
+    targets[0].run_own_faults(Tier::Fast)?;
+    let remaining = targets.into_iter().enumerate().map(|(index, target)| {
+        let run = move || {
+            if index > 0 {
+                target.run_own_faults(Tier::Fast)?;
+            }
+            target.finish()
+        };
+        ("verified and deleted", Box::new(run) as _)
+    });
+    in_parallel(remaining.collect())?;
 
     if !skipped("the audit log is read") {
         check_least_privilege(&cluster, Tier::Fast)?;

@@ -15,7 +15,7 @@ use crate::stages::stage;
 pub type Inject<'a> = &'a mut dyn FnMut() -> Result<()>;
 
 /// A workload, with its clients, that goes through the node faults.
-pub trait FaultTarget: Sync {
+pub trait FaultTarget: Send + Sync {
     /// kubectl in its namespace.
     fn cluster(&self) -> &Cluster;
 

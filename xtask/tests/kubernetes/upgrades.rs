@@ -99,7 +99,11 @@ pub fn run_upgrades(cluster: &Cluster, tier: Tier) -> Result<()> {
     load_build(canary::GOOD)?;
     with_new_cluster(cluster, |rolled, load| {
         upgrade_while_killing_operators(rolled, load, tier)?;
-        bad_images_stop_at_one(rolled, load, tier)?;
+        if tier == Tier::Soak {
+            for bad in &BAD {
+                a_bad_image_stops_at_one(rolled, load, bad, tier)?;
+            }
+        }
         bad_builds_are_rolled_back(rolled, load, tier)
     })
 }
@@ -137,15 +141,6 @@ fn upgrade_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) 
     )?;
     ensure!(demo.resource()?["status"]["currentVersion"] == "0.2.0");
     Ok(())
-}
-
-fn bad_images_stop_at_one(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
-    let bad = match tier {
-        Tier::Fast => &BAD[..1],
-        Tier::Soak => &BAD,
-    };
-    bad.iter()
-        .try_for_each(|bad| a_bad_image_stops_at_one(demo, load, bad, tier))
 }
 
 /// The upgrade stops at one member, which recovers when the image is reverted.

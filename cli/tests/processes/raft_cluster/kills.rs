@@ -7,6 +7,7 @@ use rustix::process::Signal;
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn the_leader_is_killed_five_times() -> Result<()> {
     let mut cluster = Cluster::start("kills", &Spec::default(), &[])?;
     for n in 1..=5 {
