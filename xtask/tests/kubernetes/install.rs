@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cluster::{Cluster, external_loader, load_image, run};
+use crate::cluster::{Cluster, external_loader, load_image, run, wait};
 use crate::stages::stage;
 
 /// Where the operator runs.
@@ -48,9 +48,15 @@ pub fn install_crds(cluster: &Cluster) -> Result<()> {
         &chart,
         &["--create-namespace"],
     )?;
-    let definition = "crd/raftclusters.quorate.dev";
-    let established = ["wait", "--for=condition=Established", definition];
-    cluster.kubectl(&established).map(drop)
+    wait_for_crds(cluster)
+}
+
+/// Waits until every CRD is established. `kubectl wait` fails at once on a CRD without conditions, so it is retried.
+pub fn wait_for_crds(cluster: &Cluster) -> Result<()> {
+    let established = ["wait", "--for=condition=Established", "crd", "--all"];
+    wait("the CRDs are established", || {
+        cluster.kubectl(&established).map(|_| Some(()))
+    })
 }
 
 /// Installs the older charts and upgrades the CRDs, which is the documented first step of an upgrade.

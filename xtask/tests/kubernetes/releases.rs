@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, NAMESERVER, RunningCluster, load_image, lock_machine};
 use crate::demo::curl;
-use crate::install::{SYSTEM, path};
+use crate::install::{SYSTEM, path, wait_for_crds};
 use crate::resource::Resource;
 use crate::stages::{Scenario, in_parallel, stage};
 
@@ -74,7 +74,7 @@ fn load_release(build: &Build) -> Result<()> {
 /// Definitions first, then the operator, as docs/upgrades.md says.
 fn install_operator(cluster: &Cluster, crds: &str, manifest: &str) -> Result<()> {
     cluster.kubectl(&["apply", "--server-side", "-f", crds])?;
-    cluster.kubectl(&["wait", "--for=condition=Established", "-f", crds])?;
+    wait_for_crds(cluster)?;
     let system = cluster.within(SYSTEM);
     system.apply_text(manifest)?;
     let rollout = [
