@@ -58,6 +58,7 @@ pub struct Panel {
     thresholds: Vec<(Option<f64>, &'static str)>,
     no_data: Option<&'static str>,
     shows_name: bool,
+    is_full_scale: bool,
 }
 
 impl Dashboard {
@@ -121,6 +122,7 @@ impl Panel {
             thresholds: Vec::new(),
             no_data: None,
             shows_name: false,
+            is_full_scale: false,
         }
     }
 
@@ -189,6 +191,13 @@ impl Panel {
         self
     }
 
+    /// Ends the axis of a ratio at 100%.
+    #[must_use]
+    pub fn full_scale(mut self) -> Self {
+        self.is_full_scale = true;
+        self
+    }
+
     fn json(&self) -> Value {
         let targets = self.queries.iter().zip('A'..);
         let targets = targets.map(|((query, legend), id)| {
@@ -218,8 +227,16 @@ impl Panel {
                 "textMode": if self.shows_name { "name" } else { "value" },
             })
         } else {
-            defaults["custom"] =
-                json!({ "axisSoftMin": 0, "fillOpacity": 8, "showPoints": "never" });
+            // Without a soft maximum, Grafana draws a series of zeros on an axis up to 100, which is 10,000% for a ratio.
+            let soft_max = match self.unit {
+                "percentunit" => 0.01,
+                "s" => 0.001,
+                _ => 1.0,
+            };
+            defaults["custom"] = json!({ "axisSoftMin": 0, "axisSoftMax": soft_max, "fillOpacity": 8, "showPoints": "never" });
+            if self.is_full_scale {
+                defaults["max"] = json!(1);
+            }
             json!({ "tooltip": { "mode": "multi", "sort": "desc" } })
         };
         let overrides = self.limit.iter().map(|legend| {

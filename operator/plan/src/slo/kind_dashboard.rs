@@ -73,6 +73,7 @@ fn slo(whose: &MetricTarget) -> Section {
             .query(format!("count({firing}) or vector(0)"), "")
             .bad_from(1.0, 1.0),
         Panel::chart("Error budget remaining", "percentunit", "Per objective. Negative when the budget is overspent.")
+            .full_scale()
             .query(recorded(BUDGET), each)
             .alerts(&SLO_ALERTS),
         Panel::chart("Burn rate (1h)", "short", "At 1, the error budget lasts exactly the SLO window. The fastest alert pages at the threshold.")

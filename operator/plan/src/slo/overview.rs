@@ -59,6 +59,7 @@ fn resources() -> Vec<Section> {
             "percentunit",
             "The resources with the least budget, each by its worst objective.",
         )
+        .full_scale()
         .query(format!("bottomk({MAX_SERIES}, {BUDGETS_LEFT})"), each)
         .alerts(&SLO_ALERTS),
         Panel::chart(
@@ -102,6 +103,7 @@ fn objectives() -> Vec<Section> {
         "percentunit",
         "The objectives with the least budget.",
     )
+    .full_scale()
     .query(format!("bottomk({MAX_SERIES}, {BUDGET})"), each)
     .alerts(&SLO_ALERTS);
     let burn_rates = BURN_RATES.map(|burn| {

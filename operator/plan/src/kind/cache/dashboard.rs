@@ -13,6 +13,7 @@ pub(super) fn panels() -> KindPanels {
             "percentunit",
             "Share of key lookups that found the key.",
         )
+        .full_scale()
         .query(HIT_RATIO, "hits")
         .when_empty("No lookups"),
         Panel::chart(
