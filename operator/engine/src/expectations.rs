@@ -371,7 +371,7 @@ mod tests {
         let refused = Event {
             warning: true,
             reason: "NoLeader",
-            message: "nobody leads".into(),
+            message: "there is no leader".into(),
         };
         assert!(expectations.is_new_event(&refused));
         expectations.set_ongoing_events(vec![refused.clone()]);

@@ -426,7 +426,7 @@ mod tests {
         }
 
         fn slo(&self) -> Slo {
-            unreachable!("nobody watches it")
+            unreachable!("it is not watched")
         }
 
         fn finish_status(&self, _: &Objects<Applied>, _: &mut Status) {}

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// A hidden file in the mount's root. A fault written to it lasts until the file is closed, even if the writer is killed.
-pub(super) const CONTROL_FILE: &str = ".ails";
+pub(super) const CONTROL_FILE: &str = ".fault";
 
 /// A disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use super::predicates::may_bootstrap;
 use super::{Group, marks};
 use crate::planted::planted;
 use crate::pool::claims::{get, mark};
-use crate::pool::repair::{is_stranded, restart};
+use crate::pool::repair::{is_stuck_at_old_revision, restart};
 use crate::pool::rollout::revoke_restart;
 use crate::pool::{Member, MemberSet, Reason, RefusalMessage, Step, may_create_pods, refuse};
 use crate::{Action, Refusal};
@@ -82,9 +82,10 @@ impl<'a> Group<'a> {
                 .max(view.wanted());
             Step::default().replicas(view.pool.name.name, replicas)
         };
-        // With partition 0 no pod is stranded, but the StatefulSet controller may still wait for it.
+        // With partition 0 no pod is stuck below the partition, but the StatefulSet controller may still wait for it.
         let is_superseded = |member: &Member<'a>| {
-            is_stranded(self, member) || (view.partition() == 0 && !view.is_updated(member))
+            is_stuck_at_old_revision(self, member)
+                || (view.partition() == 0 && !view.is_updated(member))
         };
         let is_broken = |member: &Member<'a>| is_superseded(member) && member.fails_to_start();
         let message = "replacing a pod that fails to start at an abandoned revision";

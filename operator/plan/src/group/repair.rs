@@ -8,7 +8,7 @@ use super::{Group, LeaderView, marks};
 use crate::Action;
 use crate::planted::planted;
 use crate::pool::claims::{annotate, get};
-use crate::pool::repair::{one_by_one, replace_stranded, restart, wipe};
+use crate::pool::repair::{one_by_one, replace_if_stuck, restart, wipe};
 use crate::pool::{Member, MemberSet, Reason, Step};
 
 impl<'a> Group<'a> {
@@ -59,7 +59,7 @@ impl<'a> Group<'a> {
                 let allowed = may_replace_disk(self, member);
                 Step::attempt(Reason::REPAIRING, allowed, message, wipe(member))
             }
-            _ => replace_stranded(self, member),
+            _ => replace_if_stuck(self, member),
         }
     }
 

@@ -10,7 +10,7 @@ use super::gate::{before_all, before_scaling};
 use super::member_set::{Disruption, MemberSet, Outage};
 use super::observed_members::{Member, ObservedMembers};
 use super::predicates::{error_budget_allows, is_idle, may_create_pods};
-use super::repair::{one_by_one, replace_stranded, restart, wipe};
+use super::repair::{one_by_one, replace_if_stuck, restart, wipe};
 use super::rollout;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step, refuse};
 use super::view::View;
@@ -86,7 +86,7 @@ impl<'a> Independent<'a> {
             .partition(view.pool.name.name, 0)
     }
 
-    /// Replaces stranded pods, and damaged members without volumes. A volume holds the only copy of its data, so only the
+    /// Replaces stuck pods, and damaged members without volumes. A volume holds the only copy of its data, so only the
     /// user may delete it.
     pub fn repair(&self) -> Step {
         one_by_one(self.view.members.values(), |member| {
@@ -103,7 +103,7 @@ impl<'a> Independent<'a> {
                         format!("restarting {pod} as an empty member; its old data is quarantined");
                     Step::attempt(Reason::REPAIRING, Ok(()), message, restart(member))
                 }
-                _ => replace_stranded(self, member),
+                _ => replace_if_stuck(self, member),
             }
         })
     }

@@ -6,9 +6,9 @@ use super::predicates::may_replace;
 use super::step::{Reason, Step};
 use crate::Action;
 
-/// Replaces the pod if it [`is_stranded`].
-pub fn replace_stranded<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> Step {
-    if !is_stranded(member_set, member) {
+/// Replaces the pod if it [`is_stuck_at_old_revision`].
+pub fn replace_if_stuck<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> Step {
+    if !is_stuck_at_old_revision(member_set, member) {
         return Step::default();
     }
     let pod = member_set.view().pod_name(member.ordinal);
@@ -23,7 +23,7 @@ pub fn replace_stranded<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>)
 
 /// Whether a pod is unhealthy at an abandoned revision, after a broken upgrade was reverted or superseded. The StatefulSet
 /// controller ignores it below the partition. Above the partition, the rollout reaches it.
-pub fn is_stranded<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> bool {
+pub fn is_stuck_at_old_revision<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> bool {
     let view = member_set.view();
     let known = member.revision().is_some() && view.current_revision().is_some();
     known

@@ -248,8 +248,8 @@ impl<'a> View<'a> {
         let degraded = self
             .old_status
             .and_then(|old| condition(&old.conditions, ConditionType::Degraded));
-        degraded.is_some_and(|told| {
-            told.status == "True" && reasons.iter().any(|reason| told.reason == reason.0)
+        degraded.is_some_and(|condition| {
+            condition.status == "True" && reasons.iter().any(|reason| condition.reason == reason.0)
         })
     }
 

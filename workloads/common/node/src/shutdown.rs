@@ -24,7 +24,7 @@ pub fn on_signal() -> io::Result<CancellationToken> {
             if second {
                 tracing::warn!(
                     signal = name,
-                    "told to stop a second time: ending at once, without draining"
+                    "second stop signal: exiting at once, without draining"
                 );
                 std::process::exit(EXIT_AT_ONCE);
             }

@@ -38,11 +38,11 @@ pub fn decode<T: Value>(bytes: Bytes) -> Result<T, DecodeError> {
 macro_rules! choice {
     (
         $(#[$about:meta])*
-        enum $name:ident { $($(#[$told:meta])* $number:literal $kind:ident($message:ty),)* }
+        enum $name:ident { $($(#[$doc:meta])* $number:literal $kind:ident($message:ty),)* }
     ) => {
         $(#[$about])*
         #[derive(Clone, Debug, PartialEq, Eq)]
-        pub enum $name { $($(#[$told])* $kind($message),)* }
+        pub enum $name { $($(#[$doc])* $kind($message),)* }
 
         impl quorate_kafka::Value for $name {
             fn read(

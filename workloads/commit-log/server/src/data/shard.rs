@@ -207,8 +207,8 @@ impl Shard {
                 .set_clock_skew(wall.as_millis() as Millis - now());
         }
         self.next_tick = self.broker.tick(now()).min(latest);
-        let stranded = self.broker.clients_to_disconnect().into_iter();
-        for outbox in stranded.filter_map(|client| self.clients.get(&client)) {
+        let to_close = self.broker.clients_to_disconnect().into_iter();
+        for outbox in to_close.filter_map(|client| self.clients.get(&client)) {
             outbox.isolated.notify_one();
         }
         self.deliver();

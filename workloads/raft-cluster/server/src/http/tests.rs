@@ -493,8 +493,8 @@ proptest! {
         // hyper would reject a request that cannot be built.
         if let Ok(request) = request {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-            let (answer, told, _) = runtime.block_on(send(request, vec![]));
-            prop_assert_ne!(answer.status(), 500, "{}", told);
+            let (answer, body, _) = runtime.block_on(send(request, vec![]));
+            prop_assert_ne!(answer.status(), 500, "{}", body);
         }
     }
 }
