@@ -3,7 +3,8 @@
 use clap::Parser;
 use quorate_manager::{Settings, run};
 
-#[tokio::main]
+// The controllers are one task, so more threads would only add wake-ups and allocator arenas.
+#[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::parse();
     settings.init_logging()?;

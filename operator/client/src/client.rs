@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
+use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -147,7 +148,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<T, Error> {
         let (status, body) = self.send(method, &url, body, timeout).await?;
-        decode(url, status, &body)
+        decode(&url, status, &body)
     }
 
     async fn send(
@@ -171,44 +172,50 @@ impl Client {
         let request = request
             .body(Full::new(body))
             .map_err(|_| Error::BadUrl(url.to_owned()))?;
-        match tokio::time::timeout(timeout, self.exchange(request, url)).await {
-            Ok(response) => response,
-            Err(_) => Err(Error::TimedOut {
-                url: url.to_owned(),
-                after: timeout,
-            }),
-        }
-    }
-
-    async fn exchange(
-        &self,
-        request: Request<Full<Bytes>>,
-        url: &str,
-    ) -> Result<(StatusCode, Bytes), Error> {
-        let response = self
-            .http
-            .request(request)
-            .await
-            .map_err(|error| Error::Unreachable {
-                url: url.to_owned(),
-                reason: error_chain(&error),
-            })?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
-            .collect()
-            .await
-            .map_err(|error| Error::UnexpectedResponse {
-                url: url.to_owned(),
-                status: status.as_u16(),
-                reason: error_chain(error.as_ref()),
-            })?;
-        Ok((status, body.to_bytes()))
+        with_timeout(timeout, url, async {
+            let response = self.http.request(request).await;
+            let response = response.map_err(|error| Error::unreachable(url, &error))?;
+            read_body(response, url).await
+        })
+        .await
     }
 }
 
-fn decode<T: DeserializeOwned>(url: String, status: StatusCode, body: &[u8]) -> Result<T, Error> {
+pub(crate) async fn with_timeout<T>(
+    timeout: Duration,
+    url: &str,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let result = tokio::time::timeout(timeout, call).await;
+    result.map_err(|_| Error::TimedOut {
+        url: url.to_owned(),
+        after: timeout,
+    })?
+}
+
+pub(crate) async fn read_body(
+    response: Response<Incoming>,
+    url: &str,
+) -> Result<(StatusCode, Bytes), Error> {
+    let status = response.status();
+    let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
+        .collect()
+        .await
+        .map_err(|error| Error::UnexpectedResponse {
+            url: url.to_owned(),
+            status: status.as_u16(),
+            reason: error_chain(error.as_ref()),
+        })?;
+    Ok((status, body.to_bytes()))
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(
+    url: &str,
+    status: StatusCode,
+    body: &[u8],
+) -> Result<T, Error> {
     let foreign = |reason: String| Error::UnexpectedResponse {
-        url: url.clone(),
+        url: url.to_owned(),
         status: status.as_u16(),
         reason,
     };
@@ -217,7 +224,7 @@ fn decode<T: DeserializeOwned>(url: String, status: StatusCode, body: &[u8]) -> 
     }
     match serde_json::from_slice::<Problem>(body) {
         Ok(problem) if problem.kind.starts_with(PROBLEM_BASE) => Err(Error::Refused {
-            url,
+            url: url.to_owned(),
             problem: Box::new(problem),
         }),
         Ok(problem) => Err(foreign(format!("problem type `{}`", problem.kind))),

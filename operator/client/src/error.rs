@@ -54,6 +54,13 @@ pub enum Error {
 }
 
 impl Error {
+    pub(crate) fn unreachable(url: &str, cause: &dyn std::error::Error) -> Self {
+        Error::Unreachable {
+            url: url.to_owned(),
+            reason: error_chain(cause),
+        }
+    }
+
     /// The problem details, when the member gave any.
     #[must_use]
     pub fn problem(&self) -> Option<&Problem> {

@@ -9,6 +9,7 @@ mod client;
 mod error;
 mod prometheus;
 mod resolver;
+mod status_connection;
 mod tls;
 
 pub use cached_queries::QueryCache;
@@ -16,4 +17,5 @@ pub use client::{Client, Timeouts};
 pub use error::Error;
 pub use prometheus::{Prometheus, PrometheusError, QueryResult, Sample};
 pub use resolver::{Lookup, Resolver};
+pub use status_connection::StatusConnection;
 pub use tls::{ClientCertificate, TlsError};

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_client::{Client, ClientCertificate, Error, Resolver, Timeouts};
+use quorate_client::{Client, ClientCertificate, Error, Resolver, StatusConnection, Timeouts};
 use quorate_wire::{Bootstrap, ChangeMember, GroupRequest, MemberRequest, TransferLeader};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -215,4 +215,48 @@ fn mutual_acceptor(signed: &rcgen::CertifiedKey<rcgen::KeyPair>) -> tokio_rustls
         .with_single_cert(vec![signed.cert.der().clone()], key)
         .unwrap();
     Arc::new(config).into()
+}
+
+/// Responds to `count` requests for the status on the next connection, and returns it.
+async fn serve_status(listener: &TcpListener, count: usize) -> tokio::net::TcpStream {
+    let body = serde_json::json!({
+        "schema": quorate_wire::STATUS_VERSION, "kind": "K", "name": "a-0", "version": "1", "featureLevel": 1,
+        "cluster": "c", "incarnation": "i", "state": "Running", "insecure": true, "ready": true,
+    });
+    let body = body.to_string();
+    let response = format!(
+        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let (mut stream, _) = listener.accept().await.unwrap();
+    for _ in 0..count {
+        let mut request = Vec::new();
+        while !request.ends_with(b"\r\n\r\n") {
+            assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
+        }
+        assert!(request.starts_with(b"GET /status HTTP/1.1\r\n"));
+        stream.write_all(response.as_bytes()).await.unwrap();
+    }
+    stream
+}
+
+#[tokio::test]
+async fn a_status_connection_is_reused_until_it_closes_or_times_out() {
+    let (listener, _) = listener().await;
+    let mut connection = StatusConnection::new(listener.local_addr().unwrap());
+    let server = tokio::spawn(async move {
+        drop(serve_status(&listener, 3).await);
+        let _hung = serve_status(&listener, 1).await;
+        serve_status(&listener, 1).await;
+    });
+    let long = Duration::from_secs(10);
+    for _ in 0..4 {
+        assert_eq!(connection.status(long).await.unwrap().name, "a-0");
+    }
+    let hung = connection.status(Duration::from_millis(20)).await;
+    assert!(matches!(hung, Err(Error::TimedOut { .. })), "{hung:?}");
+    connection.status(long).await.unwrap();
+    server.await.unwrap();
+    let error = connection.status(long).await.unwrap_err().to_string();
+    assert!(error.contains("Connection refused"), "{error}");
 }

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::stream::SelectAll;
-use futures::{Stream, StreamExt, TryStreamExt, future};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount};
@@ -16,7 +16,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::runtime::reflector::store::Writer;
-use kube::runtime::reflector::{ObjectRef, Store, reflector};
+use kube::runtime::reflector::{Lookup, ObjectRef, Store, reflector};
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
@@ -31,6 +31,9 @@ use crate::packed::{Owner, Packed};
 
 /// Selects all objects that the operator manages, including claims and pods.
 const MANAGED_SELECTOR: &str = "app.kubernetes.io/managed-by=quorate";
+
+/// Objects per page of a list. A page is parsed whole, and all kinds are listed at once, so this bounds the memory at startup.
+const PAGE_SIZE: u32 = 50;
 
 /// A stream of the resources whose objects changed.
 pub(crate) type ChangedOwners = SelectAll<Pin<Box<dyn Stream<Item = Owner> + Send>>>;
@@ -272,10 +275,10 @@ where
     let (store, writer) = kube::runtime::reflector::store();
     let cache = Cache::new(store);
     let index = cache.clone();
-    let config = watcher::Config::default().labels(MANAGED_SELECTOR);
+    let config = watcher_config().labels(MANAGED_SELECTOR);
     let events = watcher(api, config).default_backoff().modify(trim);
     let events = reflector(writer, events.map_ok(pack)).inspect_ok(move |event| index.index(event));
-    let owners = changed(events).filter_map(|object| future::ready(object.owner));
+    let owners = changed(events, cache.store.clone(), |object| object.owner.clone());
     touched.push(Box::pin(owners));
     cache
 }
@@ -294,13 +297,14 @@ pub(crate) fn resources(
     let api = all_of(client, namespace, &resource);
     let writer = Writer::new(resource.clone());
     let store = writer.as_reader();
-    let events = watcher(api, watcher::Config::default()).default_backoff();
-    let keys = changed(events.modify(strip_managed_fields).reflect(writer)).filter_map(
-        |object: DynamicObject| {
-            let name = object.metadata.namespace.zip(object.metadata.name);
-            future::ready(name.map(|(namespace, name)| Key { namespace, name }))
-        },
-    );
+    let events = watcher(api, watcher_config()).default_backoff();
+    let events = events.modify(strip_managed_fields).reflect(writer);
+    let keys = changed(events, store.clone(), |object| {
+        Some(Key {
+            namespace: object.metadata.namespace.clone()?,
+            name: object.metadata.name.clone()?,
+        })
+    });
     (store, resource, keys)
 }
 
@@ -326,14 +330,36 @@ pub(crate) fn api_resource(kind: &dyn AnyKind) -> ApiResource {
     )
 }
 
-/// The objects that a watch reports as changed or deleted. Errors are logged; the watch retries by itself.
-fn changed<K: Send>(
+/// The configuration of every watch.
+pub(crate) fn watcher_config() -> watcher::Config {
+    watcher::Config::default().page_size(PAGE_SIZE)
+}
+
+/// The keys of the objects that a watch reports as changed or deleted. Listed objects are reported after the last page, because
+/// the store does not show them before. Errors are logged; the watch retries by itself.
+fn changed<K, T: Send>(
     events: impl Stream<Item = watcher::Result<Event<K>>> + Send,
-) -> impl Stream<Item = K> + Send {
-    events
-        .touched_objects()
-        .inspect_err(|error| tracing::warn!(%error, "a watch failed; retrying"))
-        .filter_map(|touched| future::ready(touched.ok()))
+    store: Store<K>,
+    key: fn(&K) -> Option<T>,
+) -> impl Stream<Item = T> + Send
+where
+    K: Lookup<DynamicType: Eq + Hash + Clone + Send + Sync> + Clone + Send + Sync,
+{
+    events.flat_map(move |event| {
+        stream::iter(match event {
+            Ok(Event::Apply(object) | Event::Delete(object)) => Vec::from_iter(key(&object)),
+            Ok(Event::InitDone) => store
+                .state()
+                .iter()
+                .filter_map(|object| key(object))
+                .collect(),
+            Ok(Event::Init | Event::InitApply(_)) => Vec::new(),
+            Err(error) => {
+                tracing::warn!(%error, "a watch failed; retrying");
+                Vec::new()
+            }
+        })
+    })
 }
 
 #[cfg(test)]
@@ -356,6 +382,23 @@ mod tests {
         };
         let app = app.into();
         Owner { app, resource }
+    }
+
+    #[tokio::test]
+    async fn a_listed_object_is_reported_when_the_store_shows_it() {
+        let (store, writer) = kube::runtime::reflector::store();
+        let events = [
+            Event::Init,
+            Event::InitApply(pod("x-0", "x")),
+            Event::InitDone,
+            Event::Apply(pod("y-0", "y")),
+            Event::Delete(pod("x-0", "x")),
+        ];
+        let events = reflector(writer, stream::iter(events.map(Ok)));
+        let names = changed(events, store.clone(), |pod| pod.metadata.name.clone());
+        let seen = names.map(|name| format!("{name} of {}", store.len()));
+        let seen: Vec<_> = seen.collect().await;
+        assert_eq!(seen, ["x-0 of 1", "y-0 of 2", "x-0 of 1"]);
     }
 
     #[test]

@@ -29,7 +29,7 @@ use crate::caches::Caches;
 use crate::drift::{DesiredObject, DriftTracker, is_owned_by};
 use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
-use crate::members::{AdminClient, StatusClient, client_certificate, targets};
+use crate::members::{MetricsClient, StatusPoller, admin_request, client_certificate};
 use crate::metrics::Metrics;
 use crate::packed::Owner;
 use crate::pod_failures::PodCreateFailures;
@@ -43,7 +43,7 @@ const ANNOTATION_PREFIX: &str = "quorate.dev/";
 pub(crate) struct SharedContext {
     pub client: Client,
     pub caches: Caches,
-    pub members: StatusClient,
+    pub member_metrics: MetricsClient,
     pub reporter: Reporter,
     pub metrics: Metrics,
     pub env: Env,
@@ -63,7 +63,7 @@ pub(crate) struct KubeHost {
     inputs: Option<Inputs>,
     drift_tracker: DriftTracker,
     pod_failures: PodCreateFailures,
-    admin: AdminClient,
+    members: StatusPoller,
     secret_check: Option<SecretCheck>,
 }
 
@@ -125,7 +125,7 @@ impl KubeHost {
             inputs: None,
             drift_tracker: DriftTracker::default(),
             pod_failures: PodCreateFailures::default(),
-            admin: AdminClient::default(),
+            members: StatusPoller::default(),
             secret_check: None,
         }
     }
@@ -137,7 +137,7 @@ impl KubeHost {
         }
         let cached = self.cached(kind, key);
         match &mut self.inputs {
-            Some(inputs) => inputs.poll(cached, &self.shared.members).await,
+            Some(inputs) => inputs.poll(cached, &mut self.members).await,
             None => false,
         }
     }
@@ -326,7 +326,7 @@ impl KubeHost {
     }
 
     async fn admin_request(
-        &mut self,
+        &self,
         name: &str,
         uid: &str,
         request: &MemberRequest,
@@ -335,7 +335,6 @@ impl KubeHost {
         let pod = seen.pods.get(name);
         let pod = pod
             .filter(|pod| pod.metadata.uid.as_deref() == Some(uid))
-            .cloned()
             .ok_or_else(|| HostError::Conflict(format!("pod {name}")))?;
         let identity = match &seen.certificates {
             None => None,
@@ -345,7 +344,7 @@ impl KubeHost {
             }
         };
         let domain = &self.shared.env.cluster_domain;
-        self.admin.request(&pod, domain, identity, request).await
+        admin_request(pod, domain, identity.as_ref(), request).await
     }
 }
 
@@ -431,18 +430,18 @@ impl Host for KubeHost {
         kind.migrate(&mut resource, stored);
         let mut objects = caches.objects(&owner);
         objects.retain(|object| is_owned_by(object.metadata(), &uid));
-        let targets = targets(&pods);
+        self.members.set_pods(&pods);
         let polled = self
             .inputs
             .take()
             .and_then(|inputs| inputs.into_polled(cached));
         let members = match polled {
             Some(responses) => responses,
-            None => self.shared.members.poll(&targets).await,
+            None => self.members.poll().await,
         };
-        self.inputs = Some(Inputs::new(cached, targets, &members));
+        self.inputs = Some(Inputs::new(cached, &members));
         let shown = match is_analysed(&resource) {
-            true => self.shared.members.metrics(&pods).await,
+            true => self.shared.member_metrics.scrape(&pods).await,
             false => BTreeMap::new(),
         };
         let certificates = kind.tls_secret_name(&resource);

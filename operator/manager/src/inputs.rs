@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_plan::{ErrorBudget, StatusResponse};
 
-use crate::members::{StatusClient, Target};
+use crate::members::StatusPoller;
 
 /// The inputs that the operator has in memory.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -18,32 +18,26 @@ pub(crate) struct Cached {
 #[derive(Debug)]
 pub(crate) struct Inputs {
     cached: Cached,
-    targets: Vec<Target>,
     responses: Vec<StatusResponse>,
     /// Answers that a poll found changed. The reconcile that follows reuses them.
     polled: Option<BTreeMap<String, StatusResponse>>,
 }
 
 impl Inputs {
-    pub fn new(
-        cached: Cached,
-        targets: Vec<Target>,
-        responses: &BTreeMap<String, StatusResponse>,
-    ) -> Self {
+    pub fn new(cached: Cached, responses: &BTreeMap<String, StatusResponse>) -> Self {
         Self {
             cached,
-            targets,
             responses: responses.values().cloned().collect(),
             polled: None,
         }
     }
 
     /// Whether the cached inputs are the same and every member reports the same status.
-    pub async fn poll(&mut self, cached: Cached, members: &StatusClient) -> bool {
+    pub async fn poll(&mut self, cached: Cached, members: &mut StatusPoller) -> bool {
         if cached != self.cached {
             return false;
         }
-        let responses = members.poll(&self.targets).await;
+        let responses = members.poll().await;
         let before = self.responses.iter().map(|response| &response.status);
         let is_same = responses
             .values()
@@ -81,22 +75,26 @@ mod tests {
         };
         let router = axum::Router::new().route("/status", axum::routing::get(status));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let targets = vec![Target {
-            pod: "a-0".into(),
-            pod_uid: "p".into(),
-            health: listener.local_addr().unwrap().to_string(),
-        }];
+        let port =
+            json!({ "name": "health", "containerPort": listener.local_addr().unwrap().port() });
+        let pod = json!({
+            "metadata": { "uid": "p" },
+            "spec": { "containers": [{ "name": "member", "ports": [port] }] },
+            "status": { "podIP": "127.0.0.1" },
+        });
+        let pods = BTreeMap::from([("a-0".into(), serde_json::from_value(pod).unwrap())]);
         tokio::spawn(axum::serve(listener, router).into_future());
 
-        let members = StatusClient::new().unwrap();
-        let responses = members.poll(&targets).await;
+        let mut members = StatusPoller::default();
+        members.set_pods(&pods);
+        let responses = members.poll().await;
         assert!(responses["a-0"].status.is_ok(), "{responses:?}");
         let cached = Cached {
             versions: 1,
             budget: None,
         };
-        let mut inputs = Inputs::new(cached, targets, &responses);
-        assert!(inputs.poll(cached, &members).await);
+        let mut inputs = Inputs::new(cached, &responses);
+        assert!(inputs.poll(cached, &mut members).await);
 
         assert!(
             !inputs
@@ -105,7 +103,7 @@ mod tests {
                         versions: 2,
                         ..cached
                     },
-                    &members
+                    &mut members
                 )
                 .await
         );
@@ -113,9 +111,9 @@ mod tests {
             remaining: None,
             is_burning: Some(true),
         });
-        assert!(!inputs.poll(Cached { budget, ..cached }, &members).await);
+        assert!(!inputs.poll(Cached { budget, ..cached }, &mut members).await);
         is_ready.store(false, Ordering::Relaxed);
-        assert!(!inputs.poll(cached, &members).await);
+        assert!(!inputs.poll(cached, &mut members).await);
         let polled = inputs.into_polled(cached).unwrap();
         assert!(!polled["a-0"].status.as_ref().unwrap().ready);
     }

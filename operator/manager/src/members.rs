@@ -1,15 +1,13 @@
 //! Clients for the members' status and admin endpoints.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::Api;
-use quorate_client::{Client, ClientCertificate, Resolver, Timeouts, TlsError};
+use quorate_client::{Client, ClientCertificate, Resolver, StatusConnection, Timeouts, TlsError};
 use quorate_engine::HostError;
 use quorate_plan::{StatusResponse, admin_address, health_address};
 use quorate_wire::MemberRequest;
@@ -17,11 +15,11 @@ use quorate_wire::MemberRequest;
 /// Short, so that an unreachable member does not delay the reconcile.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The client for the members' health listeners, which never use TLS. Cheap to clone.
+/// Scrapes the members' health listeners, which never use TLS. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct StatusClient(Client);
+pub(crate) struct MetricsClient(Client);
 
-impl StatusClient {
+impl MetricsClient {
     pub fn new() -> Result<Self, TlsError> {
         let timeouts = Timeouts {
             connect: TIMEOUT,
@@ -32,7 +30,7 @@ impl StatusClient {
     }
 
     /// Scrapes the metrics of these pods' members.
-    pub async fn metrics(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, String> {
+    pub async fn scrape(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, String> {
         let members = pods.iter().filter_map(|(name, pod)| {
             let health = health_address(pod)?;
             Some((name.clone(), health.to_string()))
@@ -40,11 +38,44 @@ impl StatusClient {
         let members: Vec<_> = members.collect();
         self.0.metrics(members).await
     }
+}
 
-    /// Queries all targets concurrently.
-    pub async fn poll(&self, targets: &[Target]) -> BTreeMap<String, StatusResponse> {
-        let polls = targets.iter().map(|target| async move {
-            let status = self.0.status(&target.health).await;
+/// Polls the status of one resource's members, over one connection each.
+#[derive(Debug, Default)]
+pub(crate) struct StatusPoller(Vec<Target>);
+
+#[derive(Debug)]
+struct Target {
+    pod: String,
+    pod_uid: String,
+    connection: StatusConnection,
+}
+
+impl StatusPoller {
+    /// Targets the pods that have an address. A connection is kept only for the same pod at the same address.
+    pub fn set_pods(&mut self, pods: &BTreeMap<String, Pod>) {
+        let mut old = std::mem::take(&mut self.0);
+        for (name, pod) in pods {
+            let (Some(uid), Some(address)) = (&pod.metadata.uid, health_address(pod)) else {
+                continue;
+            };
+            let is_same =
+                |target: &Target| target.pod_uid == *uid && target.connection.address() == address;
+            self.0.push(match old.iter().position(is_same) {
+                Some(index) => old.swap_remove(index),
+                None => Target {
+                    pod: name.clone(),
+                    pod_uid: uid.clone(),
+                    connection: StatusConnection::new(address),
+                },
+            });
+        }
+    }
+
+    /// Queries all members concurrently.
+    pub async fn poll(&mut self) -> BTreeMap<String, StatusResponse> {
+        let polls = self.0.iter_mut().map(|target| async move {
+            let status = target.connection.status(TIMEOUT).await;
             let response = StatusResponse {
                 pod_uid: target.pod_uid.clone(),
                 at: Timestamp::now(),
@@ -56,79 +87,28 @@ impl StatusClient {
     }
 }
 
-/// A member's health listener.
-#[derive(Clone, Debug)]
-pub(crate) struct Target {
-    pub pod: String,
-    pub pod_uid: String,
-    /// `HOST:PORT`.
-    pub health: String,
-}
-
-/// The targets of the pods that have an address.
-pub(crate) fn targets(pods: &BTreeMap<String, Pod>) -> Vec<Target> {
-    let targets = pods.iter().filter_map(|(name, pod)| {
-        Some(Target {
-            pod: name.clone(),
-            pod_uid: pod.metadata.uid.clone()?,
-            health: health_address(pod)?.to_string(),
-        })
-    });
-    targets.collect()
-}
-
-/// The members' admin listeners of one resource.
-#[derive(Default)]
-pub(crate) struct AdminClient {
-    /// Pod addresses by DNS name. Certificates need the name, but cluster DNS may lag or be unreachable.
-    addresses: Arc<Mutex<BTreeMap<String, IpAddr>>>,
-    /// The client, and the certificate that it was built with.
-    client: Option<(Option<ClientCertificate>, Client)>,
-}
-
-impl AdminClient {
-    /// Sends an admin request to a pod's member.
-    pub async fn request(
-        &mut self,
-        pod: &Pod,
-        cluster_domain: &str,
-        identity: Option<ClientCertificate>,
-        request: &MemberRequest,
-    ) -> Result<(), HostError> {
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
-        let (Some(admin), Some(health)) = (admin_address(pod, cluster_domain), health_address(pod))
-        else {
-            return Err(HostError::Unavailable(format!(
-                "pod {name} has no address or no port `admin` yet"
-            )));
-        };
-        let host = admin.rsplit_once(':').map_or(&*admin, |(host, _)| host);
-        self.addresses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(host.to_owned(), health.ip());
-        let response = self.client(identity)?.admin_request(&admin, request).await;
-        response
-            .map(drop)
-            .map_err(|error| HostError::of_member(name, error.problem(), &error))
-    }
-
-    fn client(&mut self, identity: Option<ClientCertificate>) -> Result<Client, HostError> {
-        if let Some((cached_identity, client)) = &self.client
-            && *cached_identity == identity
-        {
-            return Ok(client.clone());
-        }
-        let addresses = Arc::clone(&self.addresses);
-        let resolver = Resolver::table(move |name| {
-            let addresses = addresses.lock().unwrap_or_else(PoisonError::into_inner);
-            addresses.get(name).copied()
-        });
-        let client = Client::new(resolver, identity.as_ref(), Timeouts::default())
-            .map_err(|error| HostError::Unavailable(format!("the certificates: {error}")))?;
-        self.client = Some((identity, client.clone()));
-        Ok(client)
-    }
+/// Sends an admin request to a pod's member. These requests are rare, so each has its own client and connection.
+pub(crate) async fn admin_request(
+    pod: &Pod,
+    cluster_domain: &str,
+    identity: Option<&ClientCertificate>,
+    request: &MemberRequest,
+) -> Result<(), HostError> {
+    let name = pod.metadata.name.as_deref().unwrap_or_default();
+    let (Some(admin), Some(health)) = (admin_address(pod, cluster_domain), health_address(pod))
+    else {
+        return Err(HostError::Unavailable(format!(
+            "pod {name} has no address or no port `admin` yet"
+        )));
+    };
+    // The certificate needs the pod's DNS name, but cluster DNS may lag or be unreachable.
+    let resolver = Resolver::table(move |_| Some(health.ip()));
+    let client = Client::new(resolver, identity, Timeouts::default())
+        .map_err(|error| HostError::Unavailable(format!("the certificates: {error}")))?;
+    let response = client.admin_request(&admin, request).await;
+    response
+        .map(drop)
+        .map_err(|error| HostError::of_member(name, error.problem(), &error))
 }
 
 /// Reads the certificates from a Secret, or describes what is missing.

@@ -15,6 +15,7 @@ use kube::runtime::controller::{self, Action, Config, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
 use quorate_engine::{Expectations, HostError, Key, ReconcileOutcome, reconcile};
 use quorate_plan::{AnyKind, Argo, Registry, kinds};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -30,7 +31,7 @@ use crate::health::Health;
 use crate::host::{KubeHost, SharedContext};
 use crate::integrations::Integrations;
 use crate::lease::LeaseTiming;
-use crate::members::StatusClient;
+use crate::members::MetricsClient;
 use crate::metrics::Metrics;
 use crate::requests::RequestMetricsLayer;
 use crate::settings::Settings;
@@ -66,7 +67,18 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
         let client = client.with_layer(&TimeoutLayer(REQUEST_TIMEOUT)).build();
         return check(settings.namespace(), kinds(), &client).await;
     }
+    raise_fd_limit();
     run_with(settings, kinds(), client).await
+}
+
+/// Raises the soft limit of open files to the hard limit. The operator keeps one socket per member, and the soft limit may be
+/// 1,024.
+fn raise_fd_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let current = maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit of open files; the operator needs one per member");
+    }
 }
 
 /// Like [`run`], for these kinds and with the caller's own client layers.
@@ -198,7 +210,7 @@ async fn run_controllers(
         },
         client: client.clone(),
         caches,
-        members: StatusClient::new()?,
+        member_metrics: MetricsClient::new()?,
         metrics: metrics.clone(),
         env: settings.env(platform),
         rules_as: integrations.rules_as,

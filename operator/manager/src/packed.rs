@@ -1,4 +1,5 @@
-//! A cached object, stored as JSON. Parsed objects take several times the memory, mostly for `managedFields`.
+//! A cached object, stored as LZ4-compressed JSON. Parsed objects take several times the memory of their JSON, mostly for
+//! `managedFields`. The JSON is repetitive, above all that of Prometheus rules.
 
 use std::borrow::Cow;
 
@@ -24,7 +25,7 @@ pub(crate) struct Packed {
     pub key: Key,
     pub owner: Option<Owner>,
     pub resource_version: String,
-    json: Box<[u8]>,
+    compressed: Box<[u8]>,
 }
 
 impl Packed {
@@ -46,13 +47,16 @@ impl Packed {
                     resource: key(instance),
                 }),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
-            json: json.as_slice().into(),
+            // Copied, because the compressor's buffer has the size of its input.
+            compressed: lz4_flex::compress_prepend_size(&json).as_slice().into(),
         }
     }
 
     /// `K` must be the type that was packed.
     pub fn unpack<K: DeserializeOwned>(&self) -> K {
-        serde_json::from_slice(&self.json).expect("an object can be read from its own JSON")
+        let json =
+            lz4_flex::decompress_size_prepended(&self.compressed).expect("`new` compressed it");
+        serde_json::from_slice(&json).expect("an object can be read from its own JSON")
     }
 }
 

@@ -16,7 +16,7 @@ use quorate_engine::Key;
 use quorate_plan::{ZONE, ZONE_ANNOTATION, ZONE_VOLUME};
 use serde_json::json;
 
-use crate::caches::Caches;
+use crate::caches::{Caches, watcher_config};
 
 /// An EndpointSlice inherits the labels of its Service.
 const PEER_SLICES: &str = "app.kubernetes.io/managed-by=quorate,service.kubernetes.io/headless";
@@ -35,7 +35,7 @@ pub(crate) async fn annotate_pods(client: &Client, namespace: Option<&str>, cach
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
-    watcher(slices, watcher::Config::default().labels(PEER_SLICES))
+    watcher(slices, watcher_config().labels(PEER_SLICES))
         .default_backoff()
         .applied_objects()
         .for_each_concurrent(CONCURRENCY, |slice| async move {
