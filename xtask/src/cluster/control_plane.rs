@@ -21,6 +21,11 @@ pub struct Options {
     #[arg(long)]
     #[serde(default)]
     pub enforce_owner_references: bool,
+    /// Starts only etcd, the API server and the StatefulSet and ServiceAccount controllers, without audit log or fsync. For
+    /// benchmarks with thousands of simulated pods.
+    #[arg(long)]
+    #[serde(default)]
+    pub minimal: bool,
     /// A CNI plugin in place of `bridge`: it gets the pods' range from the same IPAM and no other option.
     #[arg(long, value_name = "PROGRAM")]
     pub cni: Option<PathBuf>,
@@ -45,6 +50,7 @@ impl Options {
         let all = Self {
             node_grace: self.node_grace,
             enforce_owner_references: self.enforce_owner_references,
+            minimal: self.minimal,
             cni: found(&self.cni)?,
             service_proxy: found(&self.service_proxy)?,
             scheduler: found(&self.scheduler)?,
@@ -70,9 +76,14 @@ impl Options {
 pub fn start_api(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
     write(
         &paths.state().join("audit-policy.json"),
-        audit_policy().to_string(),
+        audit_policy(options).to_string(),
     )?;
-    process::start(paths, "etcd", &binaries.path("etcd")?, &etcd(paths))?;
+    process::start(
+        paths,
+        "etcd",
+        &binaries.path("etcd")?,
+        &etcd(paths, options),
+    )?;
     process::start(
         paths,
         "apiserver",
@@ -89,8 +100,11 @@ pub fn start_rest(paths: &ClusterPaths, binaries: &Binaries, options: &Options) 
         paths,
         "controller-manager",
         &manager,
-        &controller_manager(paths, options.node_grace),
+        &controller_manager(paths, options),
     )?;
+    if options.minimal {
+        return Ok(());
+    }
     match &options.scheduler {
         Some(program) => {
             let arguments = [format!(
@@ -115,7 +129,7 @@ pub fn start_rest(paths: &ClusterPaths, binaries: &Binaries, options: &Options) 
     Ok(())
 }
 
-fn etcd(paths: &ClusterPaths) -> Vec<String> {
+fn etcd(paths: &ClusterPaths, options: &Options) -> Vec<String> {
     let clients = format!("http://{HOST}:2379");
     let peers = format!("http://{HOST}:2380");
     vec![
@@ -126,6 +140,7 @@ fn etcd(paths: &ClusterPaths) -> Vec<String> {
         format!("--listen-peer-urls={peers}"),
         format!("--initial-advertise-peer-urls={peers}"),
         format!("--initial-cluster=quorate={peers}"),
+        format!("--unsafe-no-fsync={}", options.minimal),
     ]
 }
 
@@ -174,17 +189,18 @@ fn apiserver(paths: &ClusterPaths, options: &Options) -> Vec<String> {
     ]
 }
 
-/// Logs the metadata of every completed request.
-fn audit_policy() -> serde_json::Value {
+/// Logs the metadata of every completed request, unless the cluster is minimal.
+fn audit_policy(options: &Options) -> serde_json::Value {
+    let level = if options.minimal { "None" } else { "Metadata" };
     json!({
         "apiVersion": "audit.k8s.io/v1",
         "kind": "Policy",
         "omitStages": ["RequestReceived", "ResponseStarted"],
-        "rules": [{"level": "Metadata"}],
+        "rules": [{"level": level}],
     })
 }
 
-fn controller_manager(paths: &ClusterPaths, node_grace: u8) -> Vec<String> {
+fn controller_manager(paths: &ClusterPaths, options: &Options) -> Vec<String> {
     let certificates = paths.certificates();
     let file = |name: &str| certificates.join(name).display().to_string();
     let mut arguments = secured(paths, "controller-manager");
@@ -199,11 +215,14 @@ fn controller_manager(paths: &ClusterPaths, node_grace: u8) -> Vec<String> {
         format!("--cluster-signing-key-file={}", file("ca.key")),
         "--allocate-node-cidrs=false".into(),
         "--node-monitor-period=1s".into(),
-        format!("--node-monitor-grace-period={node_grace}s"),
+        format!("--node-monitor-grace-period={}s", options.node_grace),
         // The default of 20 requests per second would dominate tests with hundreds of pods.
         "--kube-api-qps=200".into(),
         "--kube-api-burst=400".into(),
     ]);
+    if options.minimal {
+        arguments.push("--controllers=statefulset-controller,serviceaccount-controller".into());
+    }
     arguments
 }
 

@@ -162,7 +162,12 @@ fn up(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
         Ok::<_, anyhow::Error>(folder.display().to_string())
     };
     say(format!(
-        "three nodes are Ready after {:.1} s\n\nexport KUBECONFIG={}\nexport PATH={}:{}:$PATH",
+        "{} Ready after {:.1} s\n\nexport KUBECONFIG={}\nexport PATH={}:{}:$PATH",
+        if options.minimal {
+            "the control plane is"
+        } else {
+            "three nodes are"
+        },
         started.elapsed().as_secs_f64(),
         paths.kubeconfig("admin").display(),
         folder("kubectl")?,
@@ -175,11 +180,12 @@ fn start(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result
     network::create()?;
     control_plane::start_api(paths, binaries, options)?;
     node::write_pause(paths, binaries)?;
+    let nodes: &[Node] = if options.minimal { &[] } else { &Node::ALL };
     let mut runtimes = Vec::new();
-    for node in Node::ALL {
+    for &node in nodes {
         runtimes.push((node, node::start_runtime(paths, node, options)?));
     }
-    for node in Node::ALL {
+    for &node in nodes {
         node::load_pause(paths, node)?;
     }
     let kubectl = Kubectl::new(paths, binaries)?;
@@ -192,9 +198,11 @@ fn start(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result
     for (node, runtime) in runtimes {
         node::start_rest(paths, node, runtime, binaries, options)?;
     }
-    process::wait("the nodes", 60, || {
-        Ok(kubectl.ready_nodes()? == Node::ALL.len())
-    })?;
+    process::wait(
+        "the nodes",
+        60,
+        || Ok(kubectl.ready_nodes()? == nodes.len()),
+    )?;
     process::wait("the default service account", 20, || {
         Ok(kubectl.run(&["get", "serviceaccount", "default"]).is_ok())
     })

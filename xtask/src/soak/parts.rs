@@ -419,7 +419,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "many",
-        about: "the operator's CPU and memory at 100 and 1,000 idle or paused resources",
+        about: "the operator's CPU and memory at 100 and 1,000 stuck, idle and paused resources",
         steps: &[
             BINARIES,
             Cargo(
@@ -427,22 +427,7 @@ pub const PARTS: &[Part] = &[
                 &[
                     "--include-ignored",
                     "--nocapture",
-                    "many_clusters_idle_or_paused_benchmark",
-                ],
-            ),
-        ],
-    },
-    Part {
-        name: "stuck",
-        about: "the operator's CPU and memory at 100 and 1,000 stuck resources",
-        steps: &[
-            BINARIES,
-            Cargo(
-                KUBERNETES,
-                &[
-                    "--include-ignored",
-                    "--nocapture",
-                    "many_clusters_stuck_benchmark",
+                    "many_clusters_benchmark",
                 ],
             ),
         ],

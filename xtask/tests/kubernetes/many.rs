@@ -1,17 +1,22 @@
-//! Benchmark: the operator's CPU time and memory with many idle, paused or stuck RaftClusters of three members. The API server
-//! and the controllers are real, and the pods are simulated. It asserts no speed. docs/operator.md has the command and results.
+//! Benchmark: the operator's CPU time and memory with many stuck, idle or paused RaftClusters of three members. The API server
+//! and the StatefulSet controller are real, and the pods are simulated. It asserts no speed. docs/performance.md has the command
+//! and results.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
-use kube::api::{
-    ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
-};
+use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
 use quorate_world::condition;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -19,55 +24,61 @@ use crate::cluster::{Cluster, RunningCluster, lock_machine, skipped};
 use crate::demo::curl;
 use crate::install::install_crds;
 use crate::objects::config;
-use crate::simulated::{CLASS, Kubelet, SCHEDULER};
+use crate::simulated::{CLASS, Kubelet, Provisioner, SCHEDULER};
 
 #[path = "../../src/bench/usage.rs"]
 mod usage;
 
-/// The numbers of resources, ascending and separated by commas.
+/// The numbers of resources, separated by commas. Each gets a new cluster.
 const COUNTS: (&str, &str) = ("QUORATE_MANY_COUNTS", "100,1000");
-/// The length of each measurement. The default includes one resync of every resource.
-const SECONDS: (&str, &str) = ("QUORATE_MANY_SECONDS", "310");
+/// The lengths of the stuck, idle and paused measurements. The default includes one resync of every resource.
+const SECONDS: (&str, &str) = ("QUORATE_MANY_SECONDS", "310,310,310");
 /// The operator binary, instead of the one that was built with this test.
 const OPERATOR: &str = "QUORATE_MANY_OPERATOR";
 
 /// Time for the backoff to reach its maximum.
 const WARM_UP: Duration = Duration::from_secs(30);
-/// Against hangs.
-const DEADLINE: Duration = Duration::from_secs(1800);
+/// Against hangs: the time for one resource to change its state, or for a restarted operator to settle.
+const DEADLINE: Duration = Duration::from_secs(600);
 const LISTEN: &str = "127.77.0.1:8080";
 
-/// What the resources are doing.
+/// How many resources change their state at once. The operator reconciles each of them twice a second.
+const IN_FLIGHT: usize = 64;
+/// Resources per namespace. Each sync of the StatefulSet controller scans its namespace.
+const NAMESPACE_SIZE: usize = 20;
+const MEMBERS: usize = 3;
+
+/// What the resources are doing, in the order of the measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
+    /// Their claims get no volumes, so no pod starts.
+    Stuck,
     /// Ready, without clients.
     Idle,
     /// The same with `spec.paused`.
     Paused,
-    /// Their claims get no volumes, so no pod starts.
-    Stuck,
 }
 
 #[test]
 #[ignore = "a benchmark: make soak PART=many"]
-fn many_clusters_idle_or_paused_benchmark() -> Result<()> {
-    benchmark(&[State::Idle, State::Paused])
-}
-
-#[test]
-#[ignore = "a benchmark: make soak PART=stuck"]
-fn many_clusters_stuck_benchmark() -> Result<()> {
-    benchmark(&[State::Stuck])
-}
-
-fn benchmark(states: &[State]) -> Result<()> {
+fn many_clusters_benchmark() -> Result<()> {
     let _lock = lock_machine();
     if skipped("nodes and pods are simulated") {
         return Ok(());
     }
-    let cluster = RunningCluster::up()?;
-    install_crds(&cluster)?;
-    tokio::runtime::Runtime::new()?.block_on(measure_all(&cluster, states))
+    // Each simulated member has three sockets.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let current = maximum;
+    setrlimit(Resource::Nofile, Rlimit { current, maximum })?;
+    let seconds = <[usize; 3]>::try_from(setting(SECONDS)?).ok();
+    let seconds = seconds.with_context(|| format!("{} needs three numbers", SECONDS.0))?;
+    let windows = seconds.map(|seconds| Duration::from_secs(seconds as u64));
+    for count in setting(COUNTS)? {
+        let cluster = RunningCluster::up_with(&["--minimal"])?;
+        install_crds(&cluster)?;
+        tokio::runtime::Runtime::new()?.block_on(measure_all(&cluster, count, windows))?;
+    }
+    Ok(())
 }
 
 fn setting((variable, default): (&str, &str)) -> Result<Vec<usize>> {
@@ -76,27 +87,24 @@ fn setting((variable, default): (&str, &str)) -> Result<Vec<usize>> {
     numbers.with_context(|| format!("{variable}={text}"))
 }
 
-async fn measure_all(cluster: &Cluster, states: &[State]) -> Result<()> {
-    let window = Duration::from_secs(setting(SECONDS)?[0].try_into()?);
+async fn measure_all(cluster: &Cluster, count: usize, windows: [Duration; 3]) -> Result<()> {
     let client = Client::try_from(config(&cluster.kubeconfig).await?)?;
-    // Only the simulated kubelet provisions volumes of the class.
-    let (_kubelet, scheduler) = match states {
-        [State::Stuck] => (None, "default-scheduler"),
-        _ => (Some(Kubelet::start(&client).await?), SCHEDULER),
-    };
-    let operator = Operator::start(&cluster.kubeconfig)?;
-    let kind = GroupVersionKind::gvk("quorate.dev", "v1alpha1", "RaftCluster");
-    let resources = Api::namespaced_with(client, "default", &ApiResource::from_gvk(&kind));
-
-    for count in setting(COUNTS)? {
-        make(&resources, count, scheduler).await?;
-        for &state in states {
-            enter(&resources, count, state).await?;
-            sleep(WARM_UP).await;
-            println!(
-                "{count} resources, {state:?}: {}",
-                measure(&operator, window).await?
-            );
+    let _kubelet = Kubelet::start_with(&client, Provisioner::Test).await?;
+    let mut operator = Operator::start(&cluster.kubeconfig)?;
+    let resources = Resources::new(client, count).await?;
+    for (state, window) in [State::Stuck, State::Idle, State::Paused]
+        .into_iter()
+        .zip(windows)
+    {
+        resources.enter(state).await?;
+        sleep(WARM_UP).await;
+        let result = measure(&operator, window).await?;
+        println!("{count} resources, {state:?}: {result}");
+        if state == State::Idle {
+            drop(operator);
+            operator = Operator::start(&cluster.kubeconfig)?;
+            let result = measure_startup(&operator, count).await?;
+            println!("{count} resources, restart: {result}");
         }
     }
     Ok(())
@@ -104,17 +112,11 @@ async fn measure_all(cluster: &Cluster, states: &[State]) -> Result<()> {
 
 async fn measure(operator: &Operator, window: Duration) -> Result<String> {
     let (before, cpu, started) = (counters()?, operator.cpu()?, Instant::now());
-    let mut rss = 0;
-    while started.elapsed() < window {
-        sleep(Duration::from_secs(1)).await;
-        rss = rss.max(operator.rss()?);
-    }
+    sleep(window).await;
     let (cpu, seconds) = (operator.cpu()? - cpu, started.elapsed().as_secs_f64());
     let millicores = 1000.0 * cpu.as_secs_f64() / seconds;
-    let mut text = format!(
-        "{millicores:.1} millicores, {:.1} MiB peak RSS, over {seconds:.0} s",
-        mebibytes(rss)
-    );
+    let memory = operator.memory()?;
+    let mut text = format!("{millicores:.1} millicores over {seconds:.0} s, {memory}");
     for (name, total) in counters()? {
         let increase = total - before.get(&name).copied().unwrap_or(0.0);
         if increase > 0.0 {
@@ -124,8 +126,25 @@ async fn measure(operator: &Operator, window: Duration) -> Result<String> {
     Ok(text)
 }
 
-fn mebibytes(bytes: u64) -> f64 {
-    bytes as f64 / f64::from(1 << 20)
+/// Waits until a new operator has reconciled every resource, and then only polls.
+async fn measure_startup(operator: &Operator, count: usize) -> Result<String> {
+    let (started, mut previous) = (Instant::now(), 0.0);
+    loop {
+        // Longer than the longest delay between two polls.
+        sleep(Duration::from_secs(6)).await;
+        let mut counters = counters()?;
+        counters.retain(|name, _| name.starts_with("reconcile_duration_seconds_count"));
+        let reconciles: f64 = counters.values().sum();
+        if reconciles >= count as f64 && reconciles == previous {
+            let (cpu, memory) = (operator.cpu()?, operator.memory()?);
+            let time = started.elapsed();
+            return Ok(format!(
+                "{cpu:.1?} of CPU time and {reconciles} reconciles in {time:.0?}, {memory}"
+            ));
+        }
+        ensure!(started.elapsed() < DEADLINE, "the operator does not settle");
+        previous = reconciles;
+    }
 }
 
 /// The shipped binary, in a process of its own.
@@ -145,15 +164,17 @@ impl Operator {
             Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("quorate-operator");
         let program = std::env::var_os(OPERATOR).map_or(built, PathBuf::from);
         println!("measuring {}", program.display());
-        let child = Command::new(&program)
+        ensure!(program.exists(), "{}: build it first", program.display());
+        // The soft limit of open files that containerd 2 gives a container.
+        let child = Command::new("sh")
+            .args(["-c", r#"ulimit -Sn 1024 && exec "$0" "$@""#])
+            .arg(&program)
             .args(["--identity", "many", "--lease-namespace", "default"])
             .args(["--listen", LISTEN, "--log", "warn"])
             .env("KUBECONFIG", kubeconfig)
             .stdin(Stdio::null())
-            .spawn();
-        Ok(Self(child.with_context(|| {
-            format!("{}: build it first", program.display())
-        })?))
+            .spawn()?;
+        Ok(Self(child))
     }
 
     fn pid(&self) -> [i32; 1] {
@@ -164,8 +185,15 @@ impl Operator {
         usage::cpu(&self.pid())
     }
 
-    fn rss(&self) -> Result<u64> {
-        usage::rss_max(&self.pid())
+    /// The current RSS, and its peak since the process started.
+    fn memory(&self) -> Result<String> {
+        let rss = usage::rss_max(&self.pid())? >> 20;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.0.id()))?;
+        let peak = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+        let peak = peak.context("no VmHWM")?.trim().parse::<u64>()? >> 10;
+        Ok(format!("{rss} MiB RSS, peak {peak} MiB"))
     }
 }
 
@@ -189,60 +217,119 @@ fn counters() -> Result<BTreeMap<String, f64>> {
         .collect()
 }
 
-/// Creates resources until there are `count`.
-async fn make(resources: &Api<DynamicObject>, count: usize, scheduler: &str) -> Result<()> {
-    let there = resources.list(&ListParams::default()).await?.items.len();
-    for number in there..count {
-        let resource = serde_json::from_value(json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
-            "metadata": { "name": format!("demo-{number}") },
-            "spec": {
-                "members": 3, "storage": { "storageClassName": CLASS },
-                "podOverrides": { "spec": { "schedulerName": scheduler } },
-            },
-        }))?;
-        resources.create(&PostParams::default(), &resource).await?;
-    }
-    Ok(())
+/// The numbered RaftClusters.
+struct Resources {
+    client: Client,
+    kind: ApiResource,
+    store: Store<DynamicObject>,
+    count: usize,
 }
 
-/// Brings all resources into the state, and waits until they report it.
-async fn enter(resources: &Api<DynamicObject>, count: usize, state: State) -> Result<()> {
-    let patch = Patch::Merge(json!({ "spec": { "paused": state == State::Paused } }));
-    for resource in resources.list(&ListParams::default()).await? {
-        if (resource.data["spec"]["paused"] == true) != (state == State::Paused) {
-            let name = resource.metadata.name.context("no name")?;
-            resources
-                .patch(&name, &PatchParams::default(), &patch)
+impl Resources {
+    /// Creates the namespaces, and watches the resources until the runtime ends.
+    async fn new(client: Client, count: usize) -> Result<Self> {
+        let namespaces = Api::<Namespace>::all(client.clone());
+        for number in (0..count).step_by(NAMESPACE_SIZE) {
+            let namespace = json!({ "metadata": { "name": namespace(number) } });
+            namespaces
+                .create(&PostParams::default(), &serde_json::from_value(namespace)?)
                 .await?;
         }
+        let kind = GroupVersionKind::gvk("quorate.dev", "v1alpha1", "RaftCluster");
+        let kind = ApiResource::from_gvk(&kind);
+        let writer = Writer::new(kind.clone());
+        let store = writer.as_reader();
+        let events = watcher(
+            Api::all_with(client.clone(), &kind),
+            watcher::Config::default(),
+        );
+        tokio::spawn(events.default_backoff().reflect(writer).count());
+        Ok(Self {
+            client,
+            kind,
+            store,
+            count,
+        })
     }
-    let (kind, reason) = match state {
-        State::Idle => ("Ready", "AsSpecified"),
-        State::Paused => ("Progressing", "Paused"),
-        State::Stuck => ("Degraded", "ClaimUnbound"),
-    };
-    let started = Instant::now();
-    let wait = async {
-        loop {
-            let list = resources.list(&ListParams::default()).await?;
-            let mut reasons = BTreeMap::<String, usize>::new();
-            for resource in list {
-                let resource = serde_json::to_value(resource)?;
-                let found = condition(&resource, kind).map(|found| found.1.to_string());
-                *reasons.entry(found.unwrap_or_default()).or_default() += 1;
+
+    /// Brings all resources from the previous state into this one, and waits until they report it.
+    async fn enter(&self, state: State) -> Result<()> {
+        let started = Instant::now();
+        let changes = stream::iter(0..self.count).map(|number| async move {
+            let (namespace, name) = (namespace(number), format!("demo-{number}"));
+            self.change(&namespace, &name, state).await?;
+            self.wait(&namespace, &name, state).await
+        });
+        let (mut changes, mut done) = (changes.buffer_unordered(IN_FLIGHT), 0);
+        while changes.try_next().await?.is_some() {
+            done += 1;
+            if done % 100 == 0 {
+                eprintln!("{done} are {state:?} after {:.0?}", started.elapsed());
             }
-            eprintln!(
-                "{:.0} s: {kind} {reasons:?}",
-                started.elapsed().as_secs_f64()
-            );
-            if reasons.get(reason) == Some(&count) {
-                return anyhow::Ok(());
-            }
-            sleep(Duration::from_secs(5)).await;
         }
-    };
-    tokio::time::timeout(DEADLINE, wait)
-        .await
-        .with_context(|| format!("not all resources became {state:?}"))?
+        Ok(())
+    }
+
+    async fn change(&self, namespace: &str, name: &str, state: State) -> Result<()> {
+        let resources =
+            Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &self.kind);
+        let params = PatchParams::default();
+        match state {
+            State::Stuck => {
+                let resource = serde_json::from_value(json!({
+                    "apiVersion": self.kind.api_version, "kind": self.kind.kind,
+                    "metadata": { "name": name },
+                    "spec": {
+                        "members": MEMBERS, "storage": { "size": "1Gi", "storageClassName": CLASS },
+                        "podOverrides": { "spec": { "schedulerName": SCHEDULER } },
+                    },
+                }))?;
+                resources.create(&PostParams::default(), &resource).await?;
+            }
+            State::Idle => {
+                let claims =
+                    Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), namespace);
+                let status = json!({ "phase": "Bound", "capacity": { "storage": "1Gi" } });
+                let patch = Patch::Merge(json!({ "status": status }));
+                for ordinal in 0..MEMBERS {
+                    let claim = format!("data-{name}-{ordinal}");
+                    claims.patch_status(&claim, &params, &patch).await?;
+                }
+            }
+            State::Paused => {
+                let patch = Patch::Merge(json!({ "spec": { "paused": true } }));
+                resources.patch(name, &params, &patch).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn wait(&self, namespace: &str, name: &str, state: State) -> Result<()> {
+        let (kind, reason) = match state {
+            State::Stuck => ("Degraded", "ClaimUnbound"),
+            State::Idle => ("Ready", "AsSpecified"),
+            State::Paused => ("Progressing", "Paused"),
+        };
+        let at = ObjectRef::new_with(name, self.kind.clone()).within(namespace);
+        let started = Instant::now();
+        loop {
+            let resource = self.store.get(&at).map(|resource| {
+                let conditions = &resource.data["status"]["conditions"];
+                json!({ "metadata": { "generation": resource.metadata.generation }, "status": { "conditions": conditions } })
+            });
+            let resource = resource.unwrap_or_default();
+            if condition(&resource, kind).is_some_and(|found| found.1 == reason) {
+                return Ok(());
+            }
+            ensure!(
+                started.elapsed() < DEADLINE,
+                "{name} is not {state:?}: {resource}"
+            );
+            sleep(Duration::from_millis(500)).await;
+        }
+    }
+}
+
+fn namespace(number: usize) -> String {
+    format!("many-{}", number / NAMESPACE_SIZE)
 }

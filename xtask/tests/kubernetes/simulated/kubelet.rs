@@ -32,8 +32,19 @@ pub const CLASS: &str = "simulated";
 /// These nodes are unschedulable, so no other pods land on them.
 const NODES: [&str; 3] = ["simulated1", "simulated2", "simulated3"];
 const TICK: Duration = Duration::from_millis(100);
+/// A tick visits every pod, so it is one [`TICK`] longer for each this many pods.
+const PODS_PER_TICK: usize = 400;
 /// Well within the node grace period.
 const HEARTBEAT: Duration = Duration::from_secs(2);
+
+/// What binds the claims of simulated pods.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Provisioner {
+    /// The kubelet creates a volume for each claim, and Kubernetes binds it.
+    Kubelet,
+    /// The test binds them. Until then a pod is unschedulable.
+    Test,
+}
 
 /// Runs until it is dropped.
 pub struct Kubelet {
@@ -44,6 +55,11 @@ pub struct Kubelet {
 impl Kubelet {
     /// Registers the simulated nodes, and starts the kubelet.
     pub async fn start(client: &Client) -> Result<Self> {
+        Self::start_with(client, Provisioner::Kubelet).await
+    }
+
+    /// Like [`Kubelet::start`], with a choice of the provisioner.
+    pub async fn start_with(client: &Client, provisioner: Provisioner) -> Result<Self> {
         let nodes: Api<Node> = Api::all(client.clone());
         for node in NODES {
             let node = json!({ "metadata": { "name": node }, "spec": { "unschedulable": true } });
@@ -53,6 +69,7 @@ impl Kubelet {
         let mut tasks = JoinSet::new();
         let work = Arc::new(SyncLoop {
             client: client.clone(),
+            provisioner,
             pods: cached(client, &mut tasks),
             claims: cached(client, &mut tasks),
             members: Arc::default(),
@@ -126,6 +143,7 @@ struct Running {
 
 struct SyncLoop {
     client: Client,
+    provisioner: Provisioner,
     pods: Store<Pod>,
     claims: Store<PersistentVolumeClaim>,
     members: Arc<Mutex<Members>>,
@@ -155,7 +173,8 @@ impl SyncLoop {
                     });
                 }
             }
-            tokio::time::sleep(TICK).await;
+            let ticks = 1 + self.pods.len() / PODS_PER_TICK;
+            tokio::time::sleep(TICK * u32::try_from(ticks).unwrap()).await;
             self.members.lock().unwrap().step();
             while let Some(Ok(uid)) = syncs.try_join_next() {
                 in_flight.remove(&uid);
@@ -172,6 +191,9 @@ impl SyncLoop {
             return self.stop_member(&pods, name, uid).await;
         }
         if pod.spec.as_ref().context("no spec")?.node_name.is_none() {
+            if self.provisioner == Provisioner::Test && !is_bound(&*self.claim(namespace, name)?) {
+                return mark_unschedulable(&pods, pod, name).await;
+            }
             return bind(&pods, pod, name).await;
         }
         let known = self.running.lock().unwrap().get(uid).map(|it| {
@@ -205,10 +227,8 @@ impl SyncLoop {
         namespace: &str,
         name: &str,
     ) -> Result<Option<IpAddr>> {
-        let at = ObjectRef::new(&format!("data-{name}")).within(namespace);
-        let claim = self.claims.get(&at).context("no claim yet")?;
-        let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
-        if phase != Some("Bound") {
+        let claim = self.claim(namespace, name)?;
+        if !is_bound(&claim) {
             self.provision(&claim).await?;
             return Ok(None);
         }
@@ -223,6 +243,11 @@ impl SyncLoop {
         self.members.lock().unwrap().start(&member);
         self.running.lock().unwrap().insert(uid.to_owned(), running);
         Ok(Some(address))
+    }
+
+    fn claim(&self, namespace: &str, pod: &str) -> Result<Arc<PersistentVolumeClaim>> {
+        let at = ObjectRef::new(&format!("data-{pod}")).within(namespace);
+        self.claims.get(&at).context("no claim yet")
     }
 
     /// Creates a volume for this claim.
@@ -268,6 +293,32 @@ impl SyncLoop {
         pods.delete(name, &params).await?;
         Ok(())
     }
+}
+
+fn is_bound(claim: &PersistentVolumeClaim) -> bool {
+    claim.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Bound")
+}
+
+/// Sets the condition that kube-scheduler gives a pod with an unbound claim.
+async fn mark_unschedulable(pods: &Api<Pod>, pod: &Pod, name: &str) -> Result<()> {
+    if pod
+        .status
+        .as_ref()
+        .is_some_and(|it| it.conditions.is_some())
+    {
+        return Ok(());
+    }
+    let condition = json!({
+        "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "lastTransitionTime": Timestamp::now(),
+        "message": "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.",
+    });
+    let patch = Patch::Merge(json!({
+        "metadata": { "resourceVersion": pod.metadata.resource_version },
+        "status": { "conditions": [condition] },
+    }));
+    pods.patch_status(name, &PatchParams::default(), &patch)
+        .await?;
+    Ok(())
 }
 
 async fn bind(pods: &Api<Pod>, pod: &Pod, name: &str) -> Result<()> {

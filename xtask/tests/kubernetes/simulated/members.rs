@@ -13,6 +13,9 @@ use serde_json::Value;
 /// The group completes a valid request within this many steps, which it takes at once.
 const STEPS: usize = 8;
 
+/// A group is stepped this often after a start, a stop or a request. Without clients, nothing changes after that.
+const ACTIVE_STEPS: usize = 100;
+
 /// A member's startup parameters.
 #[derive(Clone)]
 pub struct Member {
@@ -49,6 +52,8 @@ impl Member {
 #[derive(Debug)]
 pub struct Members {
     clusters: BTreeMap<String, testing::FakeMembers>,
+    /// The remaining steps of each group that may still change.
+    active: BTreeMap<String, usize>,
     rng: Rng,
 }
 
@@ -56,6 +61,7 @@ impl Default for Members {
     fn default() -> Self {
         Self {
             clusters: BTreeMap::new(),
+            active: BTreeMap::new(),
             rng: Rng::new(),
         }
     }
@@ -63,6 +69,7 @@ impl Default for Members {
 
 impl Members {
     pub fn start(&mut self, member: &Member) {
+        self.activate(member);
         let made = || {
             let (namespace, resource) = (&member.namespace, &member.resource);
             let mut made = testing::FakeMembers::new(
@@ -83,17 +90,26 @@ impl Members {
     }
 
     pub fn stop(&mut self, member: &Member) {
+        self.activate(member);
         if let Some(cluster) = self.clusters.get_mut(&member.cluster) {
             cluster.hand_over(&member.name);
             cluster.stop(&member.name);
         }
     }
 
-    /// Advances every group by one step.
+    fn activate(&mut self, member: &Member) {
+        self.active.insert(member.cluster.clone(), ACTIVE_STEPS);
+    }
+
+    /// Advances every active group by one step.
     pub fn step(&mut self) {
-        for cluster in self.clusters.values_mut() {
-            cluster.step(&mut self.rng).unwrap();
-        }
+        self.active.retain(|uid, steps| {
+            if let Some(cluster) = self.clusters.get_mut(uid) {
+                cluster.step(&mut self.rng).unwrap();
+            }
+            *steps -= 1;
+            *steps > 0
+        });
     }
 
     pub fn is_ready(&self, member: &Member) -> bool {
@@ -107,6 +123,7 @@ impl Members {
 
     /// Handles a kind-specific admin request. Returns whether the kind knows the path.
     pub fn kind_request(&mut self, member: &Member, path: &str, body: &Value) -> bool {
+        self.activate(member);
         let cluster = self.clusters.get_mut(&member.cluster);
         cluster.is_some_and(|cluster| cluster.handle_kind_request(path, body))
     }
@@ -116,6 +133,7 @@ impl Members {
         member: &Member,
         request: &GroupRequest,
     ) -> Result<ConfigurationStatus, RequestError> {
+        self.activate(member);
         let cluster = self.clusters.get_mut(&member.cluster);
         let cluster = cluster.ok_or(RequestError::Gone)?;
         cluster.handle_request(&member.name, request)?;
