@@ -1,29 +1,282 @@
-//! Deterministic simulation of a CommitLog cluster. It runs the real brokers and controllers (`quorate_commit_log_core`) on one
-//! thread, with Kafka clients, disks that lose unsynced writes, and faults drawn from a seed. The metadata raft group is a model:
-//! its leader changes, its members lag, and it may apply a proposal without responding.
+//! Deterministic simulation of a CommitLog cluster on the shared harness. It runs the real brokers and controllers
+//! (`quorate_commit_log_core`) and the real metadata Raft group, with Kafka clients and faults drawn from a seed.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `swarm` | the faults and sizes of a seed |
-//! | `group`, `process` | the raft model; a broker with its disk |
-//! | `world` | the event loop, which executes the effects of brokers and controllers |
+//! | `process` | a broker process: its timers, flushes and messages |
+//! | `metadata` | its controller, and the committed metadata |
 //! | `client` | producers, consumers and an offset committer |
-//! | `nemesis` | fault injection |
+//! | `faults` | disk damage and the other faults specific to the CommitLog |
 //! | `oracle` | the safety invariants |
 //! | `liveness` | the recovery check after faults end |
 
 mod client;
-mod group;
+mod faults;
 mod liveness;
-mod nemesis;
+mod metadata;
 mod oracle;
 mod process;
-mod runs;
 mod swarm;
 #[cfg(test)]
 mod tests;
-mod world;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use fastrand::Rng;
+use quorate_commit_log_core::Flushes;
+use quorate_commit_log_core::cluster::{
+    ClusterMetadata, Envelope, FEATURE_LEVEL, Message, MetadataMachine,
+};
+
+use crate::harness::{self, Config, GroupConfig, GroupEvent, Kind, Nemesis, Phase};
+use crate::queue::{Time, ms};
+use crate::seeds::{Bug, bugs_of};
+use client::Client;
+use faults::{Damaged, FaultState};
+use oracle::Oracle;
+use process::Process;
+use swarm::Swarm;
+
+/// The largest difference between two wall clocks: two hours.
+const MAX_CLOCK_SKEW: Time = ms(7_200_000);
+
+type World = harness::World<Logs>;
 
 /// The CommitLog [`Simulation`](crate::Simulation).
-#[derive(Debug)]
-pub struct Logs;
+pub struct Logs {
+    swarm: Swarm,
+    clients: Vec<Client>,
+    oracle: Oracle,
+    /// The committed metadata. No process has a newer version.
+    metadata: Arc<ClusterMetadata>,
+    faults: FaultState,
+}
+
+/// An event of the CommitLog simulation.
+pub(crate) enum Event {
+    /// A broker joins the cluster late.
+    Join { at: usize },
+    /// A flush round starts.
+    Flush { at: usize },
+    /// A flush round completes.
+    Flushed { at: usize, flushes: Flushes },
+    /// A client sends its next request.
+    Client { client: usize },
+    /// A request arrives at a broker.
+    Request {
+        client: usize,
+        number: u64,
+        at: usize,
+        frame: Bytes,
+    },
+    /// A response arrives at a client.
+    Response {
+        client: usize,
+        frame: Bytes,
+        /// Whether the sender led the group's offsets partition according to the committed metadata.
+        is_leader: bool,
+    },
+    /// A client's request times out.
+    Timeout { client: usize, number: u64 },
+    /// The process of this generation crashes, if it is running.
+    Crash { at: usize, generation: u64 },
+    /// A node loses power.
+    PowerLoss { at: usize },
+    /// A node loses power, and the synced tail of one of its logs.
+    DamageTail { at: usize },
+    /// A corrupted file is repaired.
+    Restore(Damaged),
+}
+
+impl Kind for Logs {
+    const NAME: &str = "logs";
+    const COVERAGE: &[&str] = &[
+        "batches acknowledged",
+        "batches refused",
+        "records read",
+        "offsets committed",
+        "offsets read",
+        "request timeouts",
+        "partition leader changes",
+        "leaders elected from the ELR",
+        "leaderless partitions",
+        "ISR expansions",
+        "Raft leader changes",
+        "group requests with an unknown outcome",
+        "messages lost",
+        "messages delivered twice",
+        "messages delivered after newer ones",
+        "follower truncations",
+        "crashes",
+        "controlled shutdowns",
+        "power losses",
+        "outages",
+        "power losses without fsync",
+        "partitions",
+        "links cut in one direction only",
+        "process pauses",
+        "disk stalls",
+        "disks replaced",
+        "bits flipped",
+        "sectors that cannot be read",
+        "corruptions found by scrubbing",
+        "log tails damaged in a power loss",
+        "damaged tails of an only replica",
+        "damaged tails of a sole ISR member",
+        "partitions compacted",
+        "leader crashes during an ISR expansion",
+        "preferred leader elections",
+    ];
+    type Process = Process;
+    type Message = Envelope;
+    type Event = Event;
+
+    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
+        let swarm = Swarm::draw(rng);
+        let config = Config {
+            nodes: swarm.brokers,
+            network: swarm.network,
+            max_wall_offset: if swarm.clock_skew { MAX_CLOCK_SKEW } else { 0 },
+            nemesis: Nemesis {
+                faults: vec![
+                    (2, swarm.power_losses, World::lose_power),
+                    (2, swarm.crashes, World::crash),
+                    (1, swarm.crashes, World::controlled_shutdown),
+                    (1, swarm.outages, World::outage),
+                    (2, swarm.partitioned, World::partition),
+                    (1, swarm.one_way, World::cut_one_way),
+                    (2, swarm.pauses, World::pause),
+                    (1, swarm.leader_changes, World::transfer_leadership),
+                    (1, swarm.slow_disks, World::stall_disk),
+                ],
+                start: ms(700),
+                duration: swarm.fault_duration,
+                interval: swarm.fault_interval,
+                max_downtime: ms(1500),
+                ..Nemesis::default()
+            },
+            group: Some(GroupConfig {
+                feature_level: FEATURE_LEVEL,
+                network: swarm.raft_network,
+                ..GroupConfig::new(swarm.voters(), MetadataMachine)
+            }),
+            recovery_timeout: ms(15_000),
+            description: format!("{swarm:?}"),
+            ..Config::default()
+        };
+        let logs = Logs {
+            clients: Client::all(&swarm),
+            oracle: Oracle::new(swarm.compacts),
+            metadata: Arc::default(),
+            faults: FaultState::default(),
+            swarm,
+        };
+        (logs, config)
+    }
+
+    fn begin(world: &mut World) {
+        // Non-voters may start after topics exist.
+        for at in world.kind.swarm.voters()..world.nodes.len() {
+            if world.rng.bool() {
+                world.nodes[at].is_wanted = false;
+                let delay = world.rng.u64(..ms(1500));
+                world.after(delay, Event::Join { at });
+            }
+        }
+        for client in 0..world.kind.clients.len() {
+            world.after(ms(400), Event::Client { client });
+        }
+    }
+
+    fn start(world: &mut World, at: usize) -> Process {
+        world.start_broker(at)
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.tick_broker(at);
+        world.tick_controller(at);
+    }
+
+    fn receive(world: &mut World, at: usize, _: usize, envelope: Envelope) {
+        match envelope.message.is_for_controller() {
+            true => world.controller_event(at, envelope),
+            false => world.with_broker(at, |broker, now| broker.handle_message(envelope, now)),
+        }
+    }
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::Join { at } => {
+                world.nodes[at].is_wanted = true;
+                world.start_after(0, at);
+            }
+            Event::Flush { at } => world.begin_flush(at),
+            Event::Flushed { at, flushes } => world.end_flush(at, flushes),
+            Event::Client { client } => world.step_client(client),
+            Event::Request {
+                client,
+                number,
+                at,
+                frame,
+            } => world.handle_request(client, number, at, frame),
+            Event::Response {
+                client,
+                frame,
+                is_leader,
+            } => world.handle_response(client, frame, is_leader),
+            Event::Timeout { client, number } => world.client_timeout(client, number),
+            Event::Crash { at, generation } if world.is_running(at, generation) => world.crash(at),
+            Event::Crash { .. } => {}
+            Event::PowerLoss { .. } | Event::DamageTail { .. } if world.phase != Phase::Faults => {}
+            Event::PowerLoss { at } => world.power_loss(at),
+            Event::DamageTail { at } => world.damage_tail(at),
+            Event::Restore(damaged) => world.restore(&damaged),
+        }
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
+        match event {
+            GroupEvent::Committed(applied) => world.replay_committed(applied),
+            GroupEvent::Changed => world.track_controller(),
+            _ => {}
+        }
+        world.notify_controller(at, event);
+    }
+
+    fn on_exit(world: &mut World, _: usize, _: Process) {
+        world.kind.faults.last_exit_at = world.now();
+    }
+
+    fn leaders(world: &World) -> Vec<usize> {
+        let topics = world.kind.metadata.topics.values();
+        let partitions = topics.flat_map(|topic| &topic.partitions);
+        partitions
+            .filter_map(|partition| usize::try_from(partition.leader).ok())
+            .collect()
+    }
+
+    fn fault(world: &mut World, victim: usize) {
+        world.inject_fault(victim);
+    }
+
+    fn on_phase(world: &mut World) {
+        world.prepare_clients();
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        world.missing_progress()
+    }
+
+    fn describe(envelope: &Envelope) -> String {
+        match &envelope.message {
+            Message::Metadata(metadata) => format!("metadata {}", metadata.version),
+            message => format!("{message:?}").chars().take(400).collect(),
+        }
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_commit_log_core)
+    }
+}

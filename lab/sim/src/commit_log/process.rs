@@ -1,72 +1,34 @@
-//! A simulated node: its disk, and the broker process if one is running.
+//! A broker process: drives its timers, flushes, compactions and scrubs, and sends its messages and responses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_commit_log_core::cluster::control::Controller;
-use quorate_commit_log_core::{Broker, ClientId, Millis, Settings, TopicSettings};
-use quorate_store::MemFs;
+use quorate_commit_log_core::cluster::{Envelope, Message, ReplicaAction};
+use quorate_commit_log_core::{Broker, ClientId, Flushes, Millis, Settings, TopicSettings};
+use quorate_group_core::metadata::Driver;
 
-use super::swarm::Swarm;
-use crate::queue::Time;
-
-/// The simulation's start time, in milliseconds since the Unix epoch.
-const START_TIME: Millis = 1_700_000_000_000;
-/// The largest clock error.
-const HOUR: Millis = 3_600_000;
-
-/// A simulated machine.
-pub struct Node {
-    pub disk: MemFs,
-    /// Its boot id, raised by each power loss.
-    pub boot_id: u128,
-    /// The process generation, raised by each start.
-    pub generation: u64,
-    pub paused_until: Time,
-    /// The disk stalls until this time.
-    pub slow_until: Time,
-    pub process: Option<Process>,
-}
+use super::{Event, World};
+use crate::harness::Phase;
+use crate::queue::ms;
 
 /// A running broker process.
 pub struct Process {
     pub broker: Broker,
-    pub controller: Option<Controller>,
+    /// Only a Raft member has a controller.
+    pub controller: Option<Driver<Controller>>,
     /// The connection of each simulated client.
     pub clients: BTreeMap<usize, ClientId>,
     /// Whether a flush round is in flight.
-    pub is_flushing: bool,
-    /// When it runs next.
-    pub wake_at: Option<Time>,
-    pub clock: Clock,
+    is_flushing: bool,
 }
 
-/// A process's wall clock, as its reading at simulation time 0. A broker reads the machine's clock only once.
-#[derive(Clone, Copy)]
-pub struct Clock(Millis);
-
-impl Clock {
-    pub fn at(self, now: Time) -> Millis {
-        self.0 + (now / 1000) as Millis
-    }
-}
-
-impl Node {
-    pub fn new() -> Self {
-        Self {
-            disk: MemFs::default(),
-            boot_id: 1,
-            generation: 0,
-            paused_until: 0,
-            slow_until: 0,
-            process: None,
-        }
-    }
-
-    /// Starts a process on the disk.
-    pub fn start(&mut self, at: usize, seed: u64, swarm: &Swarm, now: Time) {
-        self.generation += 1;
+impl World {
+    /// Opens a broker on the node's disk.
+    pub(super) fn start_broker(&mut self, at: usize) -> Process {
+        let (swarm, disk, seed) = (&self.kind.swarm, &self.nodes[at].disk, self.rng.u64(..));
         let settings = Settings {
             cluster: "c".into(),
             broker: at as i32,
@@ -91,24 +53,157 @@ impl Node {
                 is_unflushed: swarm.is_unflushed,
                 ..TopicSettings::default()
             },
-            boot_id: self.boot_id,
+            boot_id: u128::from(disk.power_losses) + 1,
             seed,
         };
-        let votes = at < swarm.voters();
+        let opened = Broker::open(Arc::new(disk.fs.clone()), settings, self.broker_time(at));
         let session_timeout = Duration::from_micros(swarm.session_timeout);
-        let controller =
-            votes.then(|| Controller::new(at as i32, session_timeout, Duration::from_micros(now)));
-        let error = fastrand::Rng::with_seed(seed).i64(-HOUR..=HOUR);
-        let clock = Clock(START_TIME + if swarm.clock_skew { error } else { 0 });
-        let opened = Broker::open(Arc::new(self.disk.clone()), settings, clock.at(now));
-        let broker = opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}"));
-        self.process = Some(Process {
-            broker,
-            controller,
+        let controller = Controller::new(at as i32, session_timeout, self.clock(at));
+        Process {
+            broker: opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}")),
+            controller: (at < swarm.voters()).then(|| Driver::new(controller)),
             clients: BTreeMap::new(),
             is_flushing: false,
-            wake_at: None,
-            clock,
+        }
+    }
+
+    /// A node's wall clock, which its broker uses.
+    pub(super) fn broker_time(&self, at: usize) -> Millis {
+        self.nodes[at].clock.wall(self.now()).as_millis() as Millis
+    }
+
+    /// Calls a node's broker, if it is running, and sends its output.
+    pub(super) fn with_broker(&mut self, at: usize, call: impl FnOnce(&mut Broker, Millis)) {
+        let now = self.broker_time(at);
+        if let Some(process) = &mut self.nodes[at].process {
+            call(&mut process.broker, now);
+            self.drain_output(at);
+        }
+    }
+
+    /// Runs a compaction, a scrub step and the broker's timers.
+    pub(super) fn tick_broker(&mut self, at: usize) {
+        let now = self.broker_time(at);
+        let Some(Process { broker, .. }) = &mut self.nodes[at].process else {
+            return;
+        };
+        let has_compacted = self.phase < Phase::Draining && clean(broker, now);
+        self.counters.add_if("partitions compacted", has_compacted);
+        self.counters
+            .add_if("corruptions found by scrubbing", scrub(broker, now));
+        let delay = (broker.tick(now) - now).max(1);
+        self.wake_at(at, self.now() + ms(delay as u64));
+        self.drain_output(at);
+    }
+
+    /// Sends a broker's pending messages and responses, and schedules its flush.
+    pub(super) fn drain_output(&mut self, at: usize) {
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let messages = process.broker.take_messages();
+        let responses = process.broker.take_responses();
+        let begins_flush = process.broker.is_dirty() && !process.is_flushing;
+        process.is_flushing |= begins_flush;
+        let deadline = process.broker.deadline();
+        let responses = responses.into_iter().filter_map(|(id, frame)| {
+            let mut clients = process.clients.iter();
+            let (client, _) = clients.find(|(_, known)| **known == id)?;
+            Some((*client, Bytes::from(frame.concat()).slice(4..)))
+        });
+        let responses: Vec<_> = responses.collect();
+        let is_leader = self.leads_group(at);
+        for (client, frame) in responses {
+            let delay = self.rng.u64(100..1000);
+            let response = Event::Response {
+                client,
+                frame,
+                is_leader,
+            };
+            self.after(delay, response);
+        }
+        for (to, envelope) in messages {
+            self.send_envelope(at, to as usize, envelope);
+        }
+        if begins_flush {
+            let delay = self.rng.u64(20..400);
+            self.after_on(delay, at, Event::Flush { at });
+        }
+        if let Some(deadline) = deadline {
+            let delay = (deadline - self.broker_time(at)).max(0);
+            self.wake_at(at, self.now() + ms(delay as u64));
+        }
+    }
+
+    pub(super) fn begin_flush(&mut self, at: usize) {
+        let mut flushes = Flushes::new();
+        self.with_broker(at, |broker, now| flushes = broker.begin_flush(now));
+        let stall = self.nodes[at]
+            .disk
+            .sync_stalled_until
+            .saturating_sub(self.now());
+        let delay = stall + self.rng.u64(100..1500);
+        self.after_on(delay, at, Event::Flushed { at, flushes });
+    }
+
+    pub(super) fn end_flush(&mut self, at: usize, flushes: Flushes) {
+        if let Some(process) = &mut self.nodes[at].process {
+            process.is_flushing = false;
+        }
+        self.with_broker(at, |broker, now| {
+            for (id, mut flush) in flushes {
+                let result = flush.run();
+                broker.end_flush(id, flush, result, now);
+            }
         });
     }
+
+    fn send_envelope(&mut self, at: usize, to: usize, envelope: Envelope) {
+        if self.rng.u8(..16) == 0 {
+            let decoded = Envelope::decode(envelope.encode());
+            assert!(decoded.as_ref() == Ok(&envelope), "codec: {envelope:?}");
+        }
+        if let Message::ReplicaFetchResponse(response) = &envelope.message {
+            for data in &response.partitions {
+                self.counters.add(match data.action {
+                    ReplicaAction::Append(_) => "replica appends sent",
+                    ReplicaAction::Truncate(_) => "follower truncations",
+                    ReplicaAction::TruncateFully(_) => "full follower truncations",
+                });
+            }
+        }
+        if !self.delay_isr_expansion(at, to, &envelope) {
+            self.send(at, to, envelope);
+        }
+    }
+
+    /// Whether a broker leads the group's offsets partition.
+    fn leads_group(&self, at: usize) -> bool {
+        let topic = self.kind.metadata.topics.get("__consumer_offsets");
+        let partition_state =
+            topic.and_then(|topic| topic.partitions.get(super::client::OFFSETS_PARTITION));
+        partition_state.is_some_and(|partition_state| partition_state.leader == at as i32)
+    }
+}
+
+/// Compacts the next partition that needs it. Returns whether there was one.
+fn clean(broker: &mut Broker, now: Millis) -> bool {
+    let Some((id, clean)) = broker.begin_clean(now) else {
+        return false;
+    };
+    let mut next = Some(clean);
+    while let Some(mut clean) = next {
+        let result = clean.run();
+        next = broker.end_clean(id, clean, result, now);
+    }
+    true
+}
+
+/// Runs one scrub step. Returns whether it found corruption.
+fn scrub(broker: &mut Broker, now: Millis) -> bool {
+    let Some((id, mut scrub)) = broker.begin_scrub(now) else {
+        return false;
+    };
+    scrub.run();
+    broker.end_scrub(id, &scrub, now).is_some()
 }

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use crate::network::FaultRates;
+use crate::harness::FaultRates;
 use crate::queue::{Time, ms};
 
 /// The faults and sizes of one simulation.
@@ -30,24 +30,25 @@ pub struct Swarm {
     pub think_time: Time,
     /// The rates of lost, duplicated and delayed messages between brokers.
     pub network: FaultRates,
+    /// The same for Raft messages.
+    pub raft_network: FaultRates,
     /// Links between brokers are cut.
     pub partitioned: bool,
     /// Links are also cut in one direction only.
     pub one_way: bool,
     /// Processes crash; their disks keep all writes.
-    pub kills: bool,
-    /// Machines lose power; unsynced writes are lost or torn.
     pub crashes: bool,
-    /// All machines lose power at once.
+    /// Machines lose power; unsynced writes are lost or torn.
+    pub power_losses: bool,
+    /// All or most machines lose power at once.
     pub outages: bool,
     /// Processes are paused.
     pub pauses: bool,
     /// Disks stall.
     pub slow_disks: bool,
-    /// The raft leader changes spontaneously.
+    /// The Raft leader transfers its leadership.
     pub leader_changes: bool,
-    /// Proposals have unknown outcomes: they are applied late or never.
-    pub unknown_outcomes: bool,
+
     /// A broker restarts with an empty disk while all others are healthy.
     pub new_disks: bool,
     /// A power loss also damages a synced log tail.
@@ -60,12 +61,12 @@ pub struct Swarm {
     pub delayed_isr_expansions: bool,
     /// The topic acknowledges without fsync. Only one machine ever loses power then, so no acknowledged record is lost.
     pub is_unflushed: bool,
-    /// Each process starts with a clock that is off by up to an hour.
+    /// Each process starts with a clock that is ahead by up to two hours.
     pub clock_skew: bool,
 }
 
 impl Swarm {
-    /// The number of raft voters, which are the first brokers.
+    /// The number of Raft voters, which are the first brokers.
     pub fn voters(&self) -> usize {
         match self.brokers {
             ..3 => 1,
@@ -79,19 +80,15 @@ impl Swarm {
         let brokers = [1, 2, 3, 3, 3, 4, 5][rng.usize(..7)];
         let new_disks = brokers > 2 && rng.u8(..4) == 0;
         let mut some = || rng.bool();
-        let (kills, crashes, leader_changes) = (some(), some(), some());
+        let (crashes, power_losses, leader_changes) = (some(), some(), some());
         // While a disk is replaced, no other broker may be fenced or removed from an ISR by a delayed request.
         let mut more = || !new_disks && some();
         let (partitioned, one_way, pauses) = (more(), more(), more());
-        let (slow_disks, unknown_outcomes, outages) = (more(), more(), more() && more());
-        let mut draw_rate = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
-        let network = FaultRates {
-            loss: if new_disks { 0 } else { draw_rate(10) },
-            duplicate: draw_rate(60),
-            delay: if new_disks { 0 } else { draw_rate(30) },
-        };
-        // Drawn from a clone of the generator, so that the other draws of each seed are unchanged.
-        let variant = rng.clone().u8(..12);
+        let (slow_disks, outages) = (more(), more() && more());
+        let (loss, delay) = if new_disks { (0, 0) } else { (10, 30) };
+        let network = FaultRates::draw(rng, loss, 60, delay);
+        let raft_network = FaultRates::draw(rng, loss, 60, delay);
+        let variant = rng.u8(..12);
         let damaged_tails = brokers > 2 && !new_disks && variant < 4;
         let compacts = variant.is_multiple_of(4);
         let delayed_isr_expansions = brokers > 2 && !new_disks && (5..8).contains(&variant);
@@ -112,20 +109,20 @@ impl Swarm {
             network,
             partitioned,
             one_way,
-            kills,
-            crashes: crashes || is_unflushed,
+            crashes,
+            power_losses: power_losses || is_unflushed,
             outages: outages && !is_unflushed,
             pauses,
             slow_disks,
             leader_changes,
-            unknown_outcomes,
+            raft_network,
             new_disks,
             damaged_tails,
             damaged_sole_replica: !new_disks && (8..10).contains(&variant),
             compacts,
             delayed_isr_expansions,
             is_unflushed,
-            clock_skew: rng.clone().bool(),
+            clock_skew: rng.bool(),
         }
     }
 }

@@ -16,7 +16,8 @@ pub use keys::key_of;
 use keys::with_key;
 
 use super::swarm::Swarm;
-use super::world::{Event, Phase, World};
+use super::{Event, World};
+use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 const TOPIC: &str = "t";
@@ -221,10 +222,10 @@ impl World {
             brokers: self.nodes.len(),
             phase: self.phase,
             age: self.now(),
-            committed: self.oracle.committed,
+            committed: self.kind.oracle.committed,
         };
-        let is_quiet = self.clients.iter().all(Client::is_quiet);
-        let state = &mut self.clients[client];
+        let is_quiet = self.kind.clients.iter().all(Client::is_quiet);
+        let state = &mut self.kind.clients[client];
         if state.in_flight.is_some() {
             return;
         }
@@ -236,6 +237,10 @@ impl World {
         let number = state.number;
         state.in_flight = Some((number, at, kind));
         let frame = state.frame(kind);
+        if self.nodes[at].process.is_none() {
+            // The connection is refused.
+            return self.after(ms(1), Event::Timeout { client, number });
+        }
         let request = Event::Request {
             client,
             number,
@@ -243,31 +248,30 @@ impl World {
             frame,
         };
         let delay = self.rng.u64(100..1000);
-        self.queue.after(delay, request);
-        self.queue.after(ms(400), Event::Timeout { client, number });
+        self.after_on(delay, at, request);
+        self.after(ms(400), Event::Timeout { client, number });
     }
 
-    pub(super) fn request(&mut self, client: usize, number: u64, at: usize, frame: Bytes) {
-        let pending = self.clients[client].in_flight;
+    pub(super) fn handle_request(&mut self, client: usize, number: u64, at: usize, frame: Bytes) {
+        let pending = self.kind.clients[client].in_flight;
         // A client that timed out has closed its connection.
         if pending.is_none_or(|(pending, _, _)| pending != number) {
             return;
         }
-        let now = self.now();
+        let now = self.broker_time(at);
         let Some(process) = &mut self.nodes[at].process else {
-            let refused = Event::Timeout { client, number };
-            return self.queue.after(ms(1), refused);
+            return;
         };
         let broker = &mut process.broker;
         let known = process.clients.entry(client);
         let id = *known.or_insert_with(|| broker.connect());
-        let taken = process.broker.request(id, frame, process.clock.at(now));
+        let taken = process.broker.request(id, frame, now);
         taken.unwrap_or_else(|error| panic!("protocol: {error}"));
         self.drain_output(at);
     }
 
     pub(super) fn client_timeout(&mut self, client: usize, number: u64) {
-        let state = &mut self.clients[client];
+        let state = &mut self.kind.clients[client];
         let Some((_, at, _)) = state
             .in_flight
             .take_if(|(pending, _, _)| *pending == number)
@@ -295,7 +299,7 @@ impl World {
     }
 
     fn schedule_client(&mut self, client: usize) {
-        let pause = self.rng.u64(..2 * self.swarm.think_time);
-        self.queue.after(pause, Event::Client { client });
+        let pause = self.rng.u64(..2 * self.kind.swarm.think_time);
+        self.after(pause, Event::Client { client });
     }
 }

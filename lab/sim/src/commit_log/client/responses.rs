@@ -6,7 +6,8 @@ use quorate_kafka::{Batch, ErrorCode, Reader, Request, read_response};
 
 use super::keys::key_of;
 use super::{RequestKind, Role, TOPIC};
-use crate::commit_log::world::{Phase, World};
+use crate::commit_log::World;
+use crate::harness::Phase;
 
 fn read<R: Request>(frame: Bytes, version: i16) -> R::Response {
     let response = read_response::<R>(&mut Reader::new(frame, 10_000), version);
@@ -26,24 +27,24 @@ impl World {
         let number = frame
             .first_chunk()
             .map_or(0, |number| i32::from_be_bytes(*number));
-        let state = &mut self.clients[client];
+        let state = &mut self.kind.clients[client];
         let completed = state
             .in_flight
             .take_if(|(pending_number, _, _)| *pending_number == number as u64);
         let Some((_, at, kind)) = completed else {
             return;
         };
-        let now = self.queue.now();
+        let now = self.now();
         self.trace.event(now, &[7, client as u64, at as u64], || {
             format!("client {client} <- {at}: response to {kind:?}")
         });
         match kind {
             RequestKind::Metadata => {
-                self.clients[client].update_metadata(read::<MetadataRequest>(frame, 9))
+                self.kind.clients[client].update_metadata(read::<MetadataRequest>(frame, 9))
             }
             RequestKind::ProducerId => {
                 let response = read::<InitProducerIdRequest>(frame, 4);
-                if let Role::Producer { producer, .. } = &mut self.clients[client].role {
+                if let Role::Producer { producer, .. } = &mut self.kind.clients[client].role {
                     *producer = Some(response.producer).filter(|one| *one >= 0);
                 }
             }
@@ -53,7 +54,7 @@ impl World {
             }
             RequestKind::Coordinator => {
                 let response = read::<FindCoordinatorRequest>(frame, 3);
-                if let Role::Member { coordinator, .. } = &mut self.clients[client].role {
+                if let Role::Member { coordinator, .. } = &mut self.kind.clients[client].role {
                     *coordinator = Some(response.broker).filter(|one| *one >= 0);
                 }
             }
@@ -71,7 +72,7 @@ impl World {
 
     fn on_produce(&mut self, client: usize, response: ProduceResponse) {
         let response = &response.topics[0].partitions[0];
-        let state = &mut self.clients[client];
+        let state = &mut self.kind.clients[client];
         let Role::Producer {
             is_idempotent,
             sequences,
@@ -99,7 +100,8 @@ impl World {
         if let Some((partition, values)) = batch.take() {
             *sequences.entry(partition).or_default() += values.len() as i32;
             state.served.insert(partition);
-            self.oracle
+            self.kind
+                .oracle
                 .acknowledged(client, (partition, response.base_offset), &values);
             self.counters.add("batches acknowledged");
         }
@@ -107,12 +109,12 @@ impl World {
 
     fn on_fetch(&mut self, client: usize, at: usize, partition: i32, response: FetchResponse) {
         // A deposed leader that does not know it yet may serve stale data.
-        let topic = self.group.state.topics.get(TOPIC);
+        let topic = self.kind.metadata.topics.get(TOPIC);
         let partition_state = topic.and_then(|topic| topic.partitions.get(partition as usize));
         let leads =
             partition_state.is_some_and(|partition_state| partition_state.leader == at as i32);
-        let ends = self.phase >= Phase::Draining;
-        let state = &mut self.clients[client];
+        let (now, ends) = (self.now(), self.phase >= Phase::Draining);
+        let state = &mut self.kind.clients[client];
         let response = &response.topics[0].partitions[0];
         if response.error != ErrorCode::NONE {
             let error = response.error;
@@ -160,7 +162,7 @@ impl World {
                 );
                 let text = std::str::from_utf8(record.value.or(record.key).unwrap_or_default());
                 let value = text.ok().and_then(|text| text.parse().ok()).unwrap_or(0);
-                self.oracle.read(*position, (partition, offset), value);
+                self.kind.oracle.read(*position, (partition, offset), value);
                 *position = offset + 1;
                 if state.has_keys {
                     latest.insert((partition, key_of(value)), offset);
@@ -173,23 +175,23 @@ impl World {
         }
         if ends && !has_ended {
             // Reading a long log is progress, so restart the liveness timer.
-            self.phase_since = self.queue.now();
+            self.phase_since = now;
         }
         if ends && state.sent_after_last_write && leads && *position == high_watermark {
-            self.oracle.check_log_end(partition, high_watermark);
+            self.kind.oracle.check_log_end(partition, high_watermark);
             if state.has_keys {
-                self.oracle.check_latest_values(partition, latest);
+                self.kind.oracle.check_latest_values(partition, latest);
             }
             ended.insert(partition);
-            state.is_done = ended.len() == self.swarm.partitions as usize;
+            state.is_done = ended.len() == self.kind.swarm.partitions as usize;
         }
     }
 
     fn on_offset_commit(&mut self, client: usize, offset: i64, error: ErrorCode) {
         if error == ErrorCode::NONE {
-            self.oracle.committed = offset;
+            self.kind.oracle.committed = offset;
             self.counters.add("offsets committed");
-        } else if let Role::Member { coordinator, .. } = &mut self.clients[client].role {
+        } else if let Role::Member { coordinator, .. } = &mut self.kind.clients[client].role {
             *coordinator = None;
         }
     }
@@ -201,7 +203,7 @@ impl World {
         response: &OffsetFetchResponse,
         is_leader: bool,
     ) {
-        let state = &mut self.clients[client];
+        let state = &mut self.kind.clients[client];
         let Role::Member { coordinator, .. } = &mut state.role else {
             return;
         };

@@ -1,0 +1,348 @@
+//! The faults specific to the CommitLog: lost and damaged disks, controlled shutdowns and delayed ISR expansions. Each is injected
+//! only in a state in which the cluster must survive it.
+
+use std::path::{Path, PathBuf};
+
+use quorate_commit_log_core::cluster::{Command, Envelope, Message};
+use quorate_store::{FileSystem, MemFs};
+
+use super::{Event, World};
+use crate::harness::Phase;
+use crate::queue::{Time, ms};
+
+/// After this long, no earlier fault has any effect in flight.
+const SETTLE_TIME: Time = ms(1500);
+/// How long a controller counts as newly elected.
+const NEW_CONTROLLER_PERIOD: Time = ms(200);
+
+/// A file with a corrupted tail, and its contents after the corruption.
+pub struct Damaged {
+    at: usize,
+    file: PathBuf,
+    byte: u64,
+    content: Option<Vec<u8>>,
+}
+
+/// What decides which faults may be injected next.
+#[derive(Default)]
+pub struct FaultState {
+    /// When a process last exited.
+    pub last_exit_at: Time,
+    /// The broker whose new disk is not registered yet, and the old incarnation.
+    replaced: Option<(i32, i64)>,
+    /// No new fault is injected before this time.
+    repaired_at: Time,
+    /// The Raft leader, and since when it leads.
+    controller: Option<usize>,
+    controller_since: Time,
+}
+
+impl World {
+    pub(super) fn inject_fault(&mut self, at: usize) {
+        let (swarm, faults) = (&self.kind.swarm, &self.kind.faults);
+        if faults.replaced.is_some() || self.now() < faults.repaired_at {
+            return;
+        }
+        let is_settled =
+            self.now() > faults.last_exit_at + SETTLE_TIME && self.is_fully_replicated();
+        if swarm.new_disks && is_settled {
+            // A bit flip combined with a power loss looks like a torn tail: see the core's `log` module.
+            return match self.rng.bool() {
+                true => self.replace_disk(at),
+                false => self.damage(at),
+            };
+        }
+        if swarm.damaged_tails && is_settled {
+            let delay = self.stall_briefly((0..self.nodes.len()).filter(|other| *other != at));
+            return self.after(delay, Event::DamageTail { at });
+        }
+        if !(swarm.damaged_sole_replica && self.rng.bool() && self.damage_sole_replica_tail()) {
+            self.random_fault(at);
+        }
+    }
+
+    /// A controlled shutdown, cut short by a kill after a random grace period.
+    pub(super) fn controlled_shutdown(&mut self, at: usize) {
+        let (now, generation) = (self.broker_time(at), self.nodes[at].generation);
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        process.broker.begin_controlled_shutdown(now);
+        self.counters.add("controlled shutdowns");
+        self.wake_at(at, self.now());
+        let grace_period = ms(self.rng.u64(1..400));
+        self.after(grace_period, Event::Crash { at, generation });
+    }
+
+    /// A power loss. In a topic without fsync it always hits broker 0, and only if `min.insync.replicas` is above 1.
+    pub(super) fn lose_power(&mut self, at: usize) {
+        let mut topics = self.kind.metadata.topics.values();
+        if !self.kind.swarm.is_unflushed {
+            let delay = self.stall_briefly([at]);
+            self.after(delay, Event::PowerLoss { at });
+        } else if topics.all(|topic| topic.min_isr > 1) {
+            self.counters.add("power losses without fsync");
+            self.power_loss(0);
+        }
+    }
+
+    /// Half of the time, stalls these disks so that unsynced writes pile up before a power loss. Returns the time until it.
+    fn stall_briefly(&mut self, nodes: impl IntoIterator<Item = usize>) -> Time {
+        let delay = match self.rng.bool() {
+            true => self.rng.u64(ms(5)..ms(50)),
+            false => 0,
+        };
+        let end = self.now() + delay + 1;
+        for at in nodes {
+            let until = &mut self.nodes[at].disk.sync_stalled_until;
+            *until = end.max(*until);
+        }
+        self.kind.faults.repaired_at = end;
+        delay
+    }
+
+    /// Whether all brokers are registered, and all partitions and the metadata are fully replicated.
+    /// Only then is the loss of a disk tolerated.
+    fn is_fully_replicated(&self) -> bool {
+        let topics = self.kind.metadata.topics.values();
+        let mut partitions = topics.flat_map(|topic| &topic.partitions);
+        let have_all = partitions.all(|partition_state| {
+            partition_state.isr.len() == partition_state.replicas.len()
+                && partition_state.replicas.len() > 1
+        });
+        let raft = self.group_leader().and_then(|leader| self.raft(leader));
+        let all_vote = raft.is_some_and(|raft| {
+            let mut identities = self.nodes.iter().filter_map(|node| node.disk.raft.identity);
+            let voters = &raft.configuration().voters;
+            raft.configuration_committed()
+                && !raft.is_joint()
+                && identities.all(|id| voters.contains(&id))
+        });
+        let mut processes = self.nodes.iter().map(|node| node.process.as_ref());
+        have_all
+            && all_vote
+            && processes
+                .all(|process| process.is_some_and(|process| process.broker.is_registered()))
+    }
+
+    /// Replaces a disk, with the logs and the Raft data on it.
+    fn replace_disk(&mut self, at: usize) {
+        let member = self.kind.metadata.brokers.get(&(at as i32));
+        self.kind.faults.replaced = member.map(|member| (at as i32, member.incarnation));
+        self.counters.add("disks replaced");
+        self.kill(at);
+        self.nodes[at].disk = Default::default();
+        self.start_after(ms(1), at);
+    }
+
+    /// Once a replaced disk is registered, nothing may depend on the old one. Half of the time a power loss tests that at once.
+    pub(super) fn check_replaced_disk(&mut self) {
+        let brokers = &self.kind.metadata.brokers;
+        let registered = self.kind.faults.replaced.take_if(|(broker, old)| {
+            brokers
+                .get(broker)
+                .is_some_and(|broker| broker.incarnation != *old)
+        });
+        if registered.is_some() && self.rng.bool() {
+            let (delay, at) = (self.rng.u64(..ms(1)), self.rng.usize(..self.nodes.len()));
+            self.after(delay, Event::PowerLoss { at });
+        }
+    }
+
+    /// Flips a bit in a record or makes its sector unreadable. The broker finds it during recovery or a scrub.
+    fn damage(&mut self, at: usize) {
+        let disk = self.nodes[at].disk.fs.clone();
+        let files = active_segments(&disk);
+        if files.is_empty() {
+            return;
+        }
+        let (file, _) = &files[self.rng.usize(..files.len())];
+        let (byte, bit) = (self.rng.u64(62..70), self.rng.u8(..8));
+        if self.rng.bool() {
+            self.kill(at);
+        }
+        let (what, is_done) = match bit < 3 {
+            true => (
+                "sectors that cannot be read",
+                disk.mark_bad_sector(file, byte),
+            ),
+            false => ("bits flipped", disk.flip(file, byte, bit)),
+        };
+        self.counters.add_if(what, is_done);
+        let now = self.now();
+        self.trace.event(now, &[9, at as u64, byte], || {
+            let end = disk.durable_len(file);
+            format!(
+                "{what}: at byte {byte} (bit {bit}) in {} of {end:?}",
+                file.display()
+            )
+        });
+        // No other fault until the replica is repaired.
+        self.kind.faults.repaired_at = self.now() + SETTLE_TIME;
+        self.start_after(ms(1), at);
+    }
+
+    /// A power loss that also damages the synced tail of a log. Only one log at a time, because two could not be detected.
+    pub(super) fn damage_tail(&mut self, at: usize) {
+        let disk = self.nodes[at].disk.fs.clone();
+        let files = active_segments(&disk);
+        if files.is_empty() || !self.is_fully_replicated() {
+            return;
+        }
+        let (file, length) = &files[self.rng.usize(..files.len())];
+        self.power_loss(at);
+        if self.rng.bool() {
+            self.outage(at);
+        }
+        let lost = self.rng.u64(1..8);
+        if self.rng.bool() {
+            disk.flip(file, length - lost, self.rng.u8(..8));
+        } else if let Ok(mut file) = disk.open(file) {
+            // The in-memory disk fails only on request.
+            let _ = file.set_len(length - lost).and_then(|()| file.sync());
+        }
+        self.counters.add("log tails damaged in a power loss");
+        let now = self.now();
+        self.trace.event(now, &[10, at as u64, *length], || {
+            format!("{} is damaged before byte {length}", file.display())
+        });
+    }
+
+    /// The same for a partition's only leader candidate, if there is one. The log must stay offline and untouched.
+    fn damage_sole_replica_tail(&mut self) -> bool {
+        let mut ends = Vec::new();
+        for topic in self.kind.metadata.topics.values() {
+            for (index, partition_state) in topic.partitions.iter().enumerate() {
+                let replicas = partition_state.replicas.iter();
+                let counted: Vec<_> = replicas
+                    .filter(|one| partition_state.is_leader_candidate(**one))
+                    .collect();
+                let [&at] = counted[..] else { continue };
+                let folder = format!("topics/{:032x}/{index}", topic.id);
+                let mut files = active_segments(&self.nodes[at as usize].disk.fs).into_iter();
+                let end = files.find(|(file, _)| file.starts_with(&folder));
+                ends.extend(end.map(|end| (at as usize, end, partition_state.replicas.len())));
+            }
+        }
+        let Some((at, (file, length), replicas)) = self.rng.choice(ends) else {
+            return false;
+        };
+        self.power_loss(at);
+        let (now, disk, byte) = (self.now(), &self.nodes[at].disk.fs, length - 1);
+        disk.flip(&file, byte, 0);
+        self.counters.add(match replicas {
+            1 => "damaged tails of an only replica",
+            _ => "damaged tails of a sole ISR member",
+        });
+        self.trace.event(now, &[11, at as u64, byte], || {
+            format!("{} is damaged at byte {byte}", file.display())
+        });
+        let damaged = Damaged {
+            content: content(disk, &file),
+            at,
+            file,
+            byte,
+        };
+        let delay = ms(self.rng.u64(200..1500));
+        self.kind.faults.repaired_at = now + delay;
+        self.after(delay, Event::Restore(damaged));
+        true
+    }
+
+    /// Repairs the file if the broker has left it untouched.
+    pub(super) fn restore(&mut self, damaged: &Damaged) {
+        let disk = self.nodes[damaged.at].disk.fs.clone();
+        if content(&disk, &damaged.file) == damaged.content {
+            self.crash(damaged.at);
+            disk.flip(&damaged.file, damaged.byte, 0);
+        }
+    }
+
+    /// Kills and restarts a leader while its ISR expansion is in flight. The joining replica is partitioned from it and misses
+    /// the next writes. Soon after the delayed request arrives, the leader is killed again. Returns true if this message was
+    /// intercepted: it is delayed, or lost in a controller change.
+    pub(super) fn delay_isr_expansion(
+        &mut self,
+        at: usize,
+        to: usize,
+        envelope: &Envelope,
+    ) -> bool {
+        let now = self.now();
+        let may_be =
+            self.kind.swarm.delayed_isr_expansions && self.phase == Phase::Faults && at != to;
+        if !may_be || self.kind.faults.controller != Some(to) || now < self.kind.faults.repaired_at
+        {
+            return false;
+        }
+        let Some(joins) = self.joining_replica(&envelope.message) else {
+            return false;
+        };
+        if now > self.kind.faults.controller_since + NEW_CONTROLLER_PERIOD {
+            // A controller that knew the old process would fence it as soon as the new one sends a heartbeat.
+            self.transfer_leadership(to);
+            return true;
+        }
+        self.counters.add("leader crashes during an ISR expansion");
+        let (generation, late) = (self.nodes[at].generation, ms(self.rng.u64(150..400)));
+        self.network.cut_link(at, joins);
+        self.network.cut_link(joins, at);
+        self.after(1, Event::Crash { at, generation });
+        let downtime = self.rng.u64(ms(1)..ms(50));
+        self.start_after(downtime, at);
+        self.deliver_after(late, at, to, envelope.clone());
+        let generation = generation + 1;
+        self.after(late + ms(20), Event::Crash { at, generation });
+        self.restore_links_after(late + ms(30));
+        self.kind.faults.repaired_at = now + late + ms(600);
+        true
+    }
+
+    /// Records a change of the Raft leader.
+    pub(super) fn track_controller(&mut self) {
+        let leader = self.group_leader();
+        if leader != self.kind.faults.controller {
+            self.kind.faults.controller = leader;
+            self.kind.faults.controller_since = self.now();
+        }
+    }
+
+    /// The replica that this message proposes to add to an ISR.
+    fn joining_replica(&self, message: &Message) -> Option<usize> {
+        let Message::Request(request) = message else {
+            return None;
+        };
+        let mut new = request.commands.iter().filter_map(|command| {
+            let Command::AlterIsr(sync) = command else {
+                return None;
+            };
+            let mut topics = self.kind.metadata.topics.values();
+            let topic = topics.find(|topic| topic.id == sync.topic)?;
+            let known = &topic.partitions.get(sync.index as usize)?.isr;
+            sync.isr.keys().find(|one| !known.contains(one))
+        });
+        new.next().map(|one| *one as usize)
+    }
+}
+
+fn content(disk: &MemFs, file: &Path) -> Option<Vec<u8>> {
+    let file = disk.open(file).ok()?;
+    let mut bytes = vec![0; file.len().ok()? as usize];
+    file.read_at(0, &mut bytes).ok().map(|_| bytes)
+}
+
+/// The last segment of every log, if it has a record, with its durable length.
+fn active_segments(disk: &MemFs) -> Vec<(PathBuf, u64)> {
+    let below = |folder: &Path| {
+        let names = disk.list(folder).unwrap_or_default().into_iter();
+        names.map(|name| folder.join(name)).collect::<Vec<_>>()
+    };
+    let topics = below(Path::new("topics")).into_iter();
+    let partitions = topics.flat_map(|topic| below(&topic));
+    let newest = partitions.filter_map(|partition| {
+        let mut files = below(&partition).into_iter();
+        let file = files.rfind(|file| file.extension().is_some_and(|end| end == "log"))?;
+        let length = disk.durable_len(&file).ok()?;
+        (length > 80).then_some((file, length))
+    });
+    newest.collect()
+}
