@@ -60,7 +60,7 @@ impl World {
         }
         let key = self.rng.u8(..KEYS);
         // Some keys are not written during the faults, so that no later write hides their loss.
-        let is_cold = key % 4 == 0
+        let is_cold = key.is_multiple_of(4)
             && self.phase == Phase::Faults
             && self.now() > self.nemesis.start + COLD_AFTER;
         let kind = match self.rng.u8(..8) {

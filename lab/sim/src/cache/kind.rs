@@ -7,8 +7,9 @@ use fastrand::Rng;
 use quorate_cache_core::cluster::control::{self, Controller};
 use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{
-    ClusterMap, ControllerResponse, Envelope, Layout, Message, Name,
+    ClusterMap, ControllerResponse, Envelope, Layout, MapStateMachine, Message, Name,
 };
+use quorate_group_core::Request;
 use quorate_group_core::metadata::Driver;
 
 use super::World;
@@ -39,6 +40,12 @@ pub enum Event {
     Disconnected { at: usize, name: Name },
     /// A process's shutdown grace period ends.
     Kill { at: usize, generation: u64 },
+    /// A controller's delayed proposal reaches its Raft member.
+    Propose {
+        at: usize,
+        id: u64,
+        request: Request,
+    },
     /// A client starts a request.
     Client { client: usize },
     /// A request arrives at a node.
@@ -86,6 +93,7 @@ impl Kind for Cache {
         "links cut in one direction only",
         "process pauses",
         "stalled Raft leaders",
+        "promotions delayed",
         "primaries isolated after a grant",
         "graceful shutdowns",
         "slot migrations",
@@ -154,6 +162,7 @@ impl Kind for Cache {
                     world.start_after(ms(5), at);
                 }
             }
+            Event::Propose { at, id, request } => world.group_request(at, id, request),
             Event::Client { client } => world.start_request(client),
             Event::Request { client, op, at } => world.request(client, op, at),
             Event::Reply { client, op, reply } => world.on_reply(client, op, reply),
@@ -229,4 +238,27 @@ impl MetadataKind for Cache {
     fn on_output(world: &mut World, at: usize, (to, message): (Name, Message)) {
         world.send_to(at, &to, message);
     }
+
+    /// Sometimes deposes a controller between its decision to promote and the proposal, which the next leader then receives.
+    fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
+        let may_delay = world.kind.swarm.leader_changes && world.phase == Phase::Faults;
+        if !(may_delay && replaces_primary(&world.kind.map, &request) && world.rng.bool()) {
+            return world.group_request(at, id, request);
+        }
+        world.counters.add("promotions delayed");
+        world.transfer_leadership(at);
+        let delay = ms(world.rng.u64(20..300));
+        world.after_on(delay, at, Event::Propose { at, id, request });
+    }
+}
+
+/// Whether a request would end the epoch of a shard's primary.
+fn replaces_primary(map: &ClusterMap, request: &Request) -> bool {
+    let Request::VersionedWrite { write, .. } = request else {
+        return false;
+    };
+    let mut next = map.clone();
+    MapStateMachine::run(&mut next, write.command.clone()).expect("a proposed command decodes");
+    let mut shards = map.shards.iter().zip(&next.shards);
+    shards.any(|(old, new)| old.primary.is_some() && old.epoch != new.epoch)
 }

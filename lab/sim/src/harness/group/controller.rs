@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_group_core::Request;
 use quorate_group_core::metadata::{Action, Controller, Driver};
 use quorate_store::MapStore;
 
@@ -18,6 +19,11 @@ pub(crate) trait MetadataKind: Kind {
 
     /// Executes an effect of the controller that does not go to the group.
     fn on_output(world: &mut World<Self>, at: usize, output: Output<Self>);
+
+    /// Passes a controller's request to its member. Override it to delay requests.
+    fn on_request(world: &mut World<Self>, at: usize, id: u64, request: Request) {
+        world.group_request(at, id, request);
+    }
 }
 
 type Output<K> = <<K as MetadataKind>::Controller as Controller>::Output;
@@ -69,7 +75,7 @@ impl<K: MetadataKind> World<K> {
         self.wake_at_deadline(at, deadline);
         for action in actions {
             match action {
-                Action::Request { id, request } => self.group_request(at, id, request),
+                Action::Request { id, request } => K::on_request(self, at, id, request),
                 Action::Output(output) => K::on_output(self, at, output),
                 Action::ReadFailed(error) => panic!("n-{at} cannot read the metadata: {error}"),
             }
