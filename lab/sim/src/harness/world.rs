@@ -220,6 +220,8 @@ impl<K: Kind> World<K> {
             Event::Fault => self.next_fault(),
             Event::RestoreLinks => self.network.restore_links(),
             Event::EndOfFaults => {
+                // Processes that resume now must not trigger further faults.
+                self.phase = Phase::Healing;
                 self.heal();
                 self.enter_phase(Phase::Healing);
                 self.queue.after(CHECK_INTERVAL, Event::Check);

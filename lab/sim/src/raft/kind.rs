@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use fastrand::Rng;
-use quorate_raft::CorrelationId;
+use quorate_raft::{CorrelationId, Index};
 
 use super::World;
 use super::admin::Admin;
@@ -88,6 +88,8 @@ pub(super) enum Requester {
 pub(super) struct PendingRequest {
     pub requester: Requester,
     pub slot: usize,
+    /// The highest index that any member had committed when the request was sent.
+    pub committed: Index,
 }
 
 impl Kind for Raft {

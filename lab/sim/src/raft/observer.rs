@@ -200,6 +200,14 @@ impl World {
         let Some(pending) = self.kind.pending_requests.remove(&correlation_id) else {
             panic!("request {correlation_id} was answered twice, or was never made: {reply:?}")
         };
+        if let (Reply::Ready, Some(raft)) = (&reply, self.raft(slot)) {
+            assert!(
+                raft.applied() >= pending.committed,
+                "read index: n-{slot} serves a read at {}, but {} was committed before it began",
+                raft.applied(),
+                pending.committed
+            );
+        }
         if let Reply::Refused(_) = reply {
             self.kind.attempts.refuse(correlation_id);
         }

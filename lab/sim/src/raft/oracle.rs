@@ -300,6 +300,15 @@ impl SafetyChecker {
             return;
         }
         let (old, new) = (&before.configuration, raft.configuration());
+        // A change must build on a committed configuration and on a committed entry of the leader's term.
+        let is_settled = raft.commit() >= before.configuration_index
+            && raft.term_at(raft.commit()) == Some(raft.term());
+        assert!(
+            is_settled || old.is_joint() || before.role != Role::Leader,
+            "configurations: {} begins a change at commit index {}, too early",
+            raft.id(),
+            raft.commit()
+        );
         match (old.is_joint(), new.is_joint()) {
             (false, true) => counters.hit(Reached::JointEntered),
             (true, false) => {

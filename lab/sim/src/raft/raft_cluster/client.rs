@@ -216,7 +216,11 @@ impl World {
         request: Request,
     ) -> CorrelationId {
         let correlation_id = self.next_id();
-        let pending = PendingRequest { requester, slot };
+        let pending = PendingRequest {
+            requester,
+            slot,
+            committed: self.kind.safety.committed(),
+        };
         self.kind.pending_requests.insert(correlation_id, pending);
         self.kind.attempts.record_request(correlation_id, &request);
         self.group_request(slot, correlation_id, request);
