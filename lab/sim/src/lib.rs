@@ -3,16 +3,13 @@
 
 mod cache;
 mod commit_log;
-mod controller;
 mod counters;
 mod harness;
 mod network;
 pub mod operator;
-pub mod pools;
 mod queue;
 pub mod raft;
 mod rate_limiter;
-mod rollout;
 mod runs;
 mod seeds;
 mod trace;

@@ -5,7 +5,7 @@
 mod cli;
 
 use clap::{Parser, Subcommand};
-use quorate_sim::{Cache, Limiters, Logs, operator, pools, raft};
+use quorate_sim::{Cache, Limiters, Logs, operator, raft};
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
@@ -26,12 +26,12 @@ enum Command {
         after_help = "Examples:\n  quorate-sim raft --seeds 10000\n  quorate-sim raft --seed 4711 --trace"
     )]
     Raft(cli::Arguments),
-    /// Simulate the operator's real reconcile logic against fake members.
+    /// Simulate the operator with a Raft group, including lost disks, partitions and external changes.
     #[command(
         after_help = "Examples:\n  quorate-sim operator --seeds 10000\n  quorate-sim operator --seed 4711 --trace"
     )]
     Operator(cli::Arguments),
-    /// Simulate the operator with test-only kinds: a pool without a Raft group, and two pools side by side.
+    /// Simulate the operator with every kind, including test-only ones.
     #[command(
         after_help = "Examples:\n  quorate-sim pools --seeds 10000\n  quorate-sim pools --seed 4711 --trace"
     )]
@@ -57,7 +57,7 @@ fn main() -> anyhow::Result<()> {
     match Arguments::parse().command {
         Command::Raft(arguments) => cli::run::<raft::Raft>(&arguments),
         Command::Operator(arguments) => cli::run::<operator::Operator>(&arguments),
-        Command::Pools(arguments) => cli::run::<pools::Pools>(&arguments),
+        Command::Pools(arguments) => cli::run::<operator::Pools>(&arguments),
         Command::Cache(arguments) => cli::run::<Cache>(&arguments),
         Command::Logs(arguments) => cli::run::<Logs>(&arguments),
         Command::Limits(arguments) => cli::run::<Limiters>(&arguments),

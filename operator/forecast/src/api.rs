@@ -236,6 +236,17 @@ impl FakeApi {
         stay.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Binds and resizes all claims at once.
+    pub fn bind_claims(&mut self) {
+        for claim in self.claims.values_mut() {
+            let spec = claim.spec.as_ref();
+            let requests = spec.and_then(|spec| spec.resources.as_ref()?.requests.clone());
+            let status = claim.status.get_or_insert_default();
+            status.phase = Some("Bound".to_owned());
+            status.capacity = requests;
+        }
+    }
+
     /// Removes terminating claims whose pods are gone, and returns their UIDs.
     pub fn release_claims(&mut self) -> Vec<String> {
         let pods = &self.pods;

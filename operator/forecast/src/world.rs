@@ -216,7 +216,7 @@ impl World {
                 }
             }
         }
-        self.bind();
+        self.api.bind_claims();
         Ok(())
     }
 
@@ -257,17 +257,6 @@ impl World {
                 pod.status = Some(pod_status(pod, ready, self.now));
                 self.changes += 1;
             }
-        }
-    }
-
-    /// Binds and resizes all claims at once.
-    fn bind(&mut self) {
-        for claim in self.api.claims.values_mut() {
-            let spec = claim.spec.as_ref();
-            let requests = spec.and_then(|spec| spec.resources.as_ref()?.requests.clone());
-            let status = claim.status.get_or_insert_default();
-            status.phase = Some("Bound".to_owned());
-            status.capacity = requests;
         }
     }
 

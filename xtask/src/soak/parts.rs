@@ -103,13 +103,13 @@ pub const PARTS: &[Part] = &[
                 "operator",
                 "--seeds=20000",
                 "--plant=recorded",
-                "--recorded=lab/sim/src/operator/planted.txt",
+                "--recorded=lab/sim/src/operator/group/planted.txt",
             ]),
             FindPlantedBugs(&[
                 "pools",
                 "--seeds=20000",
                 "--plant=recorded",
-                "--recorded=lab/sim/src/pools/planted.txt",
+                "--recorded=lab/sim/src/operator/pool/planted.txt",
             ]),
             FindPlantedBugs(&[
                 "cache",
@@ -169,10 +169,7 @@ pub const PARTS: &[Part] = &[
         about: "each write of the operator that fails, and each field that drifts, of each kind",
         steps: &[Cargo(
             UNITS,
-            &[
-                "each_write_of_each_operation",
-                "drift_in_any_stateful_set_field",
-            ],
+            &["each_write_of_each_operation", "drift_in_any"],
         )],
     },
     Part {

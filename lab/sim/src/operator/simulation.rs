@@ -1,63 +1,127 @@
-//! Runs one seed, and lists the coverage that a long run must reach.
+//! The two [`Simulation`]s: which kinds each runs, the coverage that a long run must reach, and the planted bugs.
 
-use quorate_plan::{Action, Refusal};
+#[cfg(feature = "planted-bugs")]
+use quorate_plan::planted::{Bug as Planted, plant};
+use quorate_plan::testing::all;
+use quorate_plan::{Action, AnyKind, Refusal};
 
+use super::convergence::print_state;
+use super::group::{Group, KIND};
+use super::members::Members;
+use super::pool::Pool;
 use super::world::World;
-use super::{KIND, Operator};
 use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure};
 
-/// How long the cluster may take to converge after the faults end, in milliseconds.
-const CONVERGENCE_TIMEOUT: i64 = 240_000;
+/// The operator with a kind whose members all vote in one Raft group.
+#[derive(Debug)]
+pub struct Operator;
 
-/// How long an unrecoverable group is watched for a second bootstrap, in milliseconds.
-const LOST_GROUP_WATCH_TIME: i64 = 15_000;
+/// The operator with every kind, including test-only ones. Consecutive seeds cycle through them.
+#[derive(Debug)]
+pub struct Pools;
 
-/// The counters to cover, besides the kind's actions, requests and refusals.
-const OTHER_COUNTERS: [&str; 41] = [
+/// The counters that both must reach, besides the kinds' requests and refusals.
+const COVERAGE: &[&str] = &[
     "Apply",
     "WriteStatus",
     "Emit",
+    "DeletePod",
+    "MarkClaim",
     "operator killed between two effects",
-    "stale observation",
-    "controller between two effects",
-    "StatefulSet not seen by its controller, of a formed group",
     "ready answer of an earlier pod",
-    "status write in conflict",
     "member request lost",
-    "member request delivered again later",
     "answer of a member lost",
     "crash",
     "eviction",
+    "member silent",
+    "member busy",
+    "edit: scale",
+    "edit: version",
+    "edit: broken version",
+    "edit: back to what works",
+    "edit: pause",
+    "edit: version that answers with errors",
+    "rollout promoted",
+    "rollout tried again",
+    "deleted",
+    "converged",
+];
+
+const GROUP_COVERAGE: &[&str] = &[
+    "stale observation",
+    "controller between two effects",
+    "StatefulSet not seen by its controller, of a formed group",
+    "status write in conflict",
+    "member request delivered again later",
     "pod failed",
     "disk lost",
     "disk wiped under its claim",
     "disk damaged",
     "founder's disk lost",
-    "member silent",
     "all members silent",
     "member cut off",
     "member slow",
-    "member busy",
     "status lost",
     "status lost while the group is silent",
     "StatefulSet scaled externally",
     "learner added externally",
     "learner cut off when it was added",
-    "edit: scale",
-    "edit: version",
-    "edit: broken version",
-    "edit: pause",
-    "edit: version that answers with errors",
-    "rollout promoted",
-    "rollout tried again",
     "edit: larger volumes",
     "growth denied",
     "edited or deleted without a StatefulSet",
     "deleted and recreated",
-    "converged",
 ];
+
+const POOL_COVERAGE: &[&str] = &["crash of all", "late analysis"];
+
+/// The planner's table tests cover certificates, and a burning error budget with no other wait.
+const UNIT_TESTED: [Refusal; 3] = [
+    Refusal::BadCertificates,
+    Refusal::BudgetBurns,
+    Refusal::BudgetUnknown,
+];
+
+/// What [`Pools`] need not reach. [`Operator`] covers what needs a lost or damaged disk, outside edits, an earlier resource or
+/// rare timing. The planner's table tests cover the requests of a Cache in mode `Cluster`.
+const NOT_IN_POOLS: [&str; 6] = [
+    Refusal::ForeignClaim.name(),
+    Refusal::GroupKnown.name(),
+    Refusal::ChangeInFlight.name(),
+    "SetAside",
+    "ShareOut",
+    "GiveWay",
+];
+
+/// The counters that every run of a kind must reach.
+fn coverage(kind: &'static dyn AnyKind) -> impl Iterator<Item = &'static str> {
+    let refusals = kind.refusals().iter();
+    let refusals = refusals.filter(|refusal| !UNIT_TESTED.contains(refusal));
+    let fixed = kind.requests().iter().chain(COVERAGE).copied();
+    let named = refusals.map(|refusal| refusal.name());
+    named.chain(fixed).chain([kind.names().kind.as_str()])
+}
+
+fn simulate<M: Members>(
+    kind: &'static dyn AnyKind,
+    seed: u64,
+    print: bool,
+) -> Result<Outcome<Counters>, Failure> {
+    let mut world = World::<M>::from_seed(kind, seed);
+    world.cluster.print = print;
+    world.cluster.counters.add(&kind.names().kind);
+    let result = world.run();
+    if print && result.is_err() {
+        print_state(&world.members, &world.cluster);
+    }
+    let length = result.map_err(|what| Failure { seed, what })?;
+    Ok(Outcome {
+        hash: world.cluster.hash(),
+        length: length.unsigned_abs(),
+        counters: world.cluster.counters,
+    })
+}
 
 impl Simulation for Operator {
     const NAME: &str = "operator";
@@ -65,72 +129,17 @@ impl Simulation for Operator {
     type Counters = Counters;
 
     fn simulate(seed: u64, print: bool) -> Result<Outcome<Counters>, Failure> {
-        let mut world = World::new(seed, print);
-        let (watch_end, end) = (
-            world.faults_end + LOST_GROUP_WATCH_TIME,
-            world.faults_end + CONVERGENCE_TIMEOUT,
-        );
-        let mut settled = None;
-        while settled.is_none() {
-            world.tick();
-            if let Some(what) = world.violation.take() {
-                if print {
-                    println!("{}", world.describe());
-                }
-                return Err(Failure { seed, what });
-            }
-            if world.now < world.faults_end {
-                continue;
-            }
-            let missing = if world.user.is_done() {
-                world.divergence()
-            } else {
-                Some("the user still has an edit to revert".into())
-            };
-            match missing {
-                None => {
-                    world.counters.add("converged");
-                    settled = Some(world.now - world.faults_end);
-                }
-                Some(_) if world.now > watch_end && world.is_lost() => settled = Some(0),
-                Some(missing) if world.now > end => {
-                    if print {
-                        println!("{}", world.describe());
-                    }
-                    return Err(Failure {
-                        seed,
-                        what: format!(
-                            "it does not converge: {missing} ({})",
-                            world.progress_message()
-                        ),
-                    });
-                }
-                Some(_) => {}
-            }
-        }
-        world.count_group();
-        Ok(Outcome {
-            hash: world.hash(),
-            length: settled.unwrap_or(0).unsigned_abs(),
-            counters: world.counters,
-        })
+        simulate::<Group>(*KIND, seed, print)
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        // The simulation has no certificates and no Prometheus. Unit tests cover these refusals.
-        let elsewhere = [
-            Refusal::BadCertificates,
-            Refusal::BudgetBurns,
-            Refusal::BudgetUnknown,
-        ];
-        let refusals = KIND.refusals().iter();
-        let refusals = refusals.filter(|refusal| !elsewhere.contains(refusal));
-        let refusals = refusals.map(|refusal| refusal.name());
-        // All versions have the same feature level here. The `pools` simulation covers raising it.
-        let requests = KIND.requests().iter().copied();
-        let requests = requests.filter(|request| *request != "RaiseLevel");
-        let acts = Action::NAMES.into_iter().chain(requests);
-        counters.without(acts.chain(refusals).chain(OTHER_COUNTERS))
+        // All versions have the same feature level here. `Pools` covers raising it.
+        let required = coverage(*KIND).filter(|what| *what != "RaiseLevel");
+        counters.without(
+            required
+                .chain(Action::NAMES)
+                .chain(GROUP_COVERAGE.iter().copied()),
+        )
     }
 
     fn bugs() -> Vec<Bug> {
@@ -138,9 +147,42 @@ impl Simulation for Operator {
         return Vec::new();
         #[cfg(feature = "planted-bugs")]
         {
-            use quorate_plan::planted::{Bug as Planted, plant};
             let own = Planted::ALL.into_iter();
             let own = own.filter(|bug| !Planted::OF_POOLS.contains(bug));
+            own.map(|bug| Bug::of(bug, plant)).collect()
+        }
+    }
+}
+
+impl Simulation for Pools {
+    const NAME: &str = "pools";
+    const UNIT: &str = Operator::UNIT;
+    type Counters = Counters;
+
+    fn simulate(seed: u64, print: bool) -> Result<Outcome<Counters>, Failure> {
+        let kinds: Vec<_> = all().collect();
+        let kind = kinds[usize::try_from(seed).unwrap_or(0) % kinds.len()];
+        simulate::<Pool>(kind, seed, print)
+    }
+
+    fn missing(counters: &Counters) -> Vec<&'static str> {
+        let required = all().flat_map(coverage);
+        let required = required.filter(|what| !NOT_IN_POOLS.contains(what));
+        counters.without(required.chain(POOL_COVERAGE.iter().copied()))
+    }
+
+    fn bugs() -> Vec<Bug> {
+        #[cfg(not(feature = "planted-bugs"))]
+        return Vec::new();
+        #[cfg(feature = "planted-bugs")]
+        {
+            let shared = [
+                Planted::NoFence,
+                Planted::UpgradesTwoAtOnce,
+                Planted::ScaleInShrinksFirst,
+                Planted::RestartIgnoresLag,
+            ];
+            let own = shared.into_iter().chain(Planted::OF_POOLS);
             own.map(|bug| Bug::of(bug, plant)).collect()
         }
     }

@@ -3,11 +3,18 @@
 
 use quorate_plan::AnyKind;
 
-use super::super::host::{Side, WriteFault};
-use super::super::world::World;
-use super::{difference, for_every_kind, stride};
-use crate::operator::nodes::timestamp;
-use crate::rollout::Policy;
+use super::{difference, for_every_kind, sampler};
+use crate::operator::cluster::Cluster;
+use crate::operator::rollout::Policy;
+use crate::operator::world::{Side, World, WriteFault};
+
+/// When a write fails, and whether that kills the operator.
+const FAULTS: [(Side, bool); 4] = [
+    (Side::Before, false),
+    (Side::Before, true),
+    (Side::After, false),
+    (Side::After, true),
+];
 
 /// A user's operation.
 #[derive(Clone, Copy, Debug)]
@@ -45,19 +52,19 @@ fn script(kind: &dyn AnyKind) -> Vec<Operation> {
 }
 
 impl Operation {
-    fn begin(self, world: &mut World) {
+    fn begin(self, cluster: &mut Cluster) {
         match self {
             Operation::Create => return,
-            Operation::Scale(pool, members) => world.user.members[pool] = members,
-            Operation::Upgrade => world.user.release(),
+            Operation::Scale(pool, members) => cluster.user.members[pool] = members,
+            Operation::Upgrade => cluster.user.release(),
             Operation::CanaryUpgrade => {
-                world.user.policy = Policy::Analysed;
-                world.user.release();
+                cluster.user.policy = Policy::Analysed;
+                cluster.user.release();
             }
-            Operation::BadUpgrade => world.user.release_bad(),
-            Operation::Delete => return world.api.delete_resource(timestamp(world.now)),
+            Operation::BadUpgrade => cluster.user.release_faulty(),
+            Operation::Delete => return cluster.delete_resource(),
         }
-        world.api.edit_spec(world.user.spec());
+        cluster.api.edit_spec(cluster.user.spec());
     }
 }
 
@@ -65,9 +72,9 @@ impl Operation {
 fn each_write_of_each_operation_may_fail() {
     for_every_kind(|kind| {
         let name = &kind.names().kind;
-        let mut world = World::created(kind);
+        let (mut world, mut is_sampled) = (World::created(kind), sampler(kind, 61));
         for operation in script(kind) {
-            operation.begin(&mut world);
+            operation.begin(&mut world.cluster);
             let mut undisturbed = world.clone();
             let settled = undisturbed.settle();
             settled.unwrap_or_else(|broken| panic!("{name}, {operation:?}: {broken}"));
@@ -77,33 +84,16 @@ fn each_write_of_each_operation_may_fail() {
                 writes > 0 || matches!(operation, Operation::Delete),
                 "{name}, {operation:?}: the operator writes nothing"
             );
-            for side in [Side::Before, Side::After] {
-                for kills in [false, true] {
-                    let mut write = world.writes;
-                    // Continue until no such write exists: retries can add writes.
-                    loop {
-                        write += stride() as u32;
-                        let fault = WriteFault { write, side, kills };
-                        let mut faulty = world.clone();
-                        faulty.write_fault = Some(fault);
-                        let settled = faulty.settle();
-                        settled.unwrap_or_else(|broken| {
-                            panic!("{name}, {operation:?}, {fault:?}: {broken}")
-                        });
-                        if faulty.write_fault.is_some() {
-                            break;
-                        }
-                        let found = difference(&expected, &faulty.view());
-                        assert!(
-                            found.is_empty(),
-                            "{name}, {operation:?}, {fault:?}: {found}"
-                        );
-                    }
-                    let reached = write - world.writes;
-                    assert!(
-                        reached > writes,
-                        "{name}, {operation:?}: {reached} of {writes}"
-                    );
+            for write in world.writes + 1..=undisturbed.writes {
+                for (side, kills) in FAULTS.into_iter().filter(|_| is_sampled()) {
+                    let fault = WriteFault { write, side, kills };
+                    let case = format!("{name}, {operation:?}, {fault:?}");
+                    let mut faulty = world.clone();
+                    faulty.write_fault = Some(fault);
+                    let settled = faulty.settle();
+                    settled.unwrap_or_else(|broken| panic!("{case}: {broken}"));
+                    assert!(faulty.write_fault.is_none(), "{case}: not reached");
+                    assert_eq!(difference(&expected, &faulty.view()), "", "{case}");
                 }
             }
             world = undisturbed;

@@ -1,4 +1,4 @@
-//! Timing of the simulated StatefulSet controller, shared by both operator simulations. It observes changes with a lag.
+//! Timing of the simulated StatefulSet controller. It observes changes with a lag.
 
 use fastrand::Rng;
 
@@ -6,7 +6,7 @@ use fastrand::Rng;
 const LAGS: [i64; 4] = [200, 200, 1000, 5000];
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Controller {
+pub(super) struct Controller {
     lag: i64,
     /// When the controller next reconciles a change.
     reconcile_at: Option<i64>,

@@ -6,14 +6,15 @@ use quorate_model::revision_of;
 use quorate_plan::{AnalysisRun, Argo, analysis_run};
 use serde_json::{Value, json};
 
-use super::world::World;
-use crate::rollout::{ANALYSE_SECONDS, RequestStats};
+use crate::operator::cluster::{Cluster, Process};
+use crate::operator::rollout::{ANALYSE_SECONDS, RequestStats};
 
-/// AnalysisRuns by name.
-pub(super) type Runs = BTreeMap<String, Run>;
+/// AnalysisRuns by name. `None` if Argo Rollouts is not installed.
+#[derive(Clone, Debug)]
+pub(super) struct AnalysisRuns(Option<BTreeMap<String, Run>>);
 
 #[derive(Clone, Debug)]
-pub(super) struct Run {
+struct Run {
     object: Value,
     /// The revisions in its query.
     revisions: Vec<String>,
@@ -43,50 +44,55 @@ impl Run {
     }
 }
 
-impl World {
+impl AnalysisRuns {
+    pub fn new(is_installed: bool) -> Self {
+        Self(is_installed.then(BTreeMap::new))
+    }
+
     /// The operator's view of Argo Rollouts.
-    pub(super) fn argo(&self) -> Argo {
-        let named = self.runs.as_ref().zip(analysis_run(&self.api.resource));
-        let run = named.and_then(|(runs, name)| runs.get(name)?.at(self.now));
-        Argo::of(self.runs.is_some(), Some("http://prometheus".into()), None).with_run(run)
+    pub fn view(&self, cluster: &Cluster) -> Argo {
+        let named = self.0.as_ref().zip(analysis_run(&cluster.api.resource));
+        let run = named.and_then(|(runs, name)| runs.get(name)?.at(cluster.now));
+        Argo::of(self.0.is_some(), Some("http://prometheus".into()), None).with_run(run)
     }
 
     /// Creates a run, unless one with its name exists.
-    pub(super) fn create_run(&mut self, run: &AnalysisRun) {
+    pub fn create(&mut self, cluster: &mut Cluster, run: &AnalysisRun) {
         let object = json!(run);
         let metrics = object["spec"]["metrics"].as_array();
         let query = metrics.and_then(|all| all.last()?["provider"]["prometheus"]["query"].as_str());
         let queried = query.and_then(|query| query.split_once("revision=~\"")?.1.split('"').next());
         let revisions = queried.into_iter().flat_map(|queried| queried.split('|'));
-        let fault = self.faults_allowed().then(|| self.rng.u8(..4));
+        let fault = cluster.faults_allowed().then(|| cluster.rng.u8(..4));
         let latest = if fault == Some(0) { 90_000 } else { 2000 };
-        self.counters.add_if("late analysis", fault == Some(0));
-        let until = self.now + ANALYSE_SECONDS * 1000;
+        cluster.counters.add_if("late analysis", fault == Some(0));
+        let until = cluster.now + ANALYSE_SECONDS * 1000;
         let new_run = Run {
             revisions: revisions.map(str::to_owned).collect(),
             object,
-            visible_at: self.now + self.rng.i64(0..1500),
+            visible_at: cluster.now + cluster.rng.i64(0..1500),
             measures_until: until,
-            ends: until + self.rng.i64(0..latest),
+            ends: until + cluster.rng.i64(0..latest),
             fails_to_measure: fault == Some(1),
             counts: RequestStats::default(),
         };
         let name = run.metadata.name.clone().unwrap_or_default();
-        self.trace(|| format!("AnalysisRun {name} of {:?}", new_run.revisions));
-        if let Some(runs) = &mut self.runs {
+        cluster.trace(&format!("AnalysisRun {name} of {:?}", new_run.revisions));
+        if let Some(runs) = &mut self.0 {
             runs.entry(name).or_insert(new_run);
         }
     }
 
     /// Adds the members' requests and errors to the running analyses, as Prometheus would.
-    pub(super) fn scrape(&mut self) {
-        let runs = self.runs.iter_mut().flat_map(Runs::values_mut);
-        for run in runs.filter(|run| self.now < run.measures_until) {
-            for (name, pod) in &self.api.pods {
+    pub fn scrape(&mut self, cluster: &Cluster, is_ready: impl Fn(&str) -> bool) {
+        let runs = self.0.iter_mut().flat_map(BTreeMap::values_mut);
+        for run in runs.filter(|run| cluster.now < run.measures_until) {
+            for (name, pod) in &cluster.api.pods {
                 let mut queried = run.revisions.iter();
                 let is_queried = queried.any(|queried| revision_of(pod) == queried);
-                if is_queried && self.members.is_ready(name, self.now) {
-                    run.counts.add_traffic(self.members.returns_errors(name));
+                if is_queried && is_ready(name) {
+                    run.counts
+                        .add_traffic(cluster.running(name).is_some_and(Process::is_faulty));
                 }
             }
         }

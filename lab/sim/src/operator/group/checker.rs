@@ -4,20 +4,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::Pod;
+use quorate_engine::Snapshot;
+use quorate_forecast::FakeApi;
 use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
-use quorate_plan::OWNER_UID;
 use quorate_plan::testing::group::{ConfigMember, Configuration, FakeGroup, Id, format_id};
 use quorate_plan::{GROUP_MARK, INCARNATION};
 use quorate_wire::{MemberState, Suffrage};
 
-use super::SET;
-use super::api::Api;
-use super::nodes::{Disk, Nodes};
+use super::nodes::{Disk, KIND, Nodes, SET};
+use crate::operator::cluster::{
+    Cluster, has_same_template, has_uid, partition, pod_image, replicas, set_image,
+};
+
+/// The operator ignores status responses that are older, in milliseconds.
+const MAX_RESPONSE_AGE: i64 = 5000;
 
 /// A member, claim or status that shows a group with another founder. Without any, nothing is left of that group, and the
 /// operator cannot know of it.
-pub(super) fn evidence_of_group(api: &Api, nodes: &Nodes, founder: Id) -> Option<String> {
+pub(super) fn evidence_of_group(api: &FakeApi, nodes: &Nodes, founder: Id) -> Option<String> {
     let member = nodes.disks.values().find(|disk| {
         disk.id != founder && matches!(disk.content, MemberState::Running | MemberState::Damaged)
     });
@@ -26,11 +31,8 @@ pub(super) fn evidence_of_group(api: &Api, nodes: &Nodes, founder: Id) -> Option
         let other = mark(INCARNATION).is_none_or(|id| *id != format_id(founder));
         mark(GROUP_MARK).is_some() && other
     });
-    let status = api.resource.as_ref().and_then(|resource| {
-        resource["status"]["group"]["incarnation"]
-            .as_str()
-            .filter(|id| *id != format_id(founder))
-    });
+    let status = api.resource["status"]["group"]["incarnation"].as_str();
+    let status = status.filter(|id| *id != format_id(founder));
     member
         .map(|disk| format!("member {}", format_id(disk.id)))
         .or_else(|| claim.map(|(name, _)| format!("claim {name}")))
@@ -46,21 +48,34 @@ pub(super) struct Checker {
     /// Members that the operator has allowed the StatefulSet's controller to restart since it looked.
     granted: BTreeSet<Id>,
     /// Whether a member's status showed that a voter needs repair.
-    pub repair_needed_at_read: bool,
-    pub wanted_at_read: i32,
-    pub paused_at_read: bool,
-    pub deletes_scaled_at_read: bool,
+    repair_needed_at_read: bool,
+    wanted_at_read: i64,
+    paused_at_read: bool,
+    deletes_scaled_at_read: bool,
 }
 
 /// The state that the checks read.
 pub(super) struct ClusterState<'a> {
-    pub api: &'a Api,
-    pub nodes: &'a Nodes,
-    pub group: &'a FakeGroup,
-    pub now: i64,
+    cluster: &'a Cluster,
+    api: &'a FakeApi,
+    nodes: &'a Nodes,
+    group: &'a FakeGroup,
 }
 
-impl ClusterState<'_> {
+impl<'a> ClusterState<'a> {
+    pub fn of(cluster: &'a Cluster, nodes: &'a Nodes) -> Self {
+        ClusterState {
+            cluster,
+            api: &cluster.api,
+            nodes,
+            group: &nodes.group,
+        }
+    }
+
+    fn set(&self) -> Option<&StatefulSet> {
+        self.api.sets.get(&*SET)
+    }
+
     fn configuration(&self) -> Option<&Configuration> {
         self.group.configuration()
     }
@@ -70,9 +85,12 @@ impl ClusterState<'_> {
         let Some(configuration) = self.configuration() else {
             return BTreeSet::new();
         };
-        let alive = self.nodes.believed_alive(self.now);
+        let alive = self.nodes.believed_alive(self.cluster);
         let stays = |id: Id| {
-            let pod = self.nodes.pod_of(id).and_then(|pod| self.api.pods.get(pod));
+            let pod = self
+                .nodes
+                .pod_of(self.cluster, id)
+                .and_then(|pod| self.api.pods.get(pod));
             pod.is_some_and(|pod| !is_terminating(pod))
         };
         let voters = configuration.voters().map(|group_member| group_member.id);
@@ -92,20 +110,15 @@ impl ClusterState<'_> {
     fn ids(&self, ordinals: std::ops::Range<i32>, is: impl Fn(&Pod) -> bool) -> BTreeSet<Id> {
         let pods = ordinals.map(|ordinal| pod_name(&SET, ordinal));
         let pods = pods.filter(|name| self.api.pods.get(name).is_some_and(&is));
-        pods.filter_map(|name| self.nodes.disk_of(&name))
+        pods.filter_map(|name| self.nodes.disk_of(self.cluster, &name))
             .map(|disk| disk.id)
             .collect()
     }
 
     fn has_foreign_claim(&self, ordinal: i32) -> bool {
         let claim = format!("data-{}", pod_name(&SET, ordinal));
-        let labels = self
-            .api
-            .claims
-            .get(&claim)
-            .map(|claim| &claim.metadata.labels);
-        let owner = labels.map(|labels| labels.iter().flatten().find(|(key, _)| *key == OWNER_UID));
-        owner.is_some_and(|owner| owner.is_none_or(|(_, uid)| uid != self.api.resource_uid()))
+        let claim = self.api.claims.get(&claim);
+        claim.is_some_and(|claim| !self.cluster.is_own_claim(claim))
     }
 
     fn member(&self, id: Id) -> Option<&ConfigMember> {
@@ -117,12 +130,36 @@ impl Checker {
     /// Records which members are healthy now.
     pub fn record_health(&mut self, state: &ClusterState<'_>) {
         for id in state.healthy() {
-            self.last_healthy.insert(id, state.now);
+            self.last_healthy.insert(id, state.cluster.now);
         }
     }
 
-    /// Records an observation whose oldest data is from `as_of`.
-    pub fn on_observe(&mut self, state: &ClusterState<'_>, as_of: i64) {
+    /// Records an observation whose objects were current at `at`.
+    pub fn on_observe(&mut self, state: &ClusterState<'_>, seen: &Snapshot, at: i64) {
+        let spec = &seen.resource["spec"];
+        self.wanted_at_read = spec[KIND.example().pools[0].field].as_i64().unwrap_or(0);
+        self.paused_at_read = spec["paused"] == true;
+        self.deletes_scaled_at_read = spec["storage"]["retention"]["whenScaled"] == "Delete";
+        self.repair_needed_at_read = false;
+        let mut as_of = at;
+        for (name, response) in &seen.observed.members {
+            let (pod, at) = (&seen.observed.pods[name], response.at.as_millisecond());
+            // The operator must ignore responses that are stale or from previous pods.
+            if !has_uid(&pod.metadata, &response.pod_uid)
+                || at + MAX_RESPONSE_AGE < state.cluster.now
+            {
+                continue;
+            }
+            as_of = as_of.min(at);
+            if let (Ok(status), Some(configuration)) = (&response.status, state.configuration()) {
+                let is_lost = |id| {
+                    status.state == MemberState::Damaged || status.incarnation != format_id(id)
+                };
+                let mut voters = configuration.voters();
+                self.repair_needed_at_read |= !is_terminating(pod)
+                    && voters.any(|voter| voter.name == *name && is_lost(voter.id));
+            }
+        }
         self.record_health(state);
         let healthy = self.last_healthy.iter().filter(|(_, at)| **at >= as_of);
         self.healthy_at_read = healthy.map(|(id, _)| *id).collect();
@@ -131,7 +168,7 @@ impl Checker {
 
     /// The members that the operator has allowed the StatefulSet controller to restart.
     pub fn granted(&self, state: &ClusterState<'_>) -> BTreeSet<Id> {
-        let set = state.api.set.as_ref();
+        let set = state.set();
         set.map_or_else(BTreeSet::new, |set| &state.granted(set) | &self.granted)
     }
 
@@ -187,7 +224,7 @@ impl Checker {
 
     /// Checks the deletion of a pod.
     pub fn check_restart(&mut self, state: &ClusterState<'_>, pod: &str) -> Result<(), String> {
-        let Some(disk) = state.nodes.disk_of(pod) else {
+        let Some(disk) = state.nodes.disk_of(state.cluster, pod) else {
             return Ok(());
         };
         let alone = state
@@ -263,7 +300,7 @@ impl Checker {
         state: &ClusterState<'_>,
         new: &StatefulSet,
     ) -> Result<(), String> {
-        let before = state.api.set.as_ref().map_or(0, replicas);
+        let before = state.set().map_or(0, replicas);
         for ordinal in before..replicas(new) {
             if state.has_foreign_claim(ordinal) {
                 return Err(format!(
@@ -272,14 +309,9 @@ impl Checker {
                 ));
             }
         }
-        let Some(old) = &state.api.set else {
+        let Some(old) = state.set() else {
             // A new StatefulSet adopts orphaned pods at once.
-            let template = new
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.template.spec.as_ref());
-            let wanted = template.map(image);
-            let is_other = |pod: &Pod| pod.spec.as_ref().map(image) != wanted;
+            let is_other = |pod: &Pod| pod_image(pod) != set_image(new);
             let moved = state.ids(partition(new)..replicas(new), is_other);
             if !moved.is_empty() {
                 return Err("a recreated StatefulSet restarts the pods that it adopts".into());
@@ -294,9 +326,7 @@ impl Checker {
                 ));
             }
         }
-        let same = old.spec.as_ref().map(|spec| &spec.template)
-            == new.spec.as_ref().map(|spec| &spec.template);
-        let granted = if same {
+        let granted = if has_same_template(old, new) {
             let update = state.api.update_revision(old);
             state.ids(partition(new)..partition(old).min(replicas(new)), |pod| {
                 revision_of(pod) != update
@@ -374,8 +404,8 @@ impl Checker {
             .disks
             .values()
             .any(|disk| disk.id == id && disk.content == MemberState::Running);
-        let stays =
-            ordinal(&SET, &group_member.name).is_some_and(|ordinal| ordinal < self.wanted_at_read);
+        let stays = ordinal(&SET, &group_member.name)
+            .is_some_and(|ordinal| i64::from(ordinal) < self.wanted_at_read);
         if sound && stays {
             return Err(format!(
                 "{} is removed, though its disk is healthy",
@@ -448,25 +478,4 @@ impl Checker {
         }
         Ok(())
     }
-}
-
-fn image(pod: &PodSpec) -> Option<&str> {
-    pod.containers.first()?.image.as_deref()
-}
-
-fn partition(set: &StatefulSet) -> i32 {
-    let strategy = set
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.update_strategy.as_ref());
-    strategy
-        .and_then(|strategy| strategy.rolling_update.as_ref()?.partition)
-        .unwrap_or(0)
-}
-
-fn replicas(set: &StatefulSet) -> i32 {
-    set.spec
-        .as_ref()
-        .and_then(|spec| spec.replicas)
-        .unwrap_or(0)
 }

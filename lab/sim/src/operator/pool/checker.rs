@@ -5,11 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_forecast::{FakeApi, set_of};
 use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
+use quorate_plan::Observed;
+use quorate_plan::testing::FakeMembers;
 use quorate_plan::testing::group::{Configuration, Id};
 use quorate_wire::Suffrage;
 use serde_json::Value;
 
-use super::members::Members;
+use crate::operator::cluster::{
+    Cluster, NAME, has_same_template, has_uid, partition, replicas, set_image,
+};
+
+/// Whether a member is ready and not recently drained.
+pub(super) fn is_ready(cluster: &Cluster, members: &FakeMembers, pod: &str) -> bool {
+    let process = cluster.processes.get(pod);
+    process.is_some_and(|process| process.drained_until <= cluster.now) && members.is_ready(pod)
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checker {
@@ -18,43 +28,48 @@ pub(super) struct Checker {
     /// The pods that reported no restart blockers.
     idle: BTreeSet<String>,
     /// The pods that reported a blocker with `is_needed`.
-    pub needed: BTreeSet<String>,
+    needed: BTreeSet<String>,
     running: BTreeSet<String>,
     healthy: BTreeSet<Id>,
     has_leader: bool,
     configuration: Option<Configuration>,
     /// The desired replicas per StatefulSet.
-    pub wanted: BTreeMap<String, i32>,
+    wanted: BTreeMap<String, i32>,
     /// The pods that the operator has deleted and that are not back yet, with their UIDs.
     disrupted: BTreeMap<String, String>,
     /// The image of the last rollback, with the spec generation that requested it.
     rejected: Option<(i64, String)>,
-    pub drains: bool,
+    drains: bool,
     /// Set when a test edits objects behind the operator's back, so that violations are not the operator's fault.
     pub is_disabled: bool,
 }
 
 impl Checker {
-    pub fn observe(&mut self, api: &FakeApi, members: &Members, idle: BTreeSet<String>, now: i64) {
-        // A Raft member counts only if it reports its own status.
-        let is_silent = |pod: &String| {
-            let process = members.processes.get(pod);
-            members.all.is_grouped(pod) && process.is_some_and(|process| process.silent_until > now)
-        };
+    pub fn observe(&mut self, cluster: &Cluster, members: &FakeMembers, observed: &Observed) {
+        let pods = &cluster.api.pods;
         let is_up = |pod: &&String| {
-            let going = api.pods.get(*pod).is_none_or(is_terminating);
-            !going && !is_silent(pod) && members.is_ready(pod, now)
+            // A Raft member counts only if it reports its own status.
+            let is_silent = members.is_grouped(pod) && cluster.is_silent(pod);
+            !is_terminating(&pods[*pod]) && !is_silent && is_ready(cluster, members, pod)
         };
-        self.serving = api.pods.keys().filter(is_up).cloned().collect();
-        self.running = members.all.running().cloned().collect();
-        self.idle = idle;
-        let up = self
-            .serving
-            .iter()
-            .filter(|pod| members.all.is_grouped(pod));
-        self.healthy = up.filter_map(|pod| members.all.id_of(pod)).collect();
-        self.has_leader = members.all.group.leader.is_some();
-        self.configuration = members.all.group.configuration().cloned();
+        self.serving = pods.keys().filter(is_up).cloned().collect();
+        self.running = members.running().cloned().collect();
+        let own = observed.members.iter().filter_map(|(name, response)| {
+            let is_its_own = cluster.has_pod(name, &response.pod_uid);
+            let status = response.status.as_ref().ok().filter(|_| is_its_own)?;
+            Some((name, &status.restart_blockers))
+        });
+        let idle = own.clone().filter(|(_, blockers)| blockers.is_empty());
+        self.idle = idle.map(|(name, _)| name.clone()).collect();
+        let needed = own.filter(|(_, blockers)| blockers.iter().any(|one| one.is_needed));
+        self.needed = needed.map(|(name, _)| name.clone()).collect();
+        let sets = cluster.kind.set_names(NAME).into_iter();
+        self.wanted = sets.zip(cluster.user.members.iter().copied()).collect();
+        self.drains = cluster.kind.requests().contains(&"Drain");
+        let up = self.serving.iter().filter(|pod| members.is_grouped(pod));
+        self.healthy = up.filter_map(|pod| members.id_of(pod)).collect();
+        self.has_leader = members.group.leader.is_some();
+        self.configuration = members.group.configuration().cloned();
     }
 
     /// Records the rejected image from a status write.
@@ -72,12 +87,13 @@ impl Checker {
     }
 
     /// Drops disrupted pods that are back, or gone and unwanted. A scaled-in pod is missing only once its set grows again.
-    pub fn update_disrupted(&mut self, api: &FakeApi, members: &Members, now: i64) {
+    pub fn update_disrupted(&mut self, cluster: &Cluster, members: &FakeMembers) {
+        let api = &cluster.api;
         let mut disrupted = std::mem::take(&mut self.disrupted);
         disrupted.retain(|name, uid| {
             let pod = api.pods.get(name);
-            let there = pod.is_some_and(|pod| pod.metadata.uid.as_ref() == Some(uid));
-            let back = !there && members.is_ready(name, now);
+            let there = pod.is_some_and(|pod| has_uid(&pod.metadata, uid));
+            let back = !there && is_ready(cluster, members, name);
             let set = api.sets.get(set_of(name)).map_or(0, replicas);
             let counts = ordinal(set_of(name), name).is_some_and(|ordinal| ordinal < set);
             !back && (there || counts && self.is_wanted(name))
@@ -92,7 +108,7 @@ impl Checker {
     pub fn check_apply(
         &self,
         api: &FakeApi,
-        members: &Members,
+        members: &FakeMembers,
         wanted: &StatefulSet,
     ) -> Result<(), String> {
         let set = wanted.metadata.name.clone().unwrap_or_default();
@@ -101,11 +117,11 @@ impl Checker {
         };
         if let Some((generation, rejected)) = &self.rejected
             && *generation == api.generation()
-            && image(wanted) == Some(rejected)
+            && set_image(wanted) == rejected
         {
             return Err(format!("{set} is to run {rejected}, which was rolled back"));
         }
-        let grouped = members.all.is_set_of_group(&set);
+        let grouped = members.is_set_of_group(&set);
         let leaving: Vec<_> = (replicas(wanted)..replicas(live))
             .map(|o| pod_name(&set, o))
             .collect();
@@ -129,9 +145,8 @@ impl Checker {
         if !grouped && serve(&leaving) > 1 {
             return Err(format!("{leaving:?} are scaled in at once"));
         }
-        let template = |set: &StatefulSet| set.spec.as_ref().map(|spec| spec.template.clone());
         let update = api.update_revision(live);
-        let published = template(live) != template(wanted);
+        let published = !has_same_template(live, wanted);
         let is_outdated = |pod: &String| {
             let pod = api.pods.get(pod);
             pod.is_some_and(|pod| published || revision_of(pod) != update)
@@ -153,7 +168,7 @@ impl Checker {
         let Some(going) = going.find(|pod| !grouped && self.serving.contains(*pod)) else {
             return Ok(());
         };
-        if members.all.has_group() && !self.has_leader {
+        if members.has_group() && !self.has_leader {
             return Err(format!(
                 "{set} loses a member while the group has no leader"
             ));
@@ -168,8 +183,8 @@ impl Checker {
 
     /// # Errors
     /// The group would lose its quorum without this pod.
-    pub fn check_restart(&self, members: &Members, pod: &str) -> Result<(), String> {
-        let (Some(configuration), Some(id)) = (&self.configuration, members.all.id_of(pod)) else {
+    pub fn check_restart(&self, members: &FakeMembers, pod: &str) -> Result<(), String> {
+        let (Some(configuration), Some(id)) = (&self.configuration, members.id_of(pod)) else {
             return Ok(());
         };
         let votes = configuration
@@ -197,7 +212,7 @@ impl Checker {
     pub fn check_disruption(
         &mut self,
         api: &FakeApi,
-        members: &Members,
+        members: &FakeMembers,
         pod: &str,
     ) -> Result<(), String> {
         let Some(uid) = api.pods.get(pod).and_then(|pod| pod.metadata.uid.clone()) else {
@@ -207,7 +222,7 @@ impl Checker {
         let leaves = ordinal(set_of(pod), pod).is_none_or(|ordinal| ordinal >= beyond);
         // Removing a surplus Raft member is no disruption. Other surplus pods must leave one at a time.
         let missed = if leaves {
-            !members.all.is_grouped(pod)
+            !members.is_grouped(pod)
         } else {
             self.is_wanted(pod)
         };
@@ -217,7 +232,7 @@ impl Checker {
         // A group is upgraded from the highest ordinal down. A repair at a lower ordinal is covered by the quorum check.
         let number = |pod: &str| ordinal(set_of(pod), pod);
         let counts = |other: &&String| {
-            let above = !members.all.is_grouped(pod) || number(other) > number(pod);
+            let above = !members.is_grouped(pod) || number(other) > number(pod);
             set_of(other) == set_of(pod) && *other != pod && above
         };
         let other_disrupted = self.disrupted.keys().find(counts).cloned();
@@ -227,25 +242,4 @@ impl Checker {
             None => Ok(()),
         }
     }
-}
-
-fn replicas(set: &StatefulSet) -> i32 {
-    set.spec
-        .as_ref()
-        .and_then(|spec| spec.replicas)
-        .unwrap_or(1)
-}
-
-fn image(set: &StatefulSet) -> Option<&String> {
-    let pods = set.spec.as_ref()?.template.spec.as_ref()?;
-    pods.containers.first()?.image.as_ref()
-}
-
-fn partition(set: &StatefulSet) -> i32 {
-    let strategy = set
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.update_strategy.as_ref());
-    let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
-    rolling.and_then(|rolling| rolling.partition).unwrap_or(0)
 }

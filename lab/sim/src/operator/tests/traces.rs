@@ -3,8 +3,9 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_model::testing::{Replay, TRACES, Trace, View, plain};
 
-use super::super::world::World;
 use super::for_every_kind;
+use crate::operator::cluster::NAME;
+use crate::operator::world::World;
 
 /// The set in a trace's initial state.
 fn initial_set(set: &StatefulSet) -> StatefulSet {
@@ -32,9 +33,9 @@ fn every_kinds_stateful_sets_match_the_traces() {
     for_every_kind(|kind| {
         let traces: Vec<Trace> = serde_saphyr::from_str(TRACES).unwrap();
         let mut world = World::created(kind);
-        world.reconcile_once();
-        assert_eq!(world.api.sets.len(), kind.set_names(super::NAME).len());
-        for (name, set) in &world.api.sets {
+        world.reconcile();
+        assert_eq!(world.cluster.api.sets.len(), kind.set_names(NAME).len());
+        for (name, set) in &world.cluster.api.sets {
             let claims = set.spec.as_ref().unwrap().volume_claim_templates.as_ref();
             let has_claims = claims.is_some_and(|claims| !claims.is_empty());
             for trace in &traces {

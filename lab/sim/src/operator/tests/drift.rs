@@ -5,8 +5,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_plan::Object;
 use serde_json::{Value, json};
 
-use super::super::world::World;
-use super::{difference, for_every_kind, stride};
+use super::{difference, for_every_kind, sampler};
+use crate::operator::pool::Pool;
+use crate::operator::world::World;
 
 /// Fields that are immutable or identify the object's owner.
 const IMMUTABLE: [&str; 5] = [
@@ -63,24 +64,25 @@ fn edited(object: &Value, at: &str) -> Value {
     edited
 }
 
-impl World {
+impl World<Pool> {
     fn edit_set(&mut self, name: &str, edited: Value) {
         let set: StatefulSet = serde_json::from_value(edited).unwrap();
-        let live = self.api.sets.get_mut(name).unwrap();
+        let live = self.cluster.api.sets.get_mut(name).unwrap();
         let generation = live.metadata.generation.unwrap();
         let changed = live.spec != set.spec;
         let version = format!("{}-edited", live.metadata.resource_version.clone().unwrap());
         *live = set;
         live.metadata.generation = Some(generation + i64::from(changed));
         live.metadata.resource_version = Some(version);
+        self.cluster.dirty = true;
     }
 
     /// Reconciles three times while nothing else runs.
     fn reconcile_thrice(&mut self) {
         for _ in 0..3 {
-            self.reconcile_once();
+            self.reconcile();
         }
-        assert_eq!(self.violation, None);
+        assert_eq!(self.cluster.violation, None);
     }
 }
 
@@ -90,11 +92,11 @@ fn drift_in_any_field_is_reverted() {
         let mut world = World::created(kind);
         world.settle().unwrap();
         let (before, name) = (world.view(), &kind.names().kind);
-        let mut count = 0;
-        for ((sort, object), live) in &world.api.objects {
+        let (mut count, mut is_sampled) = (0, sampler(kind, 7));
+        for ((sort, object), live) in &world.cluster.api.objects {
             let json = json!(live);
             let mut deleted = world.clone();
-            deleted.api.objects.remove(&(*sort, object.clone()));
+            deleted.cluster.api.objects.remove(&(*sort, object.clone()));
             deleted.reconcile_thrice();
             assert_eq!(difference(&before, &deleted.view()), "", "{sort} {object}");
             for at in leaves(&json, "") {
@@ -102,9 +104,17 @@ fn drift_in_any_field_is_reverted() {
                 if IMMUTABLE.iter().any(|fixed| at.starts_with(fixed)) || at == "/spec/clusterIP" {
                     continue;
                 }
+                count += 1;
+                if !is_sampled() {
+                    continue;
+                }
                 let mut drifting = world.clone();
                 let edited = Object::of(edited(&json, &at)).unwrap();
-                drifting.api.objects.insert((sort, object.clone()), edited);
+                drifting
+                    .cluster
+                    .api
+                    .objects
+                    .insert((sort, object.clone()), edited);
                 let drifted = difference(&before, &drifting.view());
                 assert!(
                     !drifted.is_empty(),
@@ -113,7 +123,6 @@ fn drift_in_any_field_is_reverted() {
                 drifting.reconcile_thrice();
                 let left = difference(&before, &drifting.view());
                 assert_eq!(left, "", "{name}, {sort} {object}, {at}");
-                count += 1;
             }
         }
         assert!(count > 40, "{name}: only {count} fields");
@@ -125,8 +134,8 @@ fn drift_in_any_stateful_set_field_is_reverted() {
     for_every_kind(|kind| {
         let mut world = World::created(kind);
         world.settle().unwrap();
-        let before = world.view();
-        for (name, set) in &world.api.sets {
+        let (before, mut is_sampled) = (world.view(), sampler(kind, 17));
+        for (name, set) in &world.cluster.api.sets {
             let json = json!(set);
             let labels = set.spec.as_ref().unwrap().selector.match_labels.clone();
             let labels = labels.unwrap();
@@ -142,11 +151,11 @@ fn drift_in_any_stateful_set_field_is_reverted() {
             // The model supports only one update strategy.
             fields.retain(|at| at != "/spec/updateStrategy/type");
             assert!(fields.len() > 30, "{name}: only {fields:?}");
-            for at in fields.iter().skip(name.len() % stride()).step_by(stride()) {
+            for at in fields.iter().filter(|_| is_sampled()) {
                 let mut drifting = world.clone();
                 drifting.edit_set(name, edited(&json, at));
-                drifting.checker.is_disabled = true;
-                drifting.last_write = drifting.now;
+                drifting.members.disable_checks();
+                drifting.last_write = drifting.cluster.now;
                 let settled = drifting.settle();
                 settled.unwrap_or_else(|broken| panic!("{name}, {at}: {broken}"));
                 let left = difference(&before, &drifting.view());

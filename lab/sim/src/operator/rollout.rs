@@ -1,24 +1,25 @@
-//! Canary rollouts, shared by both operator simulations: rollout policies, user responses and faulty versions.
+//! Canary rollouts: rollout policies, user responses and faulty versions.
 
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use crate::operator::nodes::BROKEN;
+/// Images of this version never run.
+pub(super) const BROKEN: &str = "broken";
 
 /// Suffix of versions that fail one in five requests. If such a version leads, requests to every member fail.
-pub(crate) const FAULTY_SUFFIX: &str = "-errs";
+pub(super) const FAULTY_SUFFIX: &str = "-errs";
 
 /// The canary analysis period that simulated users configure.
-pub(crate) const ANALYSE_SECONDS: i64 = 10;
+pub(super) const ANALYSE_SECONDS: i64 = 10;
 
 /// Whether a version is faulty.
-pub(crate) fn is_bad(version: &str) -> bool {
+pub(super) fn is_bad(version: &str) -> bool {
     version == BROKEN || version.ends_with(FAULTY_SUFFIX)
 }
 
 /// A process's request counters since it started.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RequestStats {
+pub(super) struct RequestStats {
     pub requests: u64,
     pub errors: u64,
 }
@@ -33,7 +34,7 @@ impl RequestStats {
 
 /// The rollout policy that a simulated user configures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Policy {
+pub(super) enum Policy {
     /// No `spec.rollout`.
     None,
     /// A rolling update with automatic rollback if a member does not come up.
@@ -71,7 +72,7 @@ impl Policy {
 /// A user's response to a paused or rolled back rollout, with its counter name. The user promotes a good version, and
 /// retries one that was rolled back because its members crashed. A bad version is aborted if its requests fail, and
 /// retried if the analysis was inconclusive.
-pub(crate) fn user_response(status: &Value, version: &str) -> Option<(&'static str, String)> {
+pub(super) fn user_response(status: &Value, version: &str) -> Option<(&'static str, String)> {
     let progress = &status["rollout"]["progress"];
     let fails = || {
         let message = progress["message"].as_str();

@@ -11,22 +11,24 @@ use quorate_plan::AnyKind;
 use quorate_plan::testing::all;
 use serde_json::{Map, Value, json};
 
-use super::runs::CONVERGENCE_TIMEOUT;
+use super::cluster::Cluster;
+use super::convergence::{CONVERGENCE_TIMEOUT, divergence};
+use super::pool::Pool;
+use super::simulation::Pools;
 use super::user::User;
 use super::world::World;
-use super::*;
 use crate::{run_seed, run_seeds};
 
-/// The operator counts as idle after this long without a write. It reconciles once per second.
+/// The operator counts as idle after this long without a write. It reconciles at least every 2.5 s.
 const QUIET: i64 = 3_000;
 
 /// A few seeds in every test run; the thousands are `quorate-sim pools`.
 #[test]
 fn some_seeds_hold_and_a_seed_determines_everything() {
-    let report = run_seeds::<Pools>(0..24, 2, Duration::MAX, &|_| ());
+    let report = run_seeds::<Pools>(0..6, 2, Duration::MAX, &|_| ());
     let report = report.unwrap_or_else(|failure| panic!("seed {}: {}", failure.seed, failure.what));
-    assert_eq!(report.seeds, 24);
-    for seed in 0..3 {
+    assert_eq!(report.seeds, 6);
+    for seed in 1..3 {
         let (first, second) = (
             run_seed::<Pools>(seed, false),
             run_seed::<Pools>(seed, false),
@@ -41,14 +43,23 @@ fn some_seeds_hold_and_a_seed_determines_everything() {
 fn planted_bugs_are_found() {
     for bug in <Pools as crate::Simulation>::bugs() {
         let run = |seed| bug.with(|| run_seed::<Pools>(seed, false)).map(drop);
-        assert!(crate::for_each_seed(0..300, 2, &run).0.is_some(), "{bug:?}");
+        assert!(
+            crate::for_each_seed(0..1000, 2, &run).0.is_some(),
+            "{bug:?}"
+        );
     }
 }
 
-/// The fast tier runs every fourth of many similar cases. The soak runs all.
-fn stride() -> usize {
+/// Selects among many similar cases. The fast tier runs one in `stride`, from another offset for each kind. The soak runs all.
+fn sampler(kind: &dyn AnyKind, stride: usize) -> impl FnMut() -> bool {
     let soaks = std::env::var_os("QUORATE_SOAK").is_some();
-    if soaks { 1 } else { 4 }
+    let mut case = all()
+        .position(|it| it.names().kind == kind.names().kind)
+        .unwrap();
+    move || {
+        case += 1;
+        soaks || case % stride == 0
+    }
 }
 
 fn for_every_kind(run: fn(&'static dyn AnyKind)) {
@@ -59,31 +70,26 @@ fn for_every_kind(run: fn(&'static dyn AnyKind)) {
     });
 }
 
-impl World {
+impl World<Pool> {
     /// A newly created resource, with the second smallest size in each scalable pool.
     fn created(kind: &'static dyn AnyKind) -> Self {
         let example = kind.example();
         let members = example.pools.iter().map(|pool| pool.members);
         let members = members.map(|sizes| sizes[1.min(sizes.len() - 1)]).collect();
-        World::without_faults(
-            kind,
-            User::with_members(example, members),
-            Rng::with_seed(1),
-        )
+        let user = User::new(example, members);
+        World::new(Cluster::new(kind, user, Rng::with_seed(1)))
     }
 
     /// Runs until the world matches the spec and the operator is idle.
     fn settle(&mut self) -> Result<(), String> {
-        let (begun, end) = (self.now, self.now + CONVERGENCE_TIMEOUT);
+        let (begun, end) = (self.cluster.now, self.cluster.now + CONVERGENCE_TIMEOUT);
         loop {
-            self.tick();
-            if let Some(violation) = self.violation.take() {
-                return Err(violation);
-            }
-            match self.unmet() {
-                None if self.last_write.max(begun) + QUIET < self.now => return Ok(()),
-                Some(missing) if self.now > end => return Err(missing),
-                None if self.now > end => return Err("the operator never stops writing".into()),
+            self.tick()?;
+            let now = self.cluster.now;
+            match divergence(&self.members, &self.cluster) {
+                None if self.last_write.max(begun) + QUIET < now => return Ok(()),
+                Some(missing) if now > end => return Err(missing),
+                None if now > end => return Err("the operator never stops writing".into()),
                 _ => {}
             }
         }
@@ -91,7 +97,7 @@ impl World {
 
     /// The end state, without anything that depends on the path to it.
     fn view(&self) -> Value {
-        let api = &self.api;
+        let api = &self.cluster.api;
         let conditions = api.resource["status"]["conditions"].as_array();
         let conditions = conditions.into_iter().flatten().map(|condition| {
             let value = json!([condition["status"], condition["reason"]]);
@@ -117,7 +123,7 @@ impl World {
                 json!([claim.metadata.owner_references, marks]),
             )
         });
-        let configuration = self.members.all.group.configuration();
+        let configuration = self.members.members.group.configuration();
         let voters = configuration.map(|configuration| {
             let mut voters: Vec<_> = configuration
                 .voters()

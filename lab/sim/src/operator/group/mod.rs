@@ -1,0 +1,12 @@
+//! The members of a kind that all vote in one abstract Raft group. Their disks can be lost or damaged, their network can be
+//! partitioned, and their objects can be changed externally.
+
+mod checker;
+mod faults;
+mod model;
+mod nodes;
+mod requests;
+mod state;
+
+pub(super) use nodes::KIND;
+pub(super) use state::Group;

@@ -1,0 +1,218 @@
+//! Connects the group's nodes, faults and checker to the world.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use quorate_engine::Snapshot;
+use quorate_model::{is_synced, pod_name};
+use quorate_plan::Action;
+use quorate_plan::testing::group::FakeGroup;
+use quorate_wire::{MemberRequest, MemberStatus, Suffrage};
+
+use super::checker::ClusterState;
+use super::faults::{self, FAULTS};
+use super::nodes::SET;
+use super::state::Group;
+use crate::operator::cluster::Cluster;
+use crate::operator::members::{Members, Scenarios};
+use crate::operator::user::Edit;
+
+impl Members for Group {
+    const SCENARIOS: Scenarios<Self> = Scenarios {
+        faults: FAULTS,
+        fault_rate: 160,
+        max_fault_time: 32_000,
+        delays_faults: true,
+        replays: true,
+        edits: &[
+            (6, Edit::Scale),
+            (6, Edit::Upgrade),
+            (3, Edit::BrokenUpgrade),
+            (1, Edit::FaultyUpgrade),
+            (1, Edit::Pause),
+            (1, Edit::ChangeRetention),
+            (1, Edit::GrowVolumes),
+            (1, Edit::Delete),
+        ],
+        sizes: Some((&[1, 3, 3, 3, 5], &[1, 3, 3, 5, 5, 7])),
+        recreates: true,
+    };
+
+    fn new(_: &mut Cluster) -> Self {
+        let mut group = Group::default();
+        group.nodes.group = FakeGroup::in_namespace("default");
+        group
+    }
+
+    fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
+        self.nodes.open(cluster, pod)
+    }
+
+    fn hand_over(&mut self, cluster: &Cluster, pod: &str) {
+        let Some(own) = self.nodes.disk_of(cluster, pod).map(|disk| disk.id) else {
+            return;
+        };
+        let (alive, group) = (self.nodes.alive(cluster), &mut self.nodes.group);
+        let mut others = alive.iter().copied().filter(|id| *id != own);
+        if let Some(successor) = others.find(|id| group.is_caught_up(*id)) {
+            // A member that is not the leader is refused.
+            let _ = group.transfer(own, successor, &alive);
+        }
+    }
+
+    fn stop(&mut self, cluster: &Cluster, pod: &str) {
+        self.nodes.stop(pod, cluster.now);
+    }
+
+    fn lose_disk(&mut self, disk: &str) {
+        self.nodes.lose_disk(disk);
+    }
+
+    fn step(&mut self, cluster: &mut Cluster) {
+        self.nodes.step(cluster);
+    }
+
+    fn is_ready(&self, cluster: &Cluster, pod: &str) -> bool {
+        self.nodes.is_ready(cluster, pod)
+    }
+
+    fn leader_of<'c>(&self, cluster: &'c Cluster, _: &str) -> Option<&'c str> {
+        self.nodes.pod_of(cluster, self.nodes.group.leader?)
+    }
+
+    fn status(&self, cluster: &Cluster, pod: &str) -> Option<MemberStatus> {
+        self.nodes.status(cluster, pod)
+    }
+
+    fn handle(
+        &mut self,
+        cluster: &mut Cluster,
+        pod: &str,
+        request: &MemberRequest,
+    ) -> Result<(), String> {
+        self.handle_request(cluster, pod, request)
+    }
+
+    fn sync(&mut self, cluster: &mut Cluster) {
+        let granted = self
+            .checker
+            .granted(&ClusterState::of(cluster, &self.nodes));
+        for pod in cluster.run_controller() {
+            cluster.delete_pod(&pod);
+        }
+        self.checker
+            .use_grants(&ClusterState::of(cluster, &self.nodes), &granted);
+    }
+
+    fn track(&mut self, cluster: &Cluster) {
+        self.checker
+            .record_health(&ClusterState::of(cluster, &self.nodes));
+    }
+
+    fn observe(&mut self, cluster: &mut Cluster, seen: &mut Snapshot, at: i64) {
+        self.checker
+            .on_observe(&ClusterState::of(cluster, &self.nodes), seen, at);
+        let is_formed = self.nodes.group.configuration().is_some();
+        if is_formed && !seen.observed.stateful_sets.values().all(is_synced) {
+            cluster
+                .counters
+                .add("StatefulSet not seen by its controller, of a formed group");
+        }
+    }
+
+    fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, changes_spec: bool) {
+        if !changes_spec {
+            return;
+        }
+        // Orphaned pods get their StatefulSet back even while the resource is paused.
+        if !cluster.has_orphaned_pods() {
+            cluster.check(self.checker.check_not_paused("a StatefulSet is applied"));
+        }
+        self.check(cluster, |checker, state| checker.check_apply(state, set));
+        // The first revision becomes current. If it is broken and status named no stable one, no good one is left.
+        let mut claims = cluster.api.claims.values();
+        let is_recreated = cluster.api.sets.is_empty() && claims.any(|it| cluster.is_own_claim(it));
+        self.beyond_survival |= is_recreated && faults::is_broken(set);
+    }
+
+    fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
+        cluster.check(self.checker.check_not_paused(action.name()));
+        match action {
+            Action::DeleteClaim { name, .. } => {
+                self.check(cluster, |checker, state| checker.check_wipe(state, name));
+            }
+            Action::DeletePod { name, uid } if cluster.has_pod(name, uid) => {
+                self.check(cluster, |checker, state| checker.check_restart(state, name));
+            }
+            _ => {}
+        }
+    }
+
+    fn interfere(&mut self, cluster: &mut Cluster) {
+        faults::interfere(self, cluster);
+    }
+
+    /// A deletion while the pods have no StatefulSet, or scaling while a learner is unreached and would not learn of its removal.
+    fn risky_edit(&self, cluster: &Cluster) -> Option<Edit> {
+        if cluster.has_orphaned_pods() {
+            return Some(Edit::Delete);
+        }
+        let group = &self.nodes.group;
+        let members = group.configuration()?.members.iter();
+        let mut learners = members.filter(|member| member.part == Suffrage::Learner);
+        let is_unreached = learners.any(|learner| !group.held.contains_key(&learner.id));
+        is_unreached.then_some(Edit::Scale)
+    }
+
+    fn on_recreate(&mut self) {
+        self.nodes.group = self.nodes.group.recreated();
+        self.status_lost = false;
+    }
+
+    fn divergence(&self, cluster: &Cluster) -> Option<String> {
+        let (group, wanted) = (&self.nodes.group, cluster.user.members[0]);
+        let Some(configuration) = group.configuration().filter(|_| group.leader.is_some()) else {
+            return Some("there is no leader".into());
+        };
+        let configured = configuration.members.len();
+        if configuration.is_joint() || i32::try_from(configured) != Ok(wanted) {
+            return Some(format!("{configured} members are configured, not {wanted}"));
+        }
+        for pod in (0..wanted).map(|ordinal| pod_name(&SET, ordinal)) {
+            let disk = self.nodes.disk_of(cluster, &pod);
+            let member = disk.and_then(|disk| configuration.member(disk.id));
+            let voter = member.filter(|it| it.part == Suffrage::Voter && it.name == pod);
+            if voter.is_none_or(|voter| !group.is_caught_up(voter.id)) {
+                return Some(format!("{pod} is not a caught-up voter"));
+            }
+        }
+        volume_divergence(cluster)
+    }
+
+    fn is_lost(&self, cluster: &Cluster) -> bool {
+        self.beyond_survival || faults::founder_is_gone(&self.nodes, cluster)
+    }
+
+    fn describe(&self) -> String {
+        format!("{:x?}", self.nodes)
+    }
+}
+
+fn volume_divergence(cluster: &Cluster) -> Option<String> {
+    let (api, size) = (
+        &cluster.api,
+        format!("{}Gi", cluster.user.storage?.gibibytes),
+    );
+    let has_size = |claim: &PersistentVolumeClaim| {
+        let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+        Some(requests.get("storage")?.0 == size)
+    };
+    let spec = api.sets.get(&*SET).and_then(|set| set.spec.as_ref());
+    let template = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first());
+    let claims = api
+        .pods
+        .keys()
+        .map(|pod| api.claims.get(&format!("data-{pod}")));
+    let mut claims = claims.chain([template]);
+    let have_grown = claims.all(|claim| claim.and_then(has_size) == Some(true));
+    (!have_grown).then(|| "not every volume has grown".into())
+}

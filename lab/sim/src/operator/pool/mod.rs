@@ -1,0 +1,203 @@
+//! The members of any kind, as the planner's [`FakeMembers`]: one or more pools, the first of which may form a Raft group.
+
+mod argo;
+mod checker;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use quorate_engine::Snapshot;
+use quorate_plan::testing::FakeMembers;
+use quorate_plan::{Action, AnalysisRun, ErrorBudget};
+use quorate_wire::{GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
+use serde_json::Value;
+
+use super::cluster::{Cluster, NAME, Process};
+use super::faults::{block_restart, crash, crash_all, evict, silence};
+use super::members::{Members, Scenarios};
+use super::user::Edit;
+use argo::AnalysisRuns;
+use checker::{Checker, is_ready};
+
+#[derive(Clone, Debug)]
+pub(super) struct Pool {
+    pub members: FakeMembers,
+    checker: Checker,
+    argo: AnalysisRuns,
+}
+
+impl Pool {
+    /// For tests that edit objects behind the operator's back, so that violations are not the operator's fault.
+    #[cfg(test)]
+    pub fn disable_checks(&mut self) {
+        self.checker.is_disabled = true;
+    }
+}
+
+impl Members for Pool {
+    const SCENARIOS: Scenarios<Self> = Scenarios {
+        faults: &[
+            (3, crash),
+            (3, evict),
+            (3, silence),
+            (3, block_restart),
+            (2, crash_all),
+        ],
+        fault_rate: 100,
+        max_fault_time: 60_000,
+        delays_faults: false,
+        replays: false,
+        edits: &[
+            (9, Edit::Scale),
+            (6, Edit::Upgrade),
+            (3, Edit::BrokenUpgrade),
+            (3, Edit::FaultyUpgrade),
+            (2, Edit::Pause),
+            (1, Edit::Delete),
+        ],
+        sizes: None,
+        recreates: false,
+    };
+
+    fn new(cluster: &mut Cluster) -> Self {
+        let (kind, uid) = (cluster.kind, cluster.resource_uid());
+        Pool {
+            members: FakeMembers::new(kind, kind.example().voters, "default", NAME, uid),
+            checker: Checker::default(),
+            // Tests, which have no period of faults, run without Argo Rollouts.
+            argo: AnalysisRuns::new(!cluster.faults.is_empty() && cluster.rng.u8(..3) == 0),
+        }
+    }
+
+    fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
+        let Process { disk, version, .. } = &cluster.processes[pod];
+        self.members.start(pod, disk, version, cluster.rng.u64(1..));
+        self.members.is_running(pod)
+    }
+
+    fn hand_over(&mut self, _: &Cluster, pod: &str) {
+        self.members.hand_over(pod);
+    }
+
+    fn stop(&mut self, _: &Cluster, pod: &str) {
+        self.members.stop(pod);
+    }
+
+    fn lose_disk(&mut self, disk: &str) {
+        self.members.lose_disk(disk);
+    }
+
+    fn step(&mut self, cluster: &mut Cluster) {
+        let stepped = self.members.step(&mut cluster.rng);
+        cluster.check(stepped);
+        self.argo
+            .scrape(cluster, |pod| is_ready(cluster, &self.members, pod));
+    }
+
+    fn is_ready(&self, cluster: &Cluster, pod: &str) -> bool {
+        is_ready(cluster, &self.members, pod)
+    }
+
+    fn leader_of<'c>(&self, cluster: &'c Cluster, pod: &str) -> Option<&'c str> {
+        let members = &self.members;
+        let leader = members.group.leader.filter(|_| members.is_grouped(pod))?;
+        let mut pods = cluster.processes.keys().map(String::as_str);
+        pods.find(|pod| members.id_of(pod) == Some(leader))
+    }
+
+    fn status(&self, cluster: &Cluster, pod: &str) -> Option<MemberStatus> {
+        let is_busy = cluster.running(pod)?.busy_until > cluster.now;
+        let work = RestartBlocker {
+            code: "Work".into(),
+            message: "it has work in hand".into(),
+            is_needed: !self.members.is_grouped(pod),
+        };
+        Some(MemberStatus {
+            ready: self.is_ready(cluster, pod),
+            restart_blockers: Vec::from_iter(is_busy.then_some(work)),
+            ..self.members.status(pod)?
+        })
+    }
+
+    fn handle(
+        &mut self,
+        cluster: &mut Cluster,
+        pod: &str,
+        request: &MemberRequest,
+    ) -> Result<(), String> {
+        if request.name == "Drain" {
+            let process = cluster.processes.get_mut(pod).ok_or("connection refused")?;
+            process.busy_until = process.busy_until.min(cluster.now + 1000);
+            process.drained_until = cluster.now + 3000;
+            return Ok(());
+        }
+        let Some(request) = GroupRequest::parse(&request.path, &request.body) else {
+            let is_known = self
+                .members
+                .handle_kind_request(&request.path, &request.body);
+            return is_known.then_some(()).ok_or("no such request".into());
+        };
+        let done = self.members.handle_request(pod, &request);
+        done.map_err(|refused| format!("{refused:?}"))
+    }
+
+    fn sync(&mut self, cluster: &mut Cluster) {
+        for pod in cluster.run_controller() {
+            let checked = self
+                .checker
+                .check_disruption(&cluster.api, &self.members, &pod);
+            cluster.check(checked);
+            self.terminate(cluster, &pod);
+        }
+    }
+
+    fn track(&mut self, cluster: &Cluster) {
+        self.checker.update_disrupted(cluster, &self.members);
+    }
+
+    fn observe(&mut self, cluster: &mut Cluster, seen: &mut Snapshot, _: i64) {
+        self.checker.observe(cluster, &self.members, &seen.observed);
+        // Failing requests burn the error budget. The user is paged and reverts, unless the operator rolls back.
+        let burns = cluster.processes.values().any(Process::is_faulty) && cluster.user.is_bad();
+        seen.observed.budget = Some(ErrorBudget {
+            remaining: Some(0.5),
+            is_burning: Some(burns),
+        });
+        seen.observed.argo = self.argo.view(cluster);
+    }
+
+    fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, _: bool) {
+        cluster.check(self.checker.check_apply(&cluster.api, &self.members, set));
+    }
+
+    fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
+        let checked = match action {
+            Action::DeletePod { name, uid } if cluster.has_pod(name, uid) => {
+                let restart = self.checker.check_restart(&self.members, name);
+                restart.and(
+                    self.checker
+                        .check_disruption(&cluster.api, &self.members, name),
+                )
+            }
+            // The user never expands volumes here.
+            Action::GrowClaim { .. } | Action::OwnPod { .. } | Action::OrphanSet { .. } => {
+                Err(format!("{} is unexpected", action.name()))
+            }
+            _ => Ok(()),
+        };
+        cluster.check(checked);
+    }
+
+    fn record_status(&mut self, cluster: &Cluster, status: &Value) {
+        // The user retries a good version, so only bad ones count as rejected.
+        if cluster.user.is_bad() {
+            self.checker.record_rollback(&status["rollout"]);
+        }
+    }
+
+    fn create_analysis_run(&mut self, cluster: &mut Cluster, run: &AnalysisRun) {
+        self.argo.create(cluster, run);
+    }
+
+    fn describe(&self) -> String {
+        format!("{:x?}", self.members.group)
+    }
+}

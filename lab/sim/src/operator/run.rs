@@ -1,0 +1,126 @@
+//! The run loop.
+
+use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
+use quorate_forecast::block_on;
+use quorate_model::is_terminating;
+
+use super::cluster::{NAME, has_uid, is_owned_by};
+use super::convergence::{CONVERGENCE_TIMEOUT, condition, divergence};
+use super::host::SimHost;
+use super::members::Members;
+use super::world::World;
+use super::{edits, faults, kubelet};
+
+/// How long an unrecoverable group is watched for a second bootstrap.
+const LOST_GROUP_WATCH_TIME: i64 = 15_000;
+
+impl<M: Members> World<M> {
+    /// Runs until the cluster has converged, and returns how long that took after the faults.
+    pub fn run(&mut self) -> Result<i64, String> {
+        loop {
+            self.tick()?;
+            let (members, cluster) = (&self.members, &mut self.cluster);
+            let elapsed = cluster.now - cluster.faults.end;
+            if elapsed < 0 {
+                continue;
+            }
+            let Some(divergence) = divergence(members, cluster) else {
+                cluster.counters.add("converged");
+                return Ok(elapsed);
+            };
+            if elapsed > LOST_GROUP_WATCH_TIME && members.is_lost(cluster) {
+                return Ok(0);
+            }
+            if elapsed > CONVERGENCE_TIMEOUT {
+                let progress = &condition(cluster, "Progressing")["message"];
+                return Err(format!("it does not converge: {divergence} ({progress})"));
+            }
+        }
+    }
+
+    /// Advances by 200 ms. Returns the first violation.
+    pub fn tick(&mut self) -> Result<(), String> {
+        self.cluster.now += 200;
+        self.collect_garbage();
+        edits::step(&mut self.members, &mut self.cluster);
+        faults::inject(&mut self.members, &mut self.cluster);
+        kubelet::step(&mut self.members, &mut self.cluster);
+        let now = self.cluster.now;
+        for (_, request) in Vec::from_iter(self.duplicates.extract_if(.., |(due, _)| *due <= now)) {
+            let _ = self.deliver(&request);
+        }
+        let cluster = &mut self.cluster;
+        let lag = cluster.faults_allowed().then_some(&mut cluster.rng);
+        if cluster.controller.is_due(cluster.dirty, now, lag) {
+            self.members.sync(cluster);
+            // A watch event requeues the resource.
+            self.next_reconcile = self.next_reconcile.min(now + 400);
+        }
+        self.members.track(cluster);
+        if now >= self.next_reconcile && cluster.violation.is_none() {
+            self.reconcile();
+        }
+        self.cluster.violation.take().map_or(Ok(()), Err)
+    }
+
+    /// One pass of the resource's foreground deletion. Pods without an owner remain, and keep it from finishing.
+    fn collect_garbage(&mut self) {
+        let cluster = &mut self.cluster;
+        if cluster.collect_at.is_none_or(|at| cluster.now < at) {
+            return;
+        }
+        let sets = cluster.api.sets.values();
+        let sets = sets.filter_map(|set| set.metadata.uid.as_deref());
+        let owners: Vec<_> = sets.chain([cluster.resource_uid()]).collect();
+        let garbage = cluster.api.pods.iter().filter(|(_, pod)| {
+            let metadata = &pod.metadata;
+            let is_owned = owners.iter().any(|uid| is_owned_by(metadata, uid));
+            let is_orphan = metadata.owner_references.as_ref().is_none_or(Vec::is_empty)
+                && cluster.orphans.iter().any(|uid| has_uid(metadata, uid));
+            !is_terminating(pod) && (is_owned || is_orphan)
+        });
+        for pod in Vec::from_iter(garbage.map(|(name, _)| name.clone())) {
+            self.members.terminate(cluster, &pod);
+        }
+        cluster.api.collect_garbage(cluster.timestamp());
+    }
+
+    /// Runs one reconcile.
+    pub fn reconcile(&mut self) {
+        let mut expectations = std::mem::take(&mut self.expectations);
+        let key = Key {
+            namespace: "default".into(),
+            name: NAME.into(),
+        };
+        let kind = self.cluster.kind;
+        let mut host = SimHost::new(self);
+        let outcome = block_on(reconcile(&mut host, kind, &key, &mut expectations));
+        if host.killed {
+            expectations = Expectations::default();
+            self.stale = None;
+            self.status_responses.clear();
+            self.cluster.trace("the operator restarts");
+        }
+        self.expectations = expectations;
+        let cluster = &mut self.cluster;
+        let pause = match outcome {
+            Ok(ReconcileOutcome::Done {
+                requeue_after,
+                refusals,
+                ..
+            }) => {
+                for refused in &refusals {
+                    cluster.counters.add(refused.refusal.name());
+                }
+                i64::try_from(requeue_after.as_millis()).unwrap_or(1000)
+            }
+            Ok(ReconcileOutcome::Gone) => 1000,
+            Ok(ReconcileOutcome::Rejected(why)) => {
+                cluster.check(Err(format!("a valid spec was rejected: {why}")));
+                1000
+            }
+            Err(_) => 400,
+        };
+        self.next_reconcile = cluster.now + pause + cluster.rng.i64(0..200);
+    }
+}
