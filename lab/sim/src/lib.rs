@@ -5,7 +5,6 @@ mod cache;
 mod commit_log;
 mod counters;
 mod harness;
-mod network;
 pub mod operator;
 mod queue;
 pub mod raft;

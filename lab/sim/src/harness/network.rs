@@ -88,6 +88,11 @@ impl Network {
         self.links[from][to].is_cut = true;
     }
 
+    /// Whether the link in this direction is cut.
+    pub fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.links[from][to].is_cut
+    }
+
     /// Restores all cut links.
     pub fn restore_links(&mut self) {
         for link in self.links.iter_mut().flatten() {

@@ -10,6 +10,8 @@ use crate::queue::{Time, ms};
 
 /// Time after a ring change by which all members have read it and handed over.
 const SETTLE_TIME: Time = ms(650);
+/// Time after a member has seen a ring by which its handover has arrived.
+const HANDOVER_TIME: Time = ms(10);
 
 /// The oracle's record of usage across owners.
 #[derive(Debug, Default)]
@@ -18,7 +20,8 @@ pub struct LossChecker {
     taken: BTreeMap<u128, Vec<(Time, u32)>>,
     /// Whether any fault has occurred that can lose usage.
     is_loss_possible: bool,
-    changed_at: Time,
+    /// When the handovers of the last ring change are complete.
+    settled_at: Time,
 }
 
 impl LossChecker {
@@ -27,10 +30,17 @@ impl LossChecker {
         self.is_loss_possible = true;
     }
 
-    /// Records a ring change. Counters that are still in flight from the previous change may be lost.
-    pub fn changed(&mut self, ring: &Ring, now: Time) {
-        self.is_loss_possible |= !ring.has_only_grown() && now < self.changed_at + SETTLE_TIME;
-        self.changed_at = now;
+    /// Records a ring change. Counters that are still in flight from the previous change may be lost. `was_known`: every
+    /// process has seen the previous ring.
+    pub fn changed(&mut self, ring: &Ring, was_known: bool, now: Time) {
+        let has_settled = was_known && self.settled_at <= now;
+        self.is_loss_possible |= !ring.has_only_grown() && !has_settled;
+        self.settled_at = now + SETTLE_TIME;
+    }
+
+    /// Records that a process has seen a newer ring. A slow metadata group can delay that beyond `SETTLE_TIME`.
+    pub fn seen(&mut self, now: Time) {
+        self.settled_at = self.settled_at.max(now + HANDOVER_TIME);
     }
 
     /// Checks that a result is in doubt only if a loss is possible.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_rate_limiter_core::gossip::GossipMessage;
 use quorate_rate_limiter_core::lease::LeaseRequest;
+use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Message, Notification, Ring};
 use quorate_rate_limiter_core::{
     Debit, DebitResult, DecisionMode, LEASE_EXPIRY, OnPartition, Sharing, Source,
@@ -11,7 +12,7 @@ use quorate_rate_limiter_core::{
 };
 
 use super::oracle::UsageInFlight;
-use super::process::{Node, Request};
+use super::process::Request;
 use super::world::{Event, Frame, World};
 use crate::queue::{Time, ms};
 
@@ -25,8 +26,8 @@ const REPLICATION_INTERVAL: Time = ms(1000);
 
 impl World {
     /// Handles a client request at a member.
-    pub(super) fn handle_request(&mut self, at: usize, generation: u64, request: Request) {
-        let time = self.nodes[at].time(self.now());
+    pub(super) fn handle_request(&mut self, at: usize, request: Request) {
+        let (now, time) = (self.now(), self.time(at));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
@@ -44,14 +45,14 @@ impl World {
             return self.start_two_phase(at, debits);
         }
         let owner = process
-            .ownership
+            .ownership()
             .ring()
             .and_then(|ring| ring.owner(shard_key));
         let owner = owner.map(str::to_owned);
         if owner.as_ref() == Some(&process.id().name) {
             return match self.decide_as_owner(at, debits, DecisionMode::Decide, None) {
                 Ok(_) => {}
-                Err(_) => self.retry(at, generation, request),
+                Err(_) => self.retry(at, request),
             };
         }
         let Some(owner) = owner else {
@@ -68,11 +69,11 @@ impl World {
                 let number = process.lease_numbers.get(&debit.key).copied();
                 let number = number.unwrap_or_default();
                 self.counters.add("allowed from a lease");
-                self.oracle.on_lease_spent(number, debit, self.queue.now());
+                self.kind.oracle.on_lease_spent(number, debit, now);
             }
             return;
         }
-        let version = process.ownership.ring().map_or(0, |ring| ring.version);
+        let version = process.ownership().ring().map_or(0, |ring| ring.version);
         let forwarded = DecideRequest {
             number: self.next_request_number(at),
             version,
@@ -82,7 +83,7 @@ impl World {
         if let Some(process) = self.nodes[at].process.as_mut() {
             process.forwarded.insert(forwarded.number, request);
         }
-        self.send(
+        self.send_to(
             at,
             &owner,
             Frame::Message(forwarded.encode(), UsageInFlight::new()),
@@ -91,33 +92,18 @@ impl World {
 
     /// Allocates a number for a forwarded request, and schedules its timeout.
     pub(super) fn next_request_number(&mut self, at: usize) -> u64 {
-        self.last_request_number += 1;
-        let (generation, number) = (self.nodes[at].generation, self.last_request_number);
-        self.queue.after(
-            REQUEST_TIMEOUT,
-            Event::Timeout {
-                at,
-                generation,
-                number,
-            },
-        );
+        let number = self.next_number();
+        self.after_on(REQUEST_TIMEOUT, at, Event::Timeout { at, number });
         number
     }
 
-    fn retry(&mut self, at: usize, generation: u64, request: Request) {
+    fn retry(&mut self, at: usize, request: Request) {
         if request.begun + REQUEST_TIMEOUT < self.now() {
             self.fall_back(at, &request.debits, DecisionMode::Decide);
             return;
         }
         self.counters.add("retried during a handover");
-        self.queue.after(
-            RETRY_INTERVAL,
-            Event::Request {
-                at,
-                generation,
-                request,
-            },
-        );
+        self.after_on(RETRY_INTERVAL, at, Event::Request { at, request });
     }
 
     /// A forwarded request timed out.
@@ -140,12 +126,12 @@ impl World {
         mode: DecisionMode,
         request_version: Option<u64>,
     ) -> Result<Vec<DebitResult>, Ring> {
-        let (now, clock) = (self.now(), self.nodes[at].clock(self.now()));
-        let time = self.nodes[at].time(now);
+        let (now, clock) = (self.now(), self.clock(at));
+        let time = self.time(at);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return Err(Ring::default());
         };
-        let (ownership, ring) = (&process.ownership, process.ownership.ring().cloned());
+        let (ownership, ring) = (process.ownership(), process.ownership().ring().cloned());
         let ring = ring.unwrap_or_default();
         let is_same_version =
             request_version.is_none_or(|version| ownership.is_at_version(version));
@@ -164,14 +150,18 @@ impl World {
             ownership.id().name,
             ring.version
         );
-        let (members, counters) = (process.peak_members, &mut process.counters);
+        let (members, counters) = (process.membership.peak_members(), &mut process.counters);
         let decision = process.losses.decide(debits, members, clock, |debits| {
             counters.decide(debits, mode, time)
         });
         let (id, len) = (process.id().clone(), process.counters.len());
-        assert!(len <= self.swarm.max_counters, "memory: {len} counters");
+        assert!(
+            len <= self.kind.swarm.max_counters,
+            "memory: {len} counters"
+        );
         let details = (ring.version, mode, debits, &decision);
-        self.oracle
+        self.kind
+            .oracle
             .decided((&id, members), details, &mut self.counters, now);
         self.trace
             .event(now, &[3, at as u64, decision.is_allowed.into()], || {
@@ -182,32 +172,24 @@ impl World {
 
     /// Checks that at most one member may decide on a shard key, whether or not requests arrive.
     pub(super) fn check_single_owner(&self, shard_key: u64) {
-        let decides = |candidate: &&Node| {
-            let process = candidate.process.as_ref();
-            process.is_some_and(|it| {
-                it.ownership
-                    .may_decide(shard_key, candidate.clock(self.now()))
-            })
+        let decides = |at: &usize| {
+            let process = self.nodes[*at].process.as_ref();
+            process.is_some_and(|it| it.ownership().may_decide(shard_key, self.clock(*at)))
         };
-        let owners = self
-            .nodes
-            .iter()
-            .filter(decides)
-            .map(|candidate| &candidate.name);
-        let owners: Vec<_> = owners.collect();
+        let owners: Vec<_> = (0..self.nodes.len()).filter(decides).collect();
         assert!(
             owners.len() < 2,
-            "one owner: {owners:?} own the same counter"
+            "one owner: members {owners:?} own the same counter"
         );
     }
 
     fn decide_by_gossip(&mut self, at: usize, request: &Request) {
-        let (now, time) = (self.now(), self.nodes[at].time(self.now()));
-        let clock = self.nodes[at].clock(now);
+        let (now, time) = (self.now(), self.time(at));
+        let clock = self.clock(at);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let (debits, members) = (&request.debits, process.peak_members);
+        let (debits, members) = (&request.debits, process.membership.peak_members());
         let (counters, loss_state) = (&mut process.counters, &process.losses);
         let mode = DecisionMode::Decide;
         let found = process.gossip.decide(debits, mode, members, time, |seen| {
@@ -215,8 +197,8 @@ impl World {
         });
         found
             .iter()
-            .for_each(|it| self.oracle.losses.check_doubt(it));
-        let ring = process.ownership.ring().cloned().unwrap_or_default();
+            .for_each(|it| self.kind.oracle.losses.check_doubt(it));
+        let ring = process.ownership().ring().cloned().unwrap_or_default();
         for (debit, finding) in debits
             .iter()
             .zip(found)
@@ -230,9 +212,10 @@ impl World {
                 true => "allowed by gossip",
                 false => "allowed by local fallback",
             });
-            let id = process.ownership.id();
-            let ring = Some(&ring).filter(|_| self.swarm.has_room());
-            self.oracle
+            let id = process.ownership().id();
+            let ring = Some(&ring).filter(|_| self.kind.swarm.has_room());
+            self.kind
+                .oracle
                 .on_gossip_allowed(id, ring, (debit, has_heard, members), now);
             self.trace.event(now, &[4, at as u64], || {
                 format!("{} allows a request by gossip", id.name)
@@ -246,11 +229,11 @@ impl World {
         debits: &[Debit],
         mode: DecisionMode,
     ) -> Vec<DebitResult> {
-        let (now, time) = (self.now(), self.nodes[at].time(self.now()));
+        let (now, time) = (self.now(), self.time(at));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return Vec::new();
         };
-        let members = process.peak_members;
+        let members = process.membership.peak_members();
         let counters = &mut process.counters;
         let found = decide_local_fallback(debits, members, |shares| {
             counters.decide(shares, mode, time)
@@ -259,7 +242,7 @@ impl World {
             .iter()
             .zip(&found)
             .all(|(debit, it)| it.is_within_limit || debit.is_shadow);
-        self.last_fallback_at = now;
+        self.kind.last_fallback_at = now;
         self.trace
             .event(now, &[5, at as u64, is_allowed.into()], || {
                 format!(
@@ -270,7 +253,8 @@ impl World {
         let id = self.nodes[at].process.as_ref().map(|it| it.id().clone());
         if let Some(id) = id.filter(|_| is_allowed && mode.consumes()) {
             self.counters.add("allowed by local fallback");
-            self.oracle
+            self.kind
+                .oracle
                 .on_fallback_allowed(&id, members, (mode, debits), now);
         }
         found
@@ -278,12 +262,12 @@ impl World {
 
     /// Hands over the counters that moved, then acknowledges the new ring.
     pub(super) fn hand_over(&mut self, at: usize) {
-        let clock = self.nodes[at].clock(self.now());
-        let time = self.nodes[at].time(self.now());
+        let clock = self.clock(at);
+        let time = self.time(at);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let Some(change) = process.changes.pop_front() else {
+        let Some(change) = process.membership.next_change() else {
             return;
         };
         let id = process.id().clone();
@@ -295,16 +279,16 @@ impl World {
         let mut given = process.losses.issue_receipts(&change, clock);
         if !process.counters.is_complete() {
             given.clear();
-            self.oracle.losses.allow_loss();
+            self.kind.oracle.losses.allow_loss();
         }
-        process.handed_over_version = change.after().version;
+        let must_read = process.membership.on_handover_done(&change);
         self.counters
             .add_many("counters handed over", chunks.len() as u32);
-        let mut carried = self.oracle.on_handover(&id, &change);
+        let mut carried = self.kind.oracle.on_handover(&id, &change);
         for (recipient, chunk) in chunks {
             let moved = Notification::Handover(chunk).encode();
             let carried = carried.remove(&recipient).unwrap_or_default();
-            self.send(at, &recipient, Frame::Message(moved, carried));
+            self.send_to(at, &recipient, Frame::Message(moved, carried));
         }
         let version = change.after().version;
         let others = change.after().members.keys();
@@ -312,20 +296,22 @@ impl World {
             let receipt = given.remove(name).unwrap_or_default();
             let follows = Notification::RingAck(id.clone(), version, receipt).encode();
             let carried = carried.remove(name).unwrap_or_default();
-            self.send(at, name, Frame::Message(follows, carried));
+            self.send_to(at, name, Frame::Message(follows, carried));
+        }
+        if must_read {
+            self.controller_event(at, ControllerEvent::ReadNow);
         }
     }
 
     /// Replicates long-window counters to their successors.
-    pub(super) fn replicate(&mut self, at: usize, generation: u64) {
-        let time = self.nodes[at].time(self.now());
-        self.queue
-            .after(REPLICATION_INTERVAL, Event::Replicate { at, generation });
-        let is_cut = (0..self.nodes.len()).any(|other| self.reliable.is_cut(at, other));
+    pub(super) fn replicate(&mut self, at: usize) {
+        let time = self.time(at);
+        self.after_on(REPLICATION_INTERVAL, at, Event::Replicate { at });
+        let is_cut = (0..self.nodes.len()).any(|other| self.network.is_cut(at, other));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let Some(ring) = process.ownership.ring().cloned().filter(|_| !is_cut) else {
+        let Some(ring) = process.ownership().ring().cloned().filter(|_| !is_cut) else {
             return;
         };
         let id = process.id().clone();
@@ -335,12 +321,12 @@ impl World {
         let chunks = process
             .counters
             .replicate(0..usize::MAX, recipient, is_again, time);
-        let mut carried = self.oracle.on_replication(&id, &ring, is_again);
+        let mut carried = self.kind.oracle.on_replication(&id, &ring, is_again);
         for (recipient, chunk) in chunks {
             self.counters.add("counters replicated");
             let carried = carried.remove(&recipient).unwrap_or_default();
             let moved = Notification::Handover(chunk).encode();
-            self.send(at, &recipient, Frame::Message(moved, carried));
+            self.send_to(at, &recipient, Frame::Message(moved, carried));
         }
         assert!(
             carried.is_empty(),
@@ -350,8 +336,8 @@ impl World {
     }
 
     /// Periodic work: returns expired leases and gossips.
-    pub(super) fn tick(&mut self, at: usize, generation: u64) {
-        let time = self.nodes[at].time(self.now());
+    pub(super) fn tick(&mut self, at: usize) {
+        let time = self.time(at);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
@@ -362,26 +348,28 @@ impl World {
         for (name, gossip_messages) in gossip_messages {
             self.send_lossy(at, &name, &Notification::Gossip(gossip_messages));
         }
-        self.queue
-            .after(TICK_INTERVAL, Event::Tick { at, generation });
+        self.after_on(TICK_INTERVAL, at, Event::Tick { at });
     }
 
-    /// Handles a frame from another member.
-    pub(super) fn on_frame(&mut self, at: usize, from: usize, frame: Frame) {
-        let (now, clock) = (self.now(), self.nodes[at].clock(self.now()));
-        let time = self.nodes[at].time(now);
-        let (bytes, carried) = match frame {
-            Frame::Response(bytes) => return self.on_response(at, from, &bytes),
-            Frame::Message(bytes, carried) => (bytes, carried),
-        };
+    /// Handles a request or notification from another member.
+    pub(super) fn on_message(
+        &mut self,
+        at: usize,
+        from: usize,
+        bytes: &[u8],
+        carried: UsageInFlight,
+    ) {
+        let (clock, time) = (self.clock(at), self.time(at));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let message = Message::decode(&bytes);
+        let message = Message::decode(bytes);
         let Ok(message) = message else {
             panic!("codec: {message:?}")
         };
-        self.oracle.on_received(process.ownership.id(), carried);
+        self.kind
+            .oracle
+            .on_received(process.ownership().id(), carried);
         match message {
             Message::Request(DecideRequest {
                 number,
@@ -395,8 +383,7 @@ impl World {
                     results: findings,
                 }
                 .encode();
-                let name = self.nodes[from].name.clone();
-                self.send(at, &name, Frame::Response(response));
+                self.send_reliable(at, from, Frame::Response(response));
             }
             Message::Notification(Notification::LeaseRequest(
                 _,
@@ -413,17 +400,18 @@ impl World {
                 let doubt = process.losses.in_doubt_for(counter, &wanted.quota, clock);
                 if doubt.is_some()
                     || !process
-                        .ownership
+                        .ownership()
                         .may_decide_until(wanted.shard_key, clock, until)
                 {
                     return;
                 }
-                let members = process.peak_members;
+                let members = process.membership.peak_members();
                 if let Some(leased) = process.counters.grant_lease(number, &wanted, members, time) {
                     self.counters.add("leases granted");
                     let key = wanted.key;
-                    self.oracle
-                        .on_lease_granted(process.ownership.id(), number, &wanted);
+                    self.kind
+                        .oracle
+                        .on_lease_granted(process.ownership().id(), number, &wanted);
                     self.send_lossy(
                         at,
                         &from,
@@ -448,15 +436,16 @@ impl World {
                 }
             }
             Message::Notification(Notification::Handover(chunk)) => {
-                let is_full = process.counters.len() == self.swarm.max_counters;
+                let is_full = process.counters.len() == self.kind.swarm.max_counters;
                 self.counters.add_if("handed over to a full table", is_full);
                 let taken = process.counters.take_over(&chunk, time);
                 assert!(taken.is_ok(), "codec: {taken:?}");
             }
             Message::Notification(Notification::RingAck(id, version, receipt)) => {
                 process.losses.on_receipt(version, &receipt, clock);
-                process.ownership.on_ring_ack(id, version);
-                process.has_joined |= process.ownership.is_settled(clock);
+                if process.membership.on_ring_ack(id, version, clock) {
+                    self.controller_event(at, ControllerEvent::ReadNow);
+                }
             }
             Message::Notification(Notification::Ring(ring)) => self.on_ring(at, &ring, None),
             Message::Notification(Notification::Release(request)) => self.release(at, request),
@@ -466,19 +455,18 @@ impl World {
     /// The member with the older ring gets the newer one.
     fn reconcile_rings(&mut self, at: usize, with: usize, other: &Ring) {
         let process = self.nodes[at].process.as_ref();
-        let own = process.and_then(|process| process.ownership.ring().cloned());
+        let own = process.and_then(|process| process.ownership().ring().cloned());
         match own.filter(|own| own.version > other.version) {
             Some(own) => {
                 let shown = Notification::Ring(Ring::clone(&own)).encode();
-                let name = self.nodes[with].name.clone();
-                self.send(at, &name, Frame::Message(shown, UsageInFlight::new()));
+                self.send_reliable(at, with, Frame::Message(shown, UsageInFlight::new()));
             }
             None => self.on_ring(at, other, None),
         }
     }
 
-    fn on_response(&mut self, at: usize, from: usize, bytes: &[u8]) {
-        let (time, generation) = (self.nodes[at].time(self.now()), self.nodes[at].generation);
+    pub(super) fn on_response(&mut self, at: usize, from: usize, bytes: &[u8]) {
+        let time = self.time(at);
         let response = DecideResponse::decode(bytes);
         let Ok(response) = response else {
             panic!("codec: {response:?}")
@@ -496,7 +484,7 @@ impl World {
             return;
         };
         if response.results.is_err() {
-            return self.retry(at, generation, request);
+            return self.retry(at, request);
         }
         let leased = request.debits.iter();
         let leased = leased.filter(|it| it.sharing == Sharing::Lease);
@@ -520,7 +508,7 @@ impl World {
             };
             let name = process.id().name.clone();
             let owner = process
-                .ownership
+                .ownership()
                 .ring()
                 .and_then(|ring| ring.owner(shard_key));
             if let Some(owner) = owner.map(str::to_owned) {

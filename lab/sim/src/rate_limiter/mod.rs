@@ -1,34 +1,30 @@
-//! Deterministic simulation of a RateLimiter cluster. It runs the production counters, ownership leases, quota leases and gossip
-//! (`quorate_rate_limiter_core`) in one thread, with faults drawn from a seed. The Raft group is modelled as a linearizable
-//! ring: reads may be slow or fail, and live members may be evicted.
+//! Deterministic simulation of a RateLimiter cluster. It runs the production counters, membership controller, ownership leases,
+//! quota leases and gossip (`quorate_rate_limiter_core`) on the shared harness, with a real metadata group.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `swarm` | the faults and rules of a seed |
-//! | `process` | a member's state and clock |
-//! | `world` | the event loop, clients and network |
+//! | `world` | the harness's hooks, the clients and the liveness check |
+//! | `process` | a member's state |
 //! | `member` | request handling and peer messages |
+//! | `membership` | the membership controller's outputs, ring updates and graceful shutdown |
 //! | `two_phase` | requests whose counters have several owners |
-//! | `group` | the model of the Raft group |
-//! | `nemesis` | fault injection, healing and the liveness check |
+//! | `faults` | the faults, and which of them can lose usage |
 //! | `oracle` | checks each process's decisions against the usage it knows of |
 //! | `reservations` | checks two-phase reservations |
 //! | `losses` | checks the limit across successive owners |
 
-mod group;
+mod faults;
 mod losses;
 mod member;
-mod nemesis;
+mod membership;
 mod oracle;
 mod process;
 mod reservations;
-mod runs;
 mod swarm;
 #[cfg(test)]
 mod tests;
 mod two_phase;
 mod world;
 
-/// The RateLimiter [`crate::Simulation`].
-#[derive(Debug)]
-pub struct Limiters;
+pub use world::Limiters;

@@ -1,30 +1,20 @@
-//! A simulated node: its clock, and the member process that runs on it.
+//! The state of a simulated member process.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_group_core::metadata::Driver;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
-use quorate_rate_limiter_core::ring::{LossTracker, OwnershipLease, ProcessId, Ring, RingChange};
-use quorate_rate_limiter_core::{Counters, Debit, Micros};
+use quorate_rate_limiter_core::ring::controller::Controller;
+use quorate_rate_limiter_core::ring::{LossTracker, Membership, OwnershipLease, ProcessId};
+use quorate_rate_limiter_core::{Counters, Debit, Micros, TwoPhaseReservation};
 
-use super::two_phase::{DebitGroup, TwoPhaseRequest};
+use super::swarm::Swarm;
 use crate::queue::Time;
 
-/// The wall clock time at the start, before each process's offset.
-const EPOCH: Micros = 20_000 * 86_400 * 1_000_000;
-
-/// A machine with a clock, on which one process runs at a time.
-#[derive(Debug)]
-pub struct Node {
-    pub name: String,
-    /// The clock rate, in millionths of true time.
-    pub speed: u64,
-    /// The number of processes started so far.
-    pub generation: u64,
-    pub paused_until: Time,
-    pub process: Option<Process>,
-}
+/// The node and the number of a non-voter's request.
+pub type ReplyTo = (usize, u64);
 
 /// A client request.
 #[derive(Clone, Debug)]
@@ -33,29 +23,41 @@ pub struct Request {
     pub begun: Time,
 }
 
+/// A two-phase request in progress.
+#[derive(Clone, Debug)]
+pub struct TwoPhaseRequest {
+    pub reservation: TwoPhaseReservation,
+    pub debits: Vec<Debit>,
+    /// When the current round started.
+    pub round_started: Time,
+    /// Debit groups that have no result yet.
+    pub outstanding: usize,
+}
+
+/// The debits of a request that go to one owner.
+#[derive(Clone, Debug)]
+pub struct DebitGroup {
+    pub request: u64,
+    pub indexes: Vec<usize>,
+}
+
 /// A member process. Its state is lost when it exits.
-#[derive(Debug)]
 pub struct Process {
-    pub started: Time,
-    /// The offset of its wall clock at startup.
-    pub clock_offset: Micros,
-    pub ownership: OwnershipLease,
+    /// The wall clock at startup, minus the monotonic clock then.
+    pub epoch: Micros,
+    pub membership: Membership,
+    /// `None` at the end of a graceful shutdown.
+    pub driver: Option<Driver<Controller<ReplyTo>>>,
     pub losses: LossTracker,
     pub counters: Counters,
     pub leases: LeaseCache,
     pub gossip: Gossip,
-    /// Ring changes whose handover has not started.
-    pub changes: VecDeque<RingChange>,
-    /// The last ring version whose handover is complete.
-    pub handed_over_version: u64,
     /// The ring version of the last replication pass.
     pub replicated_version: u64,
-    /// The largest member count seen.
-    pub peak_members: u32,
-    /// Whether it has ever joined. From then on it serves clients.
-    pub has_joined: bool,
     /// Whether it is shutting down gracefully.
     pub is_leaving: bool,
+    /// On a non-voter, the number of its request to a voter.
+    pub awaited_response: Option<u64>,
     /// Forwarded requests that await a response, by number.
     pub forwarded: BTreeMap<u64, Request>,
     /// The same for debit groups of two-phase requests.
@@ -67,68 +69,35 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn id(&self) -> &ProcessId {
-        self.ownership.id()
-    }
-
-    /// Applies a ring. Returns whether it is newer and needs a handover.
-    pub fn on_ring(&mut self, ring: Ring, read_started: Option<Duration>, clock: Duration) -> bool {
-        self.gossip.set_ring(&ring);
-        self.peak_members = self.peak_members.max(ring.members.len() as u32);
-        let before = self.ownership.ring().cloned().unwrap_or_default();
-        let is_newer = before.version < ring.version;
-        if is_newer {
-            let change = RingChange::new(self.ownership.id(), &before, &ring);
-            self.losses.on_ring(&before, &ring, clock);
-            self.changes.push_back(change);
-        }
-        self.ownership.on_ring(ring, read_started, clock);
-        is_newer
-    }
-}
-
-impl Node {
-    /// The boot-time clock. Its origin is arbitrary.
-    pub fn clock(&self, now: Time) -> Duration {
-        let started = self.process.as_ref().map_or(0, |process| process.started);
-        let age = u128::from(now - started) * u128::from(self.speed) / 1_000_000;
-        Duration::from_micros(age as u64) + Duration::from_secs(self.generation)
-    }
-
-    /// The counters' time: the wall clock at startup, advanced monotonically.
-    pub fn time(&self, now: Time) -> Micros {
-        let ahead = self
-            .process
-            .as_ref()
-            .map_or(0, |process| process.clock_offset);
-        EPOCH + ahead + self.clock(now).as_micros() as Micros
-    }
-
-    /// Starts a process.
-    pub fn start(&mut self, now: Time, (incarnation, ahead): (u64, Micros), max_counters: usize) {
-        self.generation += 1;
-        let id = ProcessId {
-            name: self.name.clone(),
-            incarnation,
-        };
-        self.process = Some(Process {
-            started: now,
-            clock_offset: ahead,
-            ownership: OwnershipLease::new(id.clone()),
+    /// A process that starts at these readings of the wall clock and the monotonic clock.
+    pub fn new(id: ProcessId, swarm: &Swarm, wall: Duration, clock: Duration) -> Self {
+        Self {
+            epoch: (wall - clock).as_micros() as Micros,
+            membership: Membership::new(id.clone(), false, clock),
+            driver: Some(Driver::new(Controller::new(
+                id.clone(),
+                swarm.voters,
+                clock,
+            ))),
             losses: LossTracker::new(id.clone()),
-            counters: Counters::new(max_counters),
-            leases: LeaseCache::new(incarnation << 20),
+            counters: Counters::new(swarm.max_counters),
+            leases: LeaseCache::new(id.incarnation << 20),
             gossip: Gossip::new(id),
-            changes: VecDeque::new(),
-            handed_over_version: 0,
             replicated_version: 0,
-            peak_members: 1,
-            has_joined: false,
             is_leaving: false,
+            awaited_response: None,
             forwarded: BTreeMap::new(),
             forwarded_groups: BTreeMap::new(),
             two_phase: BTreeMap::new(),
             lease_numbers: BTreeMap::new(),
-        });
+        }
+    }
+
+    pub fn id(&self) -> &ProcessId {
+        self.ownership().id()
+    }
+
+    pub fn ownership(&self) -> &OwnershipLease {
+        self.membership.lease()
     }
 }

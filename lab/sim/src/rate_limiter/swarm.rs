@@ -5,11 +5,8 @@ use quorate_rate_limiter_core::{
     Algorithm, Effect, OnPartition, Quota, Rule, Rules, Sharing, Unit, Window,
 };
 
-use crate::network::FaultRates;
+use crate::harness::FaultRates;
 use crate::queue::{Time, ms};
-
-/// How much faster than the slowest clock the fastest may run, in millionths.
-const DRIFT: u64 = 48_000;
 
 /// The rule domains. Each request uses one.
 pub const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
@@ -19,6 +16,8 @@ pub const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
 pub struct Swarm {
     /// How many members there are.
     pub members: usize,
+    /// How many of them run the metadata group.
+    pub voters: usize,
     /// The capacity of each member's counter table.
     pub max_counters: usize,
     /// The number of distinct values of each descriptor key.
@@ -36,10 +35,10 @@ pub struct Swarm {
     pub fault_interval: Time,
     /// The mean time between two requests.
     pub think: Time,
-    /// How long a member is missing before it is evicted.
-    pub eviction_delay: Time,
     /// The fault rates for gossip and lease messages.
     pub network: FaultRates,
+    /// The same for Raft messages.
+    pub raft_network: FaultRates,
     pub partitions: bool,
     pub one_way: bool,
     pub crashes: bool,
@@ -47,8 +46,8 @@ pub struct Swarm {
     pub pauses: bool,
     /// Whether healthy members are evicted.
     pub false_evictions: bool,
-    /// Whether ring reads can be slow.
-    pub late_reads: bool,
+    /// Whether slow disks and leadership transfers delay the metadata group.
+    pub slow_group: bool,
     pub skew: bool,
 }
 
@@ -60,11 +59,10 @@ impl Swarm {
         let mut some = || rng.bool();
         let (partitions, one_way, crashes) = (some(), some(), some());
         let (restarts, pauses, false_evictions) = (some(), some(), some());
-        let mut draw_rate = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
-        let network = FaultRates {
-            loss: draw_rate(100),
-            duplicate: draw_rate(60),
-            delay: draw_rate(250),
+        let (members, voters) = match rng.u8(..8) {
+            0 => (5, 5),
+            1 | 2 => (5, 3),
+            _ => (3, 3),
         };
         let sharing = match rng.bool() {
             true => Sharing::Owner,
@@ -72,7 +70,8 @@ impl Swarm {
         };
         let user = rng.u32(2..20);
         Self {
-            members: if rng.u8(..4) == 0 { 5 } else { 3 },
+            members,
+            voters,
             max_counters: if is_small { rng.usize(4..12) } else { 1000 },
             tenants: if is_small { 6 } else { 2 },
             users: rng.u32(1..4),
@@ -84,15 +83,15 @@ impl Swarm {
             faults_for: ms(rng.u64(4000..10_000)),
             fault_interval: ms(rng.u64(100..1500)),
             think: ms(rng.u64(2..12)),
-            eviction_delay: ms([300, 1000, 3000][rng.usize(..3)]),
-            network,
+            network: FaultRates::draw(rng, 100, 60, 250),
+            raft_network: FaultRates::draw(rng, 30, 30, 50),
             partitions,
             one_way,
             crashes,
             restarts,
             pauses,
             false_evictions,
-            late_reads: rng.bool(),
+            slow_group: rng.bool(),
             skew: rng.bool(),
         }
     }
@@ -162,16 +161,5 @@ impl Swarm {
             ));
         }
         Rules::new(rules, (1, 2))
-    }
-
-    /// The speed of a member's clock, in millionths.
-    pub fn speed(&self, rng: &mut Rng) -> u64 {
-        let slowest = 1_000_000 - DRIFT / 2;
-        match self.skew {
-            // Prefer the extremes, where lease bugs show.
-            true if rng.bool() => slowest + DRIFT * rng.u64(..2),
-            true => slowest + rng.u64(..=DRIFT),
-            false => 1_000_000,
-        }
     }
 }

@@ -7,26 +7,8 @@ use quorate_rate_limiter_core::{Debit, DebitResult, Decision, DecisionMode, TwoP
 
 use super::member::{REQUEST_TIMEOUT, RETRY_INTERVAL};
 use super::oracle::UsageInFlight;
+use super::process::{DebitGroup, TwoPhaseRequest};
 use super::world::{Event, Frame, World};
-use crate::queue::Time;
-
-/// A two-phase request in progress.
-#[derive(Clone, Debug)]
-pub struct TwoPhaseRequest {
-    reservation: TwoPhaseReservation,
-    debits: Vec<Debit>,
-    /// When the current round started.
-    round_started: Time,
-    /// Debit groups that have no result yet.
-    outstanding: usize,
-}
-
-/// The debits of a request that go to one owner.
-#[derive(Clone, Debug)]
-pub struct DebitGroup {
-    request: u64,
-    indexes: Vec<usize>,
-}
 
 impl World {
     pub(super) fn start_two_phase(&mut self, at: usize, debits: &[Debit]) {
@@ -48,7 +30,10 @@ impl World {
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let (own, ring) = (process.id().name.clone(), process.ownership.ring().cloned());
+        let (own, ring) = (
+            process.id().name.clone(),
+            process.ownership().ring().cloned(),
+        );
         let Some(two_phase) = process.two_phase.get_mut(&request) else {
             return;
         };
@@ -91,7 +76,7 @@ impl World {
                             .forwarded_groups
                             .insert(decide_request.number, group);
                     }
-                    self.send(
+                    self.send_to(
                         at,
                         owner,
                         Frame::Message(decide_request.encode(), UsageInFlight::new()),
@@ -108,7 +93,7 @@ impl World {
         group: DebitGroup,
         found: Option<Vec<DebitResult>>,
     ) {
-        let (now, generation, request) = (self.now(), self.nodes[at].generation, group.request);
+        let (now, request) = (self.now(), group.request);
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
@@ -131,12 +116,8 @@ impl World {
         }
         if two_phase.reservation.mode() == mode {
             self.counters.add("retried during a handover");
-            let event = Event::RetryRound {
-                at,
-                generation,
-                request,
-            };
-            return self.queue.after(RETRY_INTERVAL, event);
+            let event = Event::RetryRound { at, request };
+            return self.after_on(RETRY_INTERVAL, at, event);
         }
         two_phase.round_started = now;
         self.run_round(at, request);
@@ -167,7 +148,7 @@ impl World {
             true => "allowed by several owners",
             false => "refused by one of several owners",
         });
-        self.oracle.ended(request, &two_phase.debits, decision);
+        self.kind.oracle.ended(request, &two_phase.debits, decision);
         if two_phase.reservation.to_release(decision).is_none() {
             return;
         }
@@ -176,25 +157,25 @@ impl World {
         let ring = own
             .process
             .as_ref()
-            .and_then(|it| it.ownership.ring().cloned());
+            .and_then(|it| it.ownership().ring().cloned());
         let ring = ring.unwrap_or_default();
         let owners = two_phase
             .debits
             .iter()
             .filter_map(|debit| ring.owner(debit.shard_key));
-        let others: Vec<&str> = owners.filter(|owner| *owner != own.name).collect();
+        let others: Vec<&str> = owners.filter(|owner| **owner != *own.name).collect();
         for owner in others {
             let released = Notification::Release(request).encode();
-            self.send(at, owner, Frame::Message(released, UsageInFlight::new()));
+            self.send_to(at, owner, Frame::Message(released, UsageInFlight::new()));
         }
     }
 
     /// Releases a request's reservations at one member.
     pub(super) fn release(&mut self, at: usize, request: u64) {
-        let time = self.nodes[at].time(self.now());
+        let time = self.time(at);
         if let Some(process) = self.nodes[at].process.as_mut() {
             process.counters.release(request, time);
-            self.oracle.released(process.ownership.id(), request);
+            self.kind.oracle.released(process.ownership().id(), request);
         }
     }
 }

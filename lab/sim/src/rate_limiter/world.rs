@@ -1,316 +1,306 @@
-//! One simulation run: the event loop, the clients and the network.
+//! The RateLimiter on the harness: its events, its clients and its liveness check.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_rate_limiter_core::ring::{Command, Notification, Ring};
-use quorate_rate_limiter_core::{Action, Descriptor, Rules};
+use quorate_group_core::metadata;
+use quorate_rate_limiter_core::ring::{
+    DecideResponse, ForwardedResponse, Machine, Message, Notification, ProcessId, Ring,
+};
+use quorate_rate_limiter_core::{Action, Descriptor, Micros, Rules};
 
+use super::faults::nemesis;
 use super::oracle::{Oracle, UsageInFlight};
-use super::process::{Node, Request};
+use super::process::{Process, Request};
 use super::swarm::{DOMAINS, Swarm};
-use crate::counters::Counters;
-use crate::network::{FaultRates, MessageFault, Network};
-use crate::queue::{Queue, Time, ms};
-use crate::runs::Outcome;
-use crate::trace::{Trace, fingerprint};
+use crate::harness::{self, Config, GroupConfig, GroupEvent, Kind, Phase};
+use crate::queue::{Time, ms};
+use crate::seeds::{Bug, bugs_of};
 
-/// Requests start once all members have joined, so that faults have state to lose.
-const BEGIN: Time = ms(2500);
+/// When requests start. Faults follow, so that they have state to lose.
+pub(super) const BEGIN: Time = ms(2500);
 /// The largest offset between wall clocks.
-const MAX_CLOCK_OFFSET: u64 = 2 * 3_600_000_000;
+const MAX_CLOCK_OFFSET: Time = 2 * 3_600_000_000;
+/// How much faster or slower than true time a clock may run, in millionths.
+const MAX_DRIFT: u64 = 24_000;
+/// How long recovery may take after the last fault.
+const RECOVERY_TIMEOUT: Time = ms(15_000);
+/// The cluster has recovered once no member has used local fallback for this long.
+const QUIET_PERIOD: Time = ms(1000);
 
-/// Runs one simulation. Panics when a property is violated. `print` logs every event.
-pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
-    let mut world = World::new(seed, print);
-    world.begin();
-    while !world.is_over {
-        let Some(event) = world.queue.next() else {
-            panic!("liveness: nothing will ever happen again")
-        };
-        world.dispatch(event);
-    }
-    Outcome {
-        counters: world.counters,
-        hash: world.trace.hash(),
-        length: world.trace.events(),
-    }
+pub(super) type World = harness::World<Limiters>;
+
+/// The RateLimiter [`crate::Simulation`].
+pub struct Limiters {
+    pub(super) swarm: Swarm,
+    rules: Rules,
+    /// The committed ring.
+    pub(super) ring: Ring,
+    /// The shard keys of all counters so far.
+    shard_keys: BTreeSet<u64>,
+    pub(super) oracle: Oracle,
+    last_number: u64,
+    /// When a member last used local fallback.
+    pub(super) last_fallback_at: Time,
+    /// The node to evict during its next ring read.
+    pub(super) evict_during_read: Option<usize>,
 }
 
-/// A scheduled event. `at` is the node and `generation` identifies its process: events for an earlier process are dropped.
+/// A scheduled event. `at` is the node.
 #[derive(Debug)]
-pub(super) enum Event {
-    /// A member starts a ring read. `ServeRead` and `ReadResponse` follow.
-    Read {
-        at: usize,
-        generation: u64,
-    },
-    ServeRead {
-        at: usize,
-        generation: u64,
-        asked: Duration,
-    },
-    ReadResponse {
-        at: usize,
-        generation: u64,
-        asked: Duration,
-        ring: Ring,
-    },
-    /// A proposal is committed.
-    Change(Command),
-    /// The leader checks for missing members.
-    EvictionCheck,
-    /// A member hands over the counters of a ring change.
-    HandOver {
-        at: usize,
-        generation: u64,
-    },
-    /// A member replicates its long-window counters.
-    Replicate {
-        at: usize,
-        generation: u64,
-    },
-    /// A member gossips and returns expired leases.
-    Tick {
-        at: usize,
-        generation: u64,
-    },
-    /// A frame arrives from another member.
-    Deliver {
-        at: usize,
-        from: usize,
-        frame: Frame,
-    },
+pub(crate) enum Event {
+    /// Starts the clients once all members have joined. A cluster that is still forming assumes that no usage is lost.
+    StartClients,
     /// A client makes a request.
     Client,
     /// A member handles or retries a request.
     Request {
         at: usize,
-        generation: u64,
         request: Request,
     },
     /// A member retries the current round of a two-phase request.
     RetryRound {
         at: usize,
-        generation: u64,
         request: u64,
     },
-    /// A forwarded request times out.
+    /// A request to an owner times out.
     Timeout {
         at: usize,
-        generation: u64,
         number: u64,
     },
-    /// A process starts.
-    Start {
+    /// A non-voter's request to a voter fails.
+    ForwardTimeout {
+        at: usize,
+        number: u64,
+    },
+    /// A member hands over the counters of a ring change.
+    HandOver {
         at: usize,
     },
-    /// Nemesis events: inject a fault, heal partitions, stop injecting, check for recovery.
-    Fault,
-    Heal,
-    EndOfFaults,
-    Check,
+    /// A member replicates its long-window counters.
+    Replicate {
+        at: usize,
+    },
+    /// A member gossips and returns expired leases.
+    Tick {
+        at: usize,
+    },
+    /// A graceful shutdown starts, or ends.
+    Leave {
+        at: usize,
+    },
+    Exit {
+        at: usize,
+    },
+    /// The two steps of an eviction during a ring read.
+    DelayRead {
+        at: usize,
+    },
+    Evict {
+        at: usize,
+    },
 }
 
-/// A message between members, in the production encoding.
+/// A message between members.
 #[derive(Clone, Debug)]
-pub(super) enum Frame {
-    /// A request or notification, with the oracle's record of the usage that it carries.
+pub(crate) enum Frame {
+    /// An encoded request or notification, with the oracle's record of the usage that it carries.
     Message(Vec<u8>, UsageInFlight),
     Response(Vec<u8>),
+    /// A non-voter's encoded request, and the response. The number stands for the connection.
+    ForwardedRequest(u64, Vec<u8>),
+    ForwardedResponse(u64, Option<ForwardedResponse>),
 }
 
-pub(super) struct World {
-    pub rng: Rng,
-    pub swarm: Swarm,
-    pub rules: Rules,
-    pub queue: Queue<Event>,
-    /// Carries requests and handovers: in order, or not at all.
-    pub reliable: Network,
-    /// Carries gossip and lease messages, which may be lost, delayed or duplicated.
-    pub lossy: Network,
-    pub nodes: Vec<Node>,
-    pub ring: Ring,
-    /// Since when the leader has missed each member.
-    pub missing_since: Vec<Option<Time>>,
-    /// The shard keys of all counters so far.
-    pub shard_keys: BTreeSet<u64>,
-    pub oracle: Oracle,
-    pub counters: Counters,
-    pub trace: Trace,
-    /// The last number used for a forwarded request.
-    pub last_request_number: u64,
-    pub healed_at: Option<Time>,
-    /// When a member last used local fallback.
-    pub last_fallback_at: Time,
-    pub is_over: bool,
-}
+impl Kind for Limiters {
+    const NAME: &str = "limits";
+    const COVERAGE: &[&str] = &[
+        "allowed by the owner",
+        "refused by the owner",
+        "refused because the counter table was full",
+        "reserved by an owner",
+        "allowed by several owners",
+        "refused by one of several owners",
+        "allowed from a lease",
+        "allowed by gossip",
+        "allowed by local fallback",
+        "over limit in shadow mode",
+        "retried during a handover",
+        "requests with another ring version",
+        "rings received from a peer",
+        "handed over to a full table",
+        "leases granted",
+        "counters handed over",
+        "counters replicated",
+        "counters lost with their owner",
+        "allowed in doubt",
+        "refused in doubt",
+        "ring changes",
+        "running members evicted",
+        "dead members evicted",
+        "messages lost",
+        "messages delivered twice",
+        "messages delivered after newer ones",
+        "crashes",
+        "partitions",
+        "links cut in one direction only",
+        "process pauses",
+        "graceful shutdowns",
+        "slow ring reads",
+        "ring reads of non-voters",
+        "Raft leader changes",
+    ];
+    type Process = Process;
+    type Message = Frame;
+    type Event = Event;
 
-impl World {
-    fn new(seed: u64, print: bool) -> Self {
-        let mut rng = Rng::with_seed(seed);
-        let swarm = Swarm::draw(&mut rng);
-        let node = |number| Node {
-            name: format!("r-{number}"),
-            speed: swarm.speed(&mut rng),
-            generation: 0,
-            paused_until: 0,
-            process: None,
+    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
+        let swarm = Swarm::draw(rng);
+        let config = Config {
+            nodes: swarm.members,
+            network: swarm.network,
+            max_drift: if swarm.skew { MAX_DRIFT } else { 0 },
+            max_wall_offset: MAX_CLOCK_OFFSET,
+            nemesis: nemesis(&swarm),
+            group: Some(GroupConfig {
+                network: swarm.raft_network,
+                ..GroupConfig::new(swarm.voters, Machine)
+            }),
+            recovery_timeout: RECOVERY_TIMEOUT,
+            description: format!("{swarm:?}"),
         };
-        let nodes: Vec<Node> = (0..swarm.members).map(node).collect();
-        World {
-            reliable: Network::new(nodes.len(), FaultRates::default(), true),
-            lossy: Network::new(nodes.len(), swarm.network, true),
-            missing_since: vec![None; nodes.len()],
+        let limiters = Self {
             rules: swarm.rules(),
-            queue: Queue::default(),
             ring: Ring::default(),
             shard_keys: BTreeSet::new(),
             oracle: Oracle::new(swarm.is_exact(), swarm.has_room()),
-            counters: Counters::default(),
-            trace: Trace::new(print),
-            last_request_number: 0,
-            healed_at: None,
+            last_number: 0,
             last_fallback_at: 0,
-            is_over: false,
-            nodes,
+            evict_during_read: None,
             swarm,
-            rng,
-        }
+        };
+        (limiters, config)
     }
 
-    fn begin(&mut self) {
-        let swarm = format!("{:?}", self.swarm);
-        self.trace
-            .event(0, &[fingerprint(swarm.as_bytes())], || swarm);
-        for at in 0..self.nodes.len() {
-            let pause = self.rng.u64(..ms(20));
-            self.queue.at(pause, Event::Start { at });
-        }
-        self.queue.at(BEGIN, Event::EvictionCheck);
-        self.queue.at(BEGIN, Event::Client);
-        self.queue.at(BEGIN + ms(200), Event::Fault);
-        let end = BEGIN + self.swarm.faults_for;
-        self.queue.at(end, Event::EndOfFaults);
+    /// The leases and the controller have production timeouts, so the group needs them too.
+    fn configure_member(&self, _: usize, config: &mut quorate_group_core::Config) {
+        let production = metadata::config(config.contact.clone(), config.feature_level, 0);
+        config.election_timeout = production.election_timeout;
+        config.heartbeat_interval = production.heartbeat_interval;
+        config.request_timeout = production.request_timeout;
     }
 
-    pub fn now(&self) -> Time {
-        self.queue.now()
+    fn begin(world: &mut World) {
+        world.after(BEGIN, Event::StartClients);
     }
 
-    fn dispatch(&mut self, event: Event) {
-        if let Some((at, generation)) = self.target(&event) {
-            let node = &self.nodes[at];
-            // A paused process handles its events later, in the same order.
-            if node.paused_until > self.now() {
-                let until = node.paused_until;
-                return self.queue.at(until, event);
-            }
-            if node.generation != generation || node.process.is_none() {
-                return;
-            }
-        }
+    fn start(world: &mut World, at: usize) -> Process {
+        let delay = world.rng.u64(..ms(100));
+        world.after_on(delay, at, Event::Tick { at });
+        world.after_on(delay, at, Event::Replicate { at });
+        let id = ProcessId {
+            name: world.nodes[at].name.to_string(),
+            incarnation: world.rng.u64(1..),
+        };
+        let wall = world.nodes[at].clock.wall(world.now());
+        Process::new(id, &world.kind.swarm, wall, world.clock(at))
+    }
+
+    fn on_exit(world: &mut World, _: usize, process: Process) {
+        let lost = world.kind.oracle.on_exit(process.id());
+        world
+            .counters
+            .add_if("counters lost with their owner", lost > 0);
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.tick_controller(at);
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
         match event {
-            Event::Read { at, generation } => self.read(at, generation),
-            Event::ServeRead {
-                at,
-                generation,
-                asked,
-            } => self.serve_read(at, generation, asked),
-            Event::ReadResponse {
-                at,
-                generation,
-                asked,
-                ring,
-            } => self.on_read_response(at, generation, asked, ring),
-            Event::Change(command) => self.change(command),
-            Event::EvictionCheck => self.evict_missing(),
-            Event::HandOver { at, .. } => self.hand_over(at),
-            Event::Replicate { at, generation } => self.replicate(at, generation),
-            Event::Tick { at, generation } => self.tick(at, generation),
-            Event::Deliver { at, from, frame } => self.on_frame(at, from, frame),
-            Event::Client => self.client(),
-            Event::Request {
-                at,
-                generation,
-                request,
-            } => self.handle_request(at, generation, request),
-            Event::RetryRound { at, request, .. } => self.run_round(at, request),
-            Event::Timeout { at, number, .. } => self.on_timeout(at, number),
-            Event::Start { at } => self.start(at),
-            Event::Fault => self.fault(),
-            Event::Heal => {
-                self.reliable.restore_links();
-                self.lossy.restore_links();
+            GroupEvent::Committed(applied) => world.on_committed(&applied.command),
+            event => world.notify_controller(at, event),
+        }
+    }
+
+    fn receive(world: &mut World, at: usize, from: usize, frame: Frame) {
+        match frame {
+            Frame::Message(bytes, carried) => world.on_message(at, from, &bytes, carried),
+            Frame::Response(bytes) => world.on_response(at, from, &bytes),
+            Frame::ForwardedRequest(number, bytes) => {
+                world.on_forwarded_request(at, (from, number), &bytes)
             }
-            Event::EndOfFaults => self.end_faults(),
-            Event::Check => self.check(),
+            Frame::ForwardedResponse(number, response) => {
+                world.on_forwarded_response(at, number, response)
+            }
         }
     }
 
-    /// The node and generation that an event is for. `None` for events that belong to no process.
-    fn target(&self, event: &Event) -> Option<(usize, u64)> {
+    fn handle(world: &mut World, event: Event) {
         match event {
-            Event::Read { at, generation }
-            | Event::ReadResponse { at, generation, .. }
-            | Event::HandOver { at, generation }
-            | Event::Replicate { at, generation }
-            | Event::Tick { at, generation }
-            | Event::Request { at, generation, .. }
-            | Event::RetryRound { at, generation, .. }
-            | Event::Timeout { at, generation, .. } => Some((*at, *generation)),
-            Event::Deliver { at, .. } => Some((*at, self.nodes[*at].generation)),
-            _ => None,
+            Event::StartClients => match (0..world.nodes.len()).all(|at| world.has_joined(at)) {
+                true => world.client(),
+                false => world.after(ms(100), Event::StartClients),
+            },
+            Event::Client => world.client(),
+            Event::Request { at, request } => world.handle_request(at, request),
+            Event::RetryRound { at, request } => world.run_round(at, request),
+            Event::Timeout { at, number } => world.on_timeout(at, number),
+            Event::ForwardTimeout { at, number } => world.on_forwarded_response(at, number, None),
+            Event::HandOver { at } => world.hand_over(at),
+            Event::Replicate { at } => world.replicate(at),
+            Event::Tick { at } => world.tick(at),
+            Event::Leave { at } => world.leave_ring(at),
+            Event::Exit { at } => {
+                world.kill(at);
+                let delay = ms(world.rng.u64(1..500));
+                world.start_after(delay, at);
+            }
+            Event::DelayRead { at } => world.delay_read(at),
+            Event::Evict { at } => world.evict(at, true),
         }
     }
 
-    fn start(&mut self, at: usize) {
-        if self.nodes[at].process.is_some() {
-            return;
-        }
-        let now = self.now();
-        let drawn = (self.rng.u64(1..), self.rng.u64(..MAX_CLOCK_OFFSET));
-        let node = &mut self.nodes[at];
-        node.start(now, drawn, self.swarm.max_counters);
-        let generation = node.generation;
-        self.trace.event(now, &[7, at as u64, drawn.0], || {
-            format!("{} starts", self.nodes[at].name)
-        });
-        self.queue.at(now, Event::Read { at, generation });
-        let pause = self.rng.u64(..ms(100));
-        self.queue.after(pause, Event::Tick { at, generation });
-        self.queue.after(pause, Event::Replicate { at, generation });
+    /// All members must be settled, and none may use local fallback.
+    fn check(world: &mut World) -> Option<String> {
+        let is_settled = |at: usize| {
+            let process = world.nodes[at].process.as_ref();
+            process.is_some_and(|it| it.ownership().is_settled(world.clock(at)))
+        };
+        let waiting = (0..world.nodes.len()).find(|at| !is_settled(*at));
+        let quiet = world.now() - world.kind.last_fallback_at.max(world.phase_since);
+        let has_recovered = waiting.is_none() && QUIET_PERIOD <= quiet;
+        (world.phase == Phase::Healing && !has_recovered).then(|| {
+            format!(
+                "member {waiting:?} has not settled, or local fallback was used {} ms ago",
+                quiet / 1000
+            )
+        })
     }
 
-    /// Kills a process and discards its state.
-    pub fn kill(&mut self, at: usize) {
-        let now = self.now();
-        let node = &mut self.nodes[at];
-        node.paused_until = 0;
-        if let Some(process) = node.process.take() {
-            let lost = self.oracle.on_exit(process.id());
-            self.counters
-                .add_if("counters lost with their owner", lost > 0);
-            self.trace
-                .event(now, &[8, at as u64], || format!("{} dies", node.name));
+    fn describe(frame: &Frame) -> String {
+        match frame {
+            Frame::Message(bytes, _) => format!("{:?}", Message::decode(bytes)),
+            Frame::Response(bytes) => format!("{:?}", DecideResponse::decode(bytes)),
+            Frame::ForwardedRequest(_, bytes) => String::from_utf8_lossy(bytes).into(),
+            Frame::ForwardedResponse(_, response) => format!("{response:?}"),
         }
     }
 
-    /// Restarts a process that has completed a graceful shutdown.
-    pub fn restart(&mut self, at: usize) {
-        self.kill(at);
-        let pause = ms(self.rng.u64(1..500));
-        self.queue.after(pause, Event::Start { at });
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_rate_limiter_core)
     }
+}
 
+impl World {
     fn client(&mut self) {
         let at = self.rng.usize(..self.nodes.len());
         // Daily counters would soon fill a small table.
-        let domains = &DOMAINS[usize::from(!self.swarm.has_room())..];
+        let domains = &DOMAINS[usize::from(!self.kind.swarm.has_room())..];
         let domain = domains[self.rng.usize(..domains.len())];
-        let tenant = self.rng.u32(..self.swarm.tenants).to_string();
-        let user = self.rng.u32(..self.swarm.users).to_string();
+        let tenant = self.rng.u32(..self.kind.swarm.tenants).to_string();
+        let user = self.rng.u32(..self.kind.swarm.users).to_string();
         let entries = [("tenant", tenant.as_str()), ("user", user.as_str())];
         let descriptor = Descriptor {
             domain,
@@ -320,60 +310,52 @@ impl World {
             limit_override: None,
         };
         let mut debits = Vec::new();
-        self.rules.debit(0, &descriptor, &mut debits);
-        self.shard_keys
+        self.kind.rules.debit(0, &descriptor, &mut debits);
+        self.kind
+            .shard_keys
             .extend(debits.iter().map(|debit| debit.shard_key));
-        self.shard_keys
-            .iter()
-            .for_each(|root| self.check_single_owner(*root));
-        let node = &self.nodes[at];
-        if node.process.as_ref().is_some_and(|it| it.has_joined) {
-            let (generation, begun) = (node.generation, self.now());
+        for shard_key in &self.kind.shard_keys {
+            self.check_single_owner(*shard_key);
+        }
+        if self.has_joined(at) {
+            let begun = self.now();
             let request = Request { debits, begun };
-            self.queue.at(
-                begun,
-                Event::Request {
-                    at,
-                    generation,
-                    request,
-                },
-            );
+            self.after_on(0, at, Event::Request { at, request });
         }
-        let pause = self.rng.u64(..2 * self.swarm.think);
-        self.queue.after(pause, Event::Client);
+        let pause = self.rng.u64(..2 * self.kind.swarm.think);
+        self.after(pause, Event::Client);
     }
 
-    /// Sends on the reliable network.
-    pub fn send(&mut self, at: usize, to: &str, frame: Frame) {
-        self.transmit(at, to, frame, true);
+    fn has_joined(&self, at: usize) -> bool {
+        let process = self.nodes[at].process.as_ref();
+        process.is_some_and(|it| it.membership.has_joined())
     }
 
-    /// Sends on the lossy network.
-    pub fn send_lossy(&mut self, at: usize, to: &str, notice: &Notification) {
-        let frame = Frame::Message(notice.encode(), UsageInFlight::new());
-        self.transmit(at, to, frame, false);
+    /// The counters' time on a node: the wall clock at startup, advanced monotonically.
+    pub(super) fn time(&self, at: usize) -> Micros {
+        let epoch = self.nodes[at].process.as_ref().map_or(0, |it| it.epoch);
+        epoch + self.clock(at).as_micros() as Micros
     }
 
-    fn transmit(&mut self, from: usize, to: &str, frame: Frame, is_reliable: bool) {
-        let now = self.now();
-        let Some(at) = self.nodes.iter().position(|node| node.name == to) else {
-            panic!("member {from} sends to {to}, which does not exist")
-        };
-        let network = match is_reliable {
-            true => &mut self.reliable,
-            false => &mut self.lossy,
-        };
-        let counters = &mut self.counters;
-        let arrivals = network.arrivals(from, at, now, &mut self.rng, |message_fault| {
-            counters.add(match message_fault {
-                MessageFault::Lost => "messages lost",
-                MessageFault::Duplicated => "messages delivered twice",
-                MessageFault::Reordered => "messages delivered after newer ones",
-            });
-        });
-        for time in arrivals {
-            let frame = frame.clone();
-            self.queue.at(time, Event::Deliver { at, from, frame });
-        }
+    /// A number that is unique in the run.
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.kind.last_number += 1;
+        self.kind.last_number
+    }
+
+    /// Sends a frame that arrives in order or not at all. Returns false if it will not arrive.
+    pub(super) fn send_to(&mut self, at: usize, to: &str, frame: Frame) -> bool {
+        self.send_reliable(at, self.member_named(to), frame)
+    }
+
+    /// Sends a gossip or lease message, which may be lost, delayed or duplicated.
+    pub(super) fn send_lossy(&mut self, at: usize, to: &str, notification: &Notification) {
+        let frame = Frame::Message(notification.encode(), UsageInFlight::new());
+        self.send(at, self.member_named(to), frame);
+    }
+
+    fn member_named(&self, name: &str) -> usize {
+        let node = self.node_named(name);
+        node.unwrap_or_else(|| panic!("a member sends to {name}, which does not exist"))
     }
 }

@@ -1,0 +1,106 @@
+//! The faults of a seed. The oracle accepts counters in doubt only after a fault that can lose usage.
+
+use std::collections::BTreeSet;
+
+use quorate_group_core::metadata::proposal;
+use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
+use quorate_rate_limiter_core::ring::{Command, Machine};
+
+use super::swarm::Swarm;
+use super::world::{BEGIN, Event, Limiters, World};
+use crate::harness::{Nemesis, Phase};
+use crate::queue::ms;
+
+pub(super) fn nemesis(swarm: &Swarm) -> Nemesis<Limiters> {
+    Nemesis {
+        faults: vec![
+            (1, swarm.crashes, |world, at| world.lossy(World::crash, at)),
+            (1, swarm.crashes, |world, at| {
+                world.lossy(World::power_loss, at)
+            }),
+            (4, swarm.partitions, |world, at| {
+                world.lossy(World::partition, at)
+            }),
+            (2, swarm.one_way, |world, at| {
+                world.lossy(World::cut_one_way, at)
+            }),
+            (2, swarm.pauses, |world, at| {
+                world.lossy(World::pause_once, at)
+            }),
+            (2, swarm.restarts, World::shut_down),
+            (2, swarm.false_evictions, |world, at| {
+                let isolates = world.kind.swarm.partitions && world.rng.bool();
+                world.evict(at, isolates);
+            }),
+            (1, swarm.false_evictions && swarm.pauses, |world, at| {
+                world.kind.evict_during_read = Some(at);
+            }),
+            (1, swarm.slow_group, World::transfer_leadership),
+            (1, swarm.slow_group, World::slow_disk),
+            (1, swarm.slow_group, World::stall_disk),
+        ],
+        start: BEGIN + ms(200),
+        duration: swarm.faults_for,
+        interval: swarm.fault_interval,
+        max_downtime: ms(5000),
+        max_partition: ms(6000),
+        max_pause: ms(3000),
+    }
+}
+
+impl World {
+    /// Injects a fault that can lose usage.
+    fn lossy(&mut self, fault: fn(&mut Self, usize), at: usize) {
+        self.kind.oracle.losses.allow_loss();
+        fault(self, at);
+    }
+
+    /// Never extends a pause, because the oracle bounds the delay of a handover.
+    fn pause_once(&mut self, at: usize) {
+        if !self.nodes[at].is_paused() {
+            self.pause(at);
+        }
+    }
+
+    fn shut_down(&mut self, at: usize) {
+        self.after_on(0, at, Event::Leave { at });
+    }
+
+    /// Handles the stop signal.
+    pub(super) fn leave_ring(&mut self, at: usize) {
+        if let Some(process) = &mut self.nodes[at].process {
+            process.membership.leave();
+            process.is_leaving = true;
+            self.controller_event(at, ControllerEvent::ReadNow);
+        }
+    }
+
+    /// Evicts a healthy member, as a leader with a wrong view of it would. With `isolates`, the member does not learn of it.
+    pub(super) fn evict(&mut self, at: usize, isolates: bool) {
+        if self.phase != Phase::Faults {
+            return;
+        }
+        self.kind.oracle.losses.allow_loss();
+        let id = self.nodes[at].process.as_ref().map(|it| it.id().clone());
+        if let (Some(id), Some(leader)) = (id, self.group_leader()) {
+            let command = Command::Leave(id);
+            let request = proposal(command.level(), Machine::encode(&command));
+            self.request_as_operator(leader, request);
+        }
+        if isolates {
+            self.network.split(&BTreeSet::from([at]), true);
+            let delay = ms(self.rng.u64(50..6000));
+            self.restore_links_after(delay);
+        }
+    }
+
+    /// Pauses a member that has just sent a ring read, and evicts it while the response waits. The response is then stale.
+    pub(super) fn delay_read(&mut self, at: usize) {
+        if self.phase == Phase::Faults && !self.nodes[at].is_paused() {
+            self.kind.oracle.losses.allow_loss();
+            let duration = ms(self.rng.u64(100..300));
+            self.pause_for(duration, at);
+            self.after(ms(15), Event::Evict { at });
+        }
+    }
+}
