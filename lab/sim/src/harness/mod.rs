@@ -19,9 +19,6 @@
 //!
 //! A run goes through the [`Phase`]s in order. A checker reports a safety violation by panicking.
 
-// Until every world is ported.
-#![allow(dead_code, unused_imports)]
-
 mod clock;
 mod disk;
 mod group;
@@ -39,7 +36,6 @@ use fastrand::Rng;
 pub(crate) use group::{Applied, GROUP, GroupConfig, GroupEvent, MetadataKind};
 pub(crate) use nemesis::Nemesis;
 pub(crate) use network::FaultRates;
-pub(crate) use node::Node;
 pub(crate) use world::{Config, Phase, World};
 
 use crate::counters::Counters;
@@ -62,7 +58,7 @@ pub(crate) trait Kind: Sized {
     /// Draws the parameters of a seed.
     fn new(rng: &mut Rng) -> (Self, Config<Self>);
 
-    /// Schedules the first events. Afterwards the harness starts every node that [`Node::is_wanted`].
+    /// Schedules the first events. Afterwards the harness starts every node that `is_wanted`.
     fn begin(world: &mut World<Self>);
 
     /// Creates a process, which is woken at once. Events for it can already be scheduled.
