@@ -6,7 +6,6 @@ use std::convert::Infallible;
 use fastrand::Rng;
 use quorate_raft::{CorrelationId, Index};
 
-use super::World;
 use super::admin::Admin;
 use super::attempts::Attempts;
 use super::check_quorum::QuorumChecker;
@@ -14,9 +13,9 @@ use super::gray_failure::ActiveGrayFailure;
 use super::nemesis::Nemesis;
 use super::oracle::SafetyChecker;
 use super::partial_partition::PartialPartition;
-use super::raft_cluster::{Client, KvModel, Op};
 use super::swarm::{MAX_MEMBERS, Swarm};
 use super::wal_model::WalModel;
+use super::{Client, KvModel, Op, World};
 use crate::harness::{Config, GroupEvent, Kind, Phase};
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};

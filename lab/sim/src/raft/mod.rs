@@ -30,5 +30,6 @@ mod tests;
 mod wal_model;
 
 pub use kind::Raft;
+use raft_cluster::{Client, KeyValue, KvModel, Op};
 
 type World = crate::harness::World<Raft>;

@@ -4,10 +4,9 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_raft_cluster_core::KeyValue;
 
 use super::gray_failure::GrayFailure;
-use super::{Raft, World};
+use super::{KeyValue, Raft, World};
 use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
 use crate::queue::{Time, ms};
 

@@ -10,6 +10,7 @@ use quorate_raft_cluster_core::{PageQuery, View};
 
 pub(super) use client::{Client, Op};
 pub(super) use model::KvModel;
+pub(super) use quorate_raft_cluster_core::KeyValue;
 
 use super::World;
 use crate::harness::GROUP;
