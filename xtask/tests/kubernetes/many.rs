@@ -292,7 +292,7 @@ impl Resources {
                 let status = json!({ "phase": "Bound", "capacity": { "storage": "1Gi" } });
                 let patch = Patch::Merge(json!({ "status": status }));
                 for ordinal in 0..MEMBERS {
-                    let claim = format!("data-{name}-{ordinal}");
+                    let claim = format!("data-{name}-rcl-{ordinal}");
                     claims.patch_status(&claim, &params, &patch).await?;
                 }
             }
