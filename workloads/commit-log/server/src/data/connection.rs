@@ -16,6 +16,9 @@ use super::shard::{Outbox, Shard};
 
 /// A client that reads nothing for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long shutdown waits for a request other than a write. A parked Fetch or JoinGroup would otherwise keep the broker down for
+/// the whole drain timeout.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 /// Limit on pipelined requests per connection. Reading pauses at the limit.
 const MAX_IN_FLIGHT: usize = 64;
 /// Reading also pauses while this many response bytes are unsent.
@@ -41,13 +44,20 @@ pub async fn serve(
 ) -> io::Result<()> {
     let (reader, writer) = tokio::io::split(WriteTimeout::new(conn, WRITE_TIMEOUT));
     let receive = async {
+        let mut last_is_write = false;
         tokio::select! {
-            ended = receive(shard, reader, client, max_request_bytes) => return ended,
+            ended = receive(shard, reader, client, max_request_bytes, &mut last_is_write) => return ended,
             () = stop.cancelled() => {}
         }
-        // Finish the requests that are already in flight.
-        while shard.borrow().broker.in_flight(client.0) > 0 || client.1.unsent() > 0 {
-            client.1.emptied.notified().await;
+        // Finish the requests that are already in flight. Only writes are pipelined, so any other last request is the only one.
+        let finished = async {
+            while shard.borrow().broker.in_flight(client.0) > 0 || client.1.unsent() > 0 {
+                client.1.emptied.notified().await;
+            }
+        };
+        tokio::select! {
+            () = finished => {}
+            () = tokio::time::sleep(SHUTDOWN_GRACE), if !last_is_write => {}
         }
         Ok(())
     };
@@ -71,23 +81,22 @@ async fn receive(
     mut reader: ReadHalf<WriteTimeout<Conn>>,
     (client, outbox): (ClientId, &Outbox),
     max_request_bytes: usize,
+    last_is_write: &mut bool,
 ) -> io::Result<()> {
     let (mut input, mut has_grown) = (BytesMut::new(), false);
     loop {
         let missing = match take_frame(&mut input, max_request_bytes)? {
             Ok(frame) => {
-                let max_bytes = if Broker::is_pipelined(&frame) {
-                    MAX_IN_FLIGHT
-                } else {
-                    1
-                };
-                while shard.borrow().broker.in_flight(client) >= max_bytes
+                let is_write = Broker::is_pipelined(&frame);
+                let max_in_flight = if is_write { MAX_IN_FLIGHT } else { 1 };
+                while shard.borrow().broker.in_flight(client) >= max_in_flight
                     || outbox.unsent() >= MAX_UNSENT_BYTES
                 {
                     outbox.emptied.notified().await;
                 }
                 outbox.unhandled.release(LENGTH + frame.len(), now());
                 has_grown |= frame.len() > IDLE_BUFFER_BYTES;
+                *last_is_write = is_write;
                 let taken = shard.borrow_mut().request(client, frame);
                 if let Err(error) = taken {
                     let metrics = &shard.borrow().metrics;

@@ -223,8 +223,8 @@ fn wait(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-#[test]
-fn an_in_flight_fetch_is_answered_at_shutdown() {
+/// Stops a broker while a fetch waits for records. Returns the consumer's connection.
+fn stop_during_fetch(max_wait_ms: i32) -> TcpStream {
     let member = Member::start(&MemFs::default());
     member.write(&[]);
     wait("the broker has been without clients", || {
@@ -233,13 +233,29 @@ fn an_in_flight_fetch_is_answered_at_shutdown() {
     });
     let (consumer, requests) = (member.client(), member.metrics.requests.get());
     let request = FetchRequest {
-        max_wait_ms: 500,
+        max_wait_ms,
         ..fetch(0)
     };
     send(&consumer, 12, &request);
-    wait("the fetch is in flight", || member.metrics.requests.get() > requests);
+    wait("the fetch is in flight", || {
+        member.metrics.requests.get() > requests
+    });
     member.stop();
+    consumer
+}
+
+#[test]
+fn an_in_flight_fetch_is_answered_at_shutdown() {
+    let consumer = stop_during_fetch(500);
     assert_eq!(receive::<FetchRequest>(&consumer, 12).topics.len(), 1);
+}
+
+#[test]
+fn shutdown_does_not_wait_for_a_long_fetch() {
+    let mut response = Vec::new();
+    let mut consumer = stop_during_fetch(30_000);
+    consumer.read_to_end(&mut response).unwrap();
+    assert_eq!(response, b"");
 }
 
 #[test]
