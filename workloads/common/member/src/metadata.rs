@@ -3,6 +3,7 @@
 
 use std::marker::PhantomData;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ pub struct MetadataGroup<M> {
     handle: Handle,
     running: Running,
     controller: JoinSet<()>,
+    /// Cancelled when the drain begins.
+    stop: CancellationToken,
     /// Holds the lock on the data directory.
     data: data::Data,
     machine: PhantomData<M>,
@@ -87,6 +90,7 @@ impl<M: Machine> MetadataGroup<M> {
             handle,
             running,
             controller: JoinSet::new(),
+            stop: member.stop.clone(),
             data,
             machine: PhantomData,
         })
@@ -178,7 +182,7 @@ impl<M: Machine> MetadataGroup<M> {
     }
 
     /// Runs `group`, if there is one, until `drained` completes. Then transfers leadership and stops it. The group stops last,
-    /// because a graceful failover needs it. Fails if the group stops first.
+    /// because a graceful failover needs it. Fails if the group stops first, but a drain that has begun completes before that.
     pub async fn run_until(
         group: Option<Self>,
         drained: impl Future<Output = anyhow::Result<()>>,
@@ -186,11 +190,18 @@ impl<M: Machine> MetadataGroup<M> {
         let Some(mut group) = group else {
             return drained.await;
         };
-        let drained = async {
-            drained.await?;
+        let mut drained = pin!(drained);
+        let mut is_drained = false;
+        let until = async {
+            let result = drained.as_mut().await;
+            is_drained = true;
             group.controller.abort_all();
-            Ok(())
+            result
         };
-        run_until(&group.handle, group.running, drained, SHUTDOWN_TIMEOUT).await
+        let stopped = run_until(&group.handle, group.running, until, SHUTDOWN_TIMEOUT).await;
+        if group.stop.is_cancelled() && !is_drained {
+            return stopped.and(drained.await);
+        }
+        stopped
     }
 }
