@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
-use bytes::Bytes;
 use quorate_group::admin::Admin;
 use quorate_group::lifecycle::run_until;
 use quorate_group::{GroupAccess, GroupHandle, GroupStatusSource, Handle, Options, Running, data};
-use quorate_group_core::metadata::{self, Action, Controller, Driver, GROUP, Machine, Outcome};
+use quorate_group_core::metadata::{self, Action, Controller, Driver, GROUP, Machine};
 use quorate_node::member_info::MemberInfo;
 use quorate_raft::MemberAddress;
 use quorate_rocks::{RocksOptions, RocksStore};
@@ -119,12 +118,6 @@ impl<M: Machine> MetadataGroup<M> {
             groups: self.handle.status(),
             stop,
         }
-    }
-
-    /// Proposes a command outside a controller. The group refuses it until it has reached feature level `level`.
-    pub async fn propose(&self, level: u32, command: Bytes) -> Outcome {
-        let request = metadata::proposal(level, command);
-        self.handle.request(GROUP, request).await.into()
     }
 
     /// Runs a controller on the clock `now`, until the group stops or `events` is closed. `on_output` executes an output, and
