@@ -176,9 +176,9 @@ impl Broker {
             });
             let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, now| {
                 let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
-                let is_given_up = outcome
+                let may_reset = outcome
                     .is_some_and(|outcome| outcome.error == ErrorCode::NONE && outcome.number > 0);
-                if is_given_up && broker.replicas.reset_replica(id, now) {
+                if may_reset && broker.replicas.reset_replica(id, now) {
                     broker.reconcile_replicas(now);
                 }
             };

@@ -109,8 +109,8 @@ impl Broker {
         for (name, topic) in &state.topics {
             for (index, partition_state) in (0..).zip(&topic.partitions) {
                 let is_faulty = || {
-                    let here = self.replicas.replica(name, index);
-                    here.is_some_and(|here| here.fault().is_some())
+                    let replica = self.replicas.replica(name, index);
+                    replica.is_some_and(|replica| replica.fault().is_some())
                 };
                 if partition_state.leader == PartitionState::NO_LEADER
                     && partition_state.replicas.contains(&own)

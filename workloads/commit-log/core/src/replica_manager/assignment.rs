@@ -235,7 +235,7 @@ impl ReplicaManager {
         failed.map(|(id, _)| *id).collect()
     }
 
-    /// Empties a failed replica that the controller has given up, unless it may hold the only copy of a record. Returns whether
+    /// Empties a failed replica that the controller allows to be reset, unless it may hold the only copy of a record. Returns whether
     /// it did; the metadata must then be applied again.
     pub fn reset_replica(&mut self, id: PartitionId, now: Millis) -> bool {
         // Allow another report: the log may fail again, or the new metadata may not have arrived yet.

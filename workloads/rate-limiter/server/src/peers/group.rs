@@ -53,8 +53,8 @@ pub async fn start(
     let mut group = MetadataGroup::start(member, data_dir, peer).await?;
     let file = Checkpoint::new(Arc::clone(group.disk()));
     let checkpointer = Arc::new(Checkpointer::new(file, Arc::clone(store)));
-    let kept = Arc::clone(&checkpointer);
-    let has_checkpoint = tokio::task::spawn_blocking(move || kept.restore()).await?;
+    let restorer = Arc::clone(&checkpointer);
+    let has_checkpoint = tokio::task::spawn_blocking(move || restorer.restore()).await?;
     member.serve_admin(admin, group.admin_routes());
 
     let peer_config = member.peer_config(settings.bus_port, CONNECT_TIMEOUT);

@@ -153,10 +153,10 @@ impl Peers {
         let mut connections = lock(&self.connections);
         if membership.version() < ring.version {
             // A member that was removed from the Raft group cannot read the ring, but still has counters to hand over.
-            let shown = Notification::Ring(ring.clone());
+            let notification = Notification::Ring(ring.clone());
             connections
                 .values()
-                .for_each(|connection| connection.notify(&shown));
+                .for_each(|connection| connection.notify(&notification));
         }
         connections.retain(|name, _| ring.members.contains_key(name));
         let others = ring.members.keys();

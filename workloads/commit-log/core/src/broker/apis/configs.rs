@@ -136,19 +136,19 @@ fn settings_of_topic(broker: &Broker, name: &str) -> Result<Vec<DescribedConfig>
         .get(name)
         .ok_or_else(no_topic)?;
     // Stored configs were validated, so this fails only on a build older than the one that stored them.
-    let with = broker.settings.topic.with_overrides(&topic.settings);
-    let with = with.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
+    let effective = broker.settings.topic.with_overrides(&topic.settings);
+    let effective = effective.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
     let defaults = broker.settings.topic.entries().into_iter();
     let defaults = defaults.zip(TopicSettings::default().entries());
-    let settings = with.entries().into_iter().zip(defaults);
-    let settings = settings.map(|((name, value), ((_, here), (_, everywhere)))| {
-        let broker_source = match here == everywhere {
+    let settings = effective.entries().into_iter().zip(defaults);
+    let settings = settings.map(|((name, value), ((_, broker_value), (_, default_value)))| {
+        let broker_source = match broker_value == default_value {
             true => ConfigSource::DEFAULT,
             false => ConfigSource::BROKER,
         };
         let is_own = topic.settings.iter().any(|own| own.name == name);
         let own = is_own.then_some((ConfigSource::TOPIC, value.clone()));
-        let sources = own.into_iter().chain([(broker_source, here)]);
+        let sources = own.into_iter().chain([(broker_source, broker_value)]);
         let synonyms = sources.map(|(source, value)| ConfigSynonym {
             name: name.to_owned(),
             value: Some(value),
@@ -318,9 +318,12 @@ fn edit_list(
     adds: bool,
     more: &str,
 ) -> Result<String, ApiError> {
-    let with = broker.settings.topic.with_overrides(&topic.settings);
-    let with = with.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
-    let known = with.entries().into_iter().find(|(known, _)| *known == name);
+    let effective = broker.settings.topic.with_overrides(&topic.settings);
+    let effective = effective.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
+    let known = effective
+        .entries()
+        .into_iter()
+        .find(|(known, _)| *known == name);
     let known = known.map_or_else(String::new, |(_, value)| value);
     let more: Vec<_> = more.split(',').map(str::trim).collect();
     let mut elements: Vec<_> = known
@@ -348,12 +351,12 @@ fn validate_alter(
         min_isr: 0,
     };
     let all = alter.applied(&topic.settings);
-    let with = broker.settings.topic.with_overrides(&all);
-    let with = with.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
+    let effective = broker.settings.topic.with_overrides(&all);
+    let effective = effective.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
     let sets_min_isr =
         |settings: &[ConfigEntry]| settings.iter().any(|one| one.name == MIN_INSYNC_REPLICAS);
     if sets_min_isr(&alter.settings) || replaces && sets_min_isr(&topic.settings) {
-        alter.min_isr = with.min_isr;
+        alter.min_isr = effective.min_isr;
     }
     Ok(alter)
 }

@@ -84,9 +84,9 @@ fn look_up(
     }
     let creations = missing
         .into_iter()
-        .map(|wanted| match wanted.name == offsets_topic::NAME {
+        .map(|spec| match spec.name == offsets_topic::NAME {
             true => create_offsets_topic_command(broker),
-            false => create_topic_command(broker, wanted),
+            false => create_topic_command(broker, spec),
         });
     let creations = creations.collect();
     let call = call.clone();
@@ -178,14 +178,15 @@ fn describe_partition(
     topic: &str,
 ) -> MetadataPartition {
     let state = broker.cluster_metadata();
-    let here = broker.replicas.replica(topic, index);
+    let replica = broker.replicas.replica(topic, index);
     // Report an offline log as leaderless. If another replica could lead, the controller would have elected it.
-    let is_damaged = here.is_some_and(|here| here.epoch().is_ok() && here.fault().is_some());
+    let is_damaged =
+        replica.is_some_and(|replica| replica.epoch().is_ok() && replica.fault().is_some());
     let leader = match is_damaged {
         true => PartitionState::NO_LEADER,
         false => partition_state.leader,
     };
-    let gone = partition_state
+    let offline_replicas = partition_state
         .replicas
         .iter()
         .filter(|one| !state.is_live(**one));
@@ -199,6 +200,6 @@ fn describe_partition(
         leader_epoch: partition_state.epoch,
         replicas: partition_state.replicas.clone(),
         isr: partition_state.isr.iter().copied().collect(),
-        offline: gone.copied().collect(),
+        offline: offline_replicas.copied().collect(),
     }
 }

@@ -66,7 +66,7 @@ pub fn elect_leaders(
             });
         }
     };
-    let is_everywhere = request.topics.is_none();
+    let is_all_topics = request.topics.is_none();
     let topics = request.topics.unwrap_or_else(|| all_partitions(broker));
     let (mut elections, mut known) = (Vec::new(), Vec::new());
     for topic in &topics {
@@ -100,14 +100,14 @@ pub fn elect_leaders(
             // An election of all partitions reports only those that needed one.
             let should_report =
                 |one: &ElectedPartition| one.error != ErrorCode::ELECTION_NOT_NEEDED;
-            partitions.retain(|one| !is_everywhere || should_report(one));
+            partitions.retain(|one| !is_all_topics || should_report(one));
             ElectedTopic {
                 name: topic.name,
                 partitions,
             }
         });
         let mut topics: Vec<_> = topics.collect();
-        topics.retain(|topic| !is_everywhere || !topic.partitions.is_empty());
+        topics.retain(|topic| !is_all_topics || !topic.partitions.is_empty());
         let response = ElectLeadersResponse {
             topics,
             ..ElectLeadersResponse::default()
