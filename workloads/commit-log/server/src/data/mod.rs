@@ -236,7 +236,10 @@ async fn connection(
     stop: CancellationToken,
 ) -> io::Result<()> {
     let from = incoming.from;
-    let conn = incoming.handshake().await?;
+    let conn = tokio::select! {
+        conn = incoming.handshake() => conn?,
+        () = stop.cancelled() => return Ok(()),
+    };
     let (client, outbox) = shard.borrow_mut().connect(from.ip().to_string());
     let served =
         connection::serve(&shard, conn, (client, &*outbox), max_request_bytes, &stop).await;
