@@ -9,7 +9,7 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use quorate_node::conn::Conn;
+use quorate_node::conn;
 use quorate_node::tls::Tls;
 use quorate_wire::Problem;
 use tokio::net::TcpStream;
@@ -97,7 +97,7 @@ pub async fn send_over(
     let request = request.body(Full::new(body.into())).unwrap();
     let exchange = async {
         let stream = TcpStream::connect(to).await?;
-        let conn = Conn::connect(
+        let conn = conn::connect(
             stream,
             tls.map(|(tls, _)| tls),
             tls.map_or("", |(_, name)| name),

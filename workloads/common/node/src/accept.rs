@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::TaskTracker;
 
-use crate::conn::{ClientAuth, Conn};
+use crate::conn::{self, ClientAuth, Conn};
 use crate::tls::Tls;
 
 /// How many connections over the limit are served at once, so that they can be sent an error.
@@ -198,7 +198,7 @@ impl Incoming {
                 "clients of this listener must show a certificate of the authority in ca.crt of tls-dir"
             }
         };
-        let conn = Conn::accept(self.stream, self.tls.as_ref(), self.client_auth).await;
+        let conn = conn::accept(self.stream, self.tls.as_ref(), self.client_auth).await;
         conn.inspect_err(|error| {
             tracing::info!(listener = self.listener, from = %self.from, %error, hint, "a TLS handshake failed");
         })

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::conn::Conn;
+use crate::conn::{self, Conn};
 use crate::resolve::{ResolveError, Resolver, split};
 use crate::tls::Tls;
 
@@ -86,7 +86,7 @@ impl Dialler {
                         address: address.to_owned(),
                         source,
                     };
-                    let conn = Conn::connect(tcp, self.tls.as_ref(), host).await;
+                    let conn = conn::connect(tcp, self.tls.as_ref(), host).await;
                     return conn.map_err(tls);
                 }
                 Err(source) => error = DialError::Connect { from, to, source },

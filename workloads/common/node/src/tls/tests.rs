@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::conn::{ClientAuth, Conn};
+use crate::conn::{self, ClientAuth};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -57,13 +57,13 @@ async fn round_trip(
     let server = Arc::clone(server);
     let serve = tokio::spawn(async move {
         let (tcp, _) = listener.accept().await?;
-        let mut conn = Conn::accept(tcp, Some(&server), client_auth).await?;
+        let mut conn = conn::accept(tcp, Some(&server), client_auth).await?;
         let byte = conn.read_u8().await?;
         conn.write_u8(byte).await?;
         conn.flush().await
     });
     let tcp = TcpStream::connect(address).await?;
-    let mut conn = Conn::connect(tcp, client, dialled).await?;
+    let mut conn = conn::connect(tcp, client, dialled).await?;
     conn.write_u8(7).await?;
     conn.flush().await?;
     let received = conn.read_u8().await;
@@ -218,7 +218,7 @@ async fn a_silent_client_does_not_hold_a_handshake() {
     let (tcp, _) = listener.accept().await.unwrap();
     let begun = std::time::Instant::now();
     assert!(
-        Conn::accept(tcp, Some(&server), ClientAuth::Required)
+        conn::accept(tcp, Some(&server), ClientAuth::Required)
             .await
             .is_err()
     );
