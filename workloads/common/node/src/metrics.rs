@@ -20,6 +20,16 @@ pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error
     Ok(registry)
 }
 
+/// Registers a newly constructed metric and returns it.
+pub fn register<C: Collector + Clone + 'static>(
+    registry: &Registry,
+    metric: Result<C, prometheus::Error>,
+) -> Result<C, prometheus::Error> {
+    let metric = metric?;
+    registry.register(Box::new(metric.clone()))?;
+    Ok(metric)
+}
+
 /// Collects the process's resident memory at each scrape.
 struct ResidentMemory(IntGauge);
 

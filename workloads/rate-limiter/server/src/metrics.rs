@@ -2,6 +2,7 @@
 //! all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use quorate_node::metrics::register;
 use quorate_rate_limiter_core::{Debit, DebitResult, Rule, Source};
 
 use crate::rules::OVERRIDE_NAME;
@@ -35,34 +36,29 @@ impl Metrics {
                 "Rate limit decisions by rule and outcome",
             ),
             &["rule", "outcome"],
-        )?;
+        );
         let counters = IntGauge::new(
             "quorate_rate_limiter_counters",
             "Counters in memory, including expired ones that can be reused",
-        )?;
+        );
         let capacity_rejections_counter = IntCounter::new(
             "quorate_rate_limiter_crowded_out_total",
             "Requests refused because the counter table was full",
-        )?;
+        );
         let capacity_rejections = IntCounter::new(
             "quorate_rate_limiter_capacity_rejections_total",
             "Requests rejected because limits.maxCounters was reached",
-        )?;
-        registry.register(Box::new(capacity_rejections.clone()))?;
+        );
         let in_doubt = IntCounter::new(
             "quorate_rate_limiter_in_doubt_total",
             "Decisions that used the rule's onPartition because earlier usage may have been lost",
-        )?;
-        registry.register(Box::new(in_doubt.clone()))?;
-        registry.register(Box::new(decisions.clone()))?;
-        registry.register(Box::new(counters.clone()))?;
-        registry.register(Box::new(capacity_rejections_counter.clone()))?;
+        );
         Ok(Self {
-            counters,
-            capacity_rejections_alias: capacity_rejections_counter,
-            capacity_rejections,
-            in_doubt,
-            decisions,
+            counters: register(registry, counters)?,
+            capacity_rejections_alias: register(registry, capacity_rejections_counter)?,
+            capacity_rejections: register(registry, capacity_rejections)?,
+            in_doubt: register(registry, in_doubt)?,
+            decisions: register(registry, decisions)?,
         })
     }
 

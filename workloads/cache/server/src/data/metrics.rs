@@ -5,6 +5,7 @@ use prometheus::local::LocalHistogram;
 use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
+use quorate_node::metrics::register;
 
 use super::Report;
 
@@ -37,21 +38,14 @@ pub struct Metrics {
 impl Metrics {
     /// Registers them.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(name, help)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
+        let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help));
         let counters = |name: &str, help: &str, label: &str| {
-            let counters = IntCounterVec::new(Opts::new(name, help), &[label])?;
-            registry.register(Box::new(counters.clone()))?;
-            Ok::<_, prometheus::Error>(counters)
+            register(
+                registry,
+                IntCounterVec::new(Opts::new(name, help), &[label]),
+            )
         };
-        let gauge = |name: &str, help: &str| {
-            let gauge = IntGauge::new(name, help)?;
-            registry.register(Box::new(gauge.clone()))?;
-            Ok::<_, prometheus::Error>(gauge)
-        };
+        let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help));
         let buckets = prometheus::exponential_buckets(0.000_002, 2.0, 20)?;
         let seconds = Histogram::with_opts(
             HistogramOpts::new(
@@ -59,15 +53,13 @@ impl Metrics {
                 "Time to execute one batch of a client's requests",
             )
             .buckets(buckets),
-        )?;
-        registry.register(Box::new(seconds.clone()))?;
+        );
         let used = IntGaugeVec::new(
             Opts::new("quorate_cache_used_bytes", "Memory in use, by component"),
             &["part"],
-        )?;
-        registry.register(Box::new(used.clone()))?;
+        );
         Ok(Self {
-            seconds: seconds.local(),
+            seconds: register(registry, seconds)?.local(),
             refused: counter(
                 "quorate_cache_refused_connections_total",
                 "Connections refused because of maxClients",
@@ -111,7 +103,7 @@ impl Metrics {
             )?,
             clients: gauge("quorate_cache_clients", "Connected clients")?,
             budget: gauge("quorate_cache_budget_bytes", "The memory limit (maxmemory)")?,
-            used,
+            used: register(registry, used)?,
         })
     }
 

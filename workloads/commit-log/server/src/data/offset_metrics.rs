@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use prometheus::{IntGauge, IntGaugeVec, Opts, Registry};
 use quorate_commit_log_core::{Broker, Millis};
+use quorate_node::metrics::register;
 
 const REFRESH_INTERVAL: Millis = 2_000;
 /// Limit per gauge. Clients choose the label values, so they must not be able to grow a scrape without bound.
@@ -32,25 +33,22 @@ impl OffsetMetrics {
                 "High watermark of each partition that this broker leads",
             ),
             &["topic", "partition"],
-        )?;
+        );
         let committed = IntGaugeVec::new(
             Opts::new(
                 "quorate_commit_log_committed_offset",
                 "Committed offset of each consumer group that this broker coordinates",
             ),
             &["group", "topic", "partition"],
-        )?;
+        );
         let omitted = IntGauge::new(
             "quorate_commit_log_omitted_offset_series",
             "High watermarks and committed offsets that are not exported because of the series limit",
-        )?;
-        registry.register(Box::new(high_watermarks.clone()))?;
-        registry.register(Box::new(committed.clone()))?;
-        registry.register(Box::new(omitted.clone()))?;
+        );
         Ok(Self {
-            high_watermarks: BoundedGauges::new(high_watermarks),
-            committed: BoundedGauges::new(committed),
-            omitted,
+            high_watermarks: BoundedGauges::new(register(registry, high_watermarks)?),
+            committed: BoundedGauges::new(register(registry, committed)?),
+            omitted: register(registry, omitted)?,
             refresh_at: 0,
         })
     }

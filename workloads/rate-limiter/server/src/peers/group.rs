@@ -8,6 +8,7 @@ use prometheus::IntCounter;
 use quorate_member::Member;
 use quorate_member::metadata::MetadataGroup;
 use quorate_node::http_listeners::ADMIN_MAX_FDS;
+use quorate_node::metrics::register;
 use quorate_rate_limiter_core::Checkpoint;
 use quorate_rate_limiter_core::ring::{Machine, ProcessId};
 
@@ -65,23 +66,19 @@ pub async fn start(
     let local_fallbacks = IntCounter::new(
         "quorate_rate_limiter_alone_total",
         "Requests decided by local fallback because other members were unreachable",
-    )?;
-    member
-        .registry
-        .register(Box::new(local_fallbacks.clone()))?;
+    );
     let local_fallback = IntCounter::new(
         "quorate_rate_limiter_local_fallback_total",
         "Requests decided locally because the responsible members were unreachable",
-    )?;
-    member.registry.register(Box::new(local_fallback.clone()))?;
+    );
     let (mut peers, events) = Peers::new(
         id,
         peer_config,
         Arc::clone(store),
         has_checkpoint,
-        local_fallbacks,
+        register(&member.registry, local_fallbacks)?,
     );
-    peers.local_fallback = Some(local_fallback);
+    peers.local_fallback = Some(register(&member.registry, local_fallback)?);
     let peers = Arc::new(peers);
 
     tokio::spawn(serve_peers(Arc::clone(&peers), bus, MAX_PEER_CONNECTIONS));
