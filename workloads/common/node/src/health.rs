@@ -8,11 +8,11 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use http::{Method, StatusCode, Uri, header};
+use http::{StatusCode, Uri, header};
 use prometheus::Registry;
 use quorate_wire::MemberStatus;
 
-use crate::http::problem::{no_such_method, no_such_path};
+use crate::http::problem::{method_not_allowed, no_such_path};
 
 /// Liveness signal: the main loop touches it, and `/livez` checks its age.
 #[derive(Clone, Debug)]
@@ -93,9 +93,7 @@ impl<M: StatusSource> Health<M> {
             .fallback(|uri: Uri| async move {
                 no_such_path(uri.path(), "/livez, /readyz, /metrics and /status")
             })
-            .method_not_allowed_fallback(
-                |method: Method| async move { no_such_method(method.as_str()) },
-            )
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 }

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::{HeaderName, Method, Uri};
+use ::http::{HeaderName, Uri};
 use axum::Router;
 use axum::routing::{get, post};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use quorate_group::GroupAccess;
 use quorate_group_core::{Refused, Reply, Request};
 use quorate_node::http::admission::Admission;
 use quorate_node::http::body;
-use quorate_node::http::problem::{ApiError, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, method_not_allowed, no_such_path};
 use quorate_node::resolve::{Resolver, split};
 use tokio::sync::Semaphore;
 
@@ -68,25 +68,19 @@ impl<G: GroupAccess> Api<G> {
             get(keys::get::<G>)
                 .put(keys::put::<G>)
                 .delete(keys::delete::<G>)
-                .fallback(method_fallback)
         };
         Router::new()
-            .route("/kv", get(pages::page::<G>).fallback(method_fallback))
+            .route("/kv", get(pages::page::<G>))
             .route("/kv/", keys())
             .route("/kv/{*key}", keys())
-            .route(
-                "/kv:batch",
-                post(batch::batch::<G>).fallback(method_fallback),
-            )
-            .route(
-                "/sessions",
-                post(sessions::open::<G>).fallback(method_fallback),
-            )
+            .route("/kv:batch", post(batch::batch::<G>))
+            .route("/sessions", post(sessions::open::<G>))
             .route(
                 "/sessions/{id}",
-                axum::routing::delete(sessions::close::<G>).fallback(method_fallback),
+                axum::routing::delete(sessions::close::<G>),
             )
             .fallback(path_fallback)
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 
@@ -137,8 +131,4 @@ fn max_concurrent_scans() -> usize {
 
 async fn path_fallback(uri: Uri) -> ApiError {
     no_such_path(uri.path(), "/kv/{key}, /kv, /kv:batch and /sessions")
-}
-
-async fn method_fallback(method: Method) -> ApiError {
-    no_such_method(method.as_str())
 }

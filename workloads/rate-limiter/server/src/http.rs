@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use ::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, post};
+use axum::routing::post;
 use axum::{Json, Router};
 use futures::future::join_all;
 use quorate_node::http::admission::{Admission, ConnectionUsage};
 use quorate_node::http::body::{self, Object, object};
-use quorate_node::http::problem::{ApiError, bad_request, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -123,19 +123,17 @@ fn is_zero(number: &u64) -> bool {
 impl Api {
     /// The routes of the client listener that are not gRPC's.
     pub fn routes(self) -> Router {
-        let only = |method: MethodRouter<Arc<Self>>| {
-            method.fallback(|method: Method| async move { no_such_method(method.as_str()) })
-        };
         Router::new()
-            .route("/api/v1/check", only(post(check)))
-            .route("/api/v1/check:batch", only(post(batch)))
-            .route("/api/v1/explain", only(post(explain)))
+            .route("/api/v1/check", post(check))
+            .route("/api/v1/check:batch", post(batch))
+            .route("/api/v1/explain", post(explain))
             .fallback(|uri: Uri| async move {
                 no_such_path(
                     uri.path(),
                     "/api/v1/check, /api/v1/check:batch, /api/v1/explain and Envoy's gRPC",
                 )
             })
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 

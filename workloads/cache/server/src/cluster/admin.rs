@@ -6,12 +6,11 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
-use http::Method;
 use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::{ClusterMap, Layout};
 use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
-use quorate_node::http::problem::{ApiError, bad_request, busy, no_such_method};
+use quorate_node::http::problem::{ApiError, bad_request, busy, method_not_allowed};
 use quorate_wire::cache::{CacheLayout, Reshard};
 use quorate_wire::{FailoverRequest, GroupStatus, Role};
 use tokio::sync::{Notify, mpsc, watch};
@@ -39,11 +38,11 @@ pub struct AdminApi {
 impl AdminApi {
     /// Routes of the admin listener.
     pub fn routes(self) -> Router {
-        let method = |method: Method| async move { no_such_method(method.as_str()) };
         Router::new()
-            .route("/admin/layout", post(set_layout).fallback(method))
-            .route("/admin/failover", post(step_down).fallback(method))
-            .route("/admin/give-way", post(step_down).fallback(method))
+            .route("/admin/layout", post(set_layout))
+            .route("/admin/failover", post(step_down))
+            .route("/admin/give-way", post(step_down))
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 

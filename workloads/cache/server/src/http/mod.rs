@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::http::header::AUTHORIZATION;
-use ::http::{HeaderMap, Method, Uri};
+use ::http::{HeaderMap, Uri};
 use axum::Router;
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::{get, post};
 use bytes::Bytes;
 use quorate_node::http::admission::Admission;
 use quorate_node::http::base64;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -65,20 +65,18 @@ impl Api {
 
     /// The routes of the listener.
     pub fn routes(self) -> Router {
-        let only = |method: MethodRouter<Arc<Self>>| {
-            method.fallback(|method: Method| async move { no_such_method(method.as_str()) })
-        };
-        let keys = || only(get(keys::get).put(keys::put).delete(keys::delete));
+        let keys = || get(keys::get).put(keys::put).delete(keys::delete);
         Router::new()
             .route("/cache/", keys())
             .route("/cache/{*key}", keys())
-            .route("/cache:batch", only(post(batch::batch)))
-            .route("/hot-keys", only(get(inspect::hot_keys)))
-            .route("/cluster", only(get(inspect::cluster)))
+            .route("/cache:batch", post(batch::batch))
+            .route("/hot-keys", get(inspect::hot_keys))
+            .route("/cluster", get(inspect::cluster))
             .fallback(|uri: Uri| async move {
                 let api = "/cache/{key}, /cache:batch, /hot-keys and /cluster";
                 no_such_path(uri.path(), api)
             })
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 

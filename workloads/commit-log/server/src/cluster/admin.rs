@@ -6,11 +6,10 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
-use http::Method;
 use quorate_commit_log_core::cluster::{Command, ControllerRequest, Envelope, Message, TargetSize};
 use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
-use quorate_node::http::problem::{ApiError, bad_request, busy, no_such_method};
+use quorate_node::http::problem::{ApiError, bad_request, busy, method_not_allowed};
 use quorate_wire::Role;
 use quorate_wire::commit_log::Resize;
 use tokio::sync::mpsc;
@@ -30,9 +29,9 @@ pub struct ResizeApi {
 impl ResizeApi {
     /// A route of the admin listener.
     pub fn routes(self) -> Router {
-        let method = |method: Method| async move { no_such_method(method.as_str()) };
         Router::new()
-            .route("/admin/size", post(resize).fallback(method))
+            .route("/admin/size", post(resize))
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 }

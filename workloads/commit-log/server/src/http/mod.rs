@@ -11,14 +11,14 @@ mod topics;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::{Method, Uri};
+use ::http::Uri;
 use axum::Router;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::routing::{MethodRouter, get};
+use axum::routing::get;
 use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::ClusterMetadata;
-use quorate_node::http::problem::{ApiError, bad_request, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -57,19 +57,17 @@ impl Api {
 
     /// The routes of the listener.
     pub fn routes(self) -> Router {
-        let only = |method: MethodRouter<Arc<Self>>| {
-            method.fallback(|method: Method| async move { no_such_method(method.as_str()) })
-        };
         Router::new()
-            .route("/topics", only(get(topics::list)))
-            .route("/topics/{topic}", only(get(topics::describe)))
-            .route("/topics/{topic}/records", only(get(records::records)))
-            .route("/groups", only(get(groups::list)))
-            .route("/groups/{group}", only(get(groups::describe)))
+            .route("/topics", get(topics::list))
+            .route("/topics/{topic}", get(topics::describe))
+            .route("/topics/{topic}/records", get(records::records))
+            .route("/groups", get(groups::list))
+            .route("/groups/{group}", get(groups::describe))
             .fallback(|uri: Uri| async move {
                 let api = "/topics, /topics/{topic}, /topics/{topic}/records, /groups and /groups/{group}";
                 no_such_path(uri.path(), api)
             })
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, header};
 use quorate_wire::{PROBLEM_BASE, Problem};
 
 /// `Retry-After` for a full queue. Queues drain quickly.
@@ -137,6 +137,11 @@ pub fn no_such_path(path: &str, api: &str) -> ApiError {
         "No such path",
         detail,
     )
+}
+
+/// The handler for [`axum::Router::method_not_allowed_fallback`].
+pub async fn method_not_allowed(method: Method) -> ApiError {
+    no_such_method(method.as_str())
 }
 
 /// 405: method not allowed.
