@@ -14,14 +14,14 @@ use quorate_node::http::base64::Base64;
 use quorate_node::http::body::{Object, object};
 use quorate_node::http::keys::check_key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, internal, too_large};
+use quorate_node::http::problem::{ApiError, HttpError, bad_request, internal, too_large};
 use quorate_resp::Request;
 use quorate_wire::Problem;
 use serde::{Deserialize, Serialize};
 
 use super::Api;
 use super::body::BodyLimits;
-use super::error::{HttpError, JobError, checked, no_such_key};
+use super::error::{JobError, checked, no_such_key};
 use super::keys::{KEYS, Lookup, write_request};
 use crate::data::{JobContext, Reservation, RespValue};
 
@@ -66,7 +66,7 @@ struct BatchResponse {
 }
 
 /// The response that a request for this key alone would get.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ResultBody {
     status: u16,
@@ -85,20 +85,16 @@ impl ResultBody {
     fn of(status: StatusCode) -> Self {
         Self {
             status: status.as_u16(),
-            value: None,
-            ttl_ms: None,
-            location: None,
-            problem: None,
+            ..Self::default()
         }
     }
 
     fn refused(refused: HttpError) -> Self {
         Self {
             status: refused.error.problem.status,
-            value: None,
-            ttl_ms: None,
             location: refused.header.map(|(_, value)| value),
             problem: Some(refused.error.problem),
+            ..Self::default()
         }
     }
 }

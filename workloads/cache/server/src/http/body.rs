@@ -3,10 +3,9 @@
 use ::http::{HeaderMap, Uri};
 use axum::body::{Body, HttpBody};
 use http_body_util::BodyExt;
-use quorate_node::http::problem::{bad_request, slow_body, too_large};
+use quorate_node::http::problem::{HttpError, bad_request, slow_body, too_large};
 use tokio::time::timeout;
 
-use super::error::HttpError;
 use super::{Api, REQUEST_TIMEOUT};
 use crate::data::{JobContext, Reservation};
 

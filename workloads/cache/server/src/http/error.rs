@@ -2,8 +2,7 @@
 
 use ::http::header::{LOCATION, WWW_AUTHENTICATE};
 use ::http::{HeaderName, StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
-use quorate_node::http::problem::ApiError;
+use quorate_node::http::problem::{ApiError, HttpError};
 
 use super::Api;
 use crate::data::{ReserveError, RespValue};
@@ -39,29 +38,6 @@ pub fn checked(reply: RespValue) -> Result<RespValue, JobError> {
             "The value exceeds limits.maxOutputBytes.",
         ))),
         reply => Ok(reply),
-    }
-}
-
-/// An error response with an optional extra header.
-#[derive(Debug)]
-pub struct HttpError {
-    pub error: ApiError,
-    pub header: Option<(HeaderName, String)>,
-}
-
-impl From<ApiError> for HttpError {
-    fn from(error: ApiError) -> Self {
-        Self {
-            error,
-            header: None,
-        }
-    }
-}
-
-impl IntoResponse for HttpError {
-    fn into_response(self) -> Response {
-        let header = self.header.map(|header| [header]);
-        (header, self.error).into_response()
     }
 }
 

@@ -8,12 +8,12 @@ use axum::extract::State;
 use quorate_cache_core::cluster::{ClusterMap, Shard};
 use quorate_node::http::base64::Base64;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::ApiError;
+use quorate_node::http::problem::{ApiError, HttpError};
 use quorate_resp::Request;
 use serde::Serialize;
 
 use super::Api;
-use super::error::{HttpError, checked};
+use super::error::checked;
 use crate::data::{JobContext, RespValue};
 
 /// The default number of hot keys.

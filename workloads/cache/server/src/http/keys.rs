@@ -12,12 +12,12 @@ use quorate_node::http::admission::ConnectionUsage;
 use quorate_node::http::etags::{Conditions, ReadOutcome};
 use quorate_node::http::keys::key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, internal};
+use quorate_node::http::problem::{ApiError, HttpError, bad_request, internal};
 use quorate_resp::Request;
 use siphasher::sip128::SipHasher13;
 
 use super::body::BodyLimits;
-use super::error::{HttpError, JobError, checked, no_such_key};
+use super::error::{JobError, checked, no_such_key};
 use super::{Api, millis};
 use crate::data::{JobContext, RespValue};
 

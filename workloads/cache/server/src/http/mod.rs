@@ -19,11 +19,13 @@ use bytes::Bytes;
 use quorate_node::http::admission::Admission;
 use quorate_node::http::base64;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
+use quorate_node::http::problem::{
+    ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
+};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use self::error::{HttpError, JobError, checked, outcome_unknown};
+use self::error::{JobError, checked, outcome_unknown};
 use crate::cluster::NodeStatus;
 use crate::data::{DataHandle, JobContext, Limits};
 

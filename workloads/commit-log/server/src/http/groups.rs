@@ -7,9 +7,10 @@ use axum::Json;
 use axum::extract::State;
 use quorate_commit_log_core::{Broker, ConsumerPosition, ErrorCode, GroupOverview, Offset};
 use quorate_node::http::parameters::Parameters;
+use quorate_node::http::problem::HttpError;
 use serde::Serialize;
 
-use super::error::{ErrorResponse, moved, not_found, unavailable};
+use super::error::{moved, not_found, unavailable};
 use super::{Api, Name, name};
 
 #[derive(Serialize)]
@@ -81,7 +82,7 @@ impl Partition {
 }
 
 /// `GET /groups`: the groups that this broker coordinates.
-pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, ErrorResponse> {
+pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, HttpError> {
     Parameters::of(&uri, &[])?;
     let job = |broker: &mut Broker| {
         let names = broker.groups().into_iter();
@@ -109,7 +110,7 @@ pub async fn describe(
     State(api): State<Arc<Api>>,
     uri: Uri,
     group: Name,
-) -> Result<Json<Group>, ErrorResponse> {
+) -> Result<Json<Group>, HttpError> {
     let group = name(group, "group")?;
     Parameters::of(&uri, &[])?;
     let requested = group.clone();

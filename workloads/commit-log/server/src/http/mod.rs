@@ -18,11 +18,13 @@ use axum::extract::rejection::PathRejection;
 use axum::routing::get;
 use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::ClusterMetadata;
-use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
+use quorate_node::http::problem::{
+    ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
+};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use self::error::{ErrorResponse, unavailable};
+use self::error::unavailable;
 use crate::data::BrokerHandle;
 
 /// How long a request waits for the data thread.
@@ -75,14 +77,14 @@ impl Api {
     async fn with_broker<T: Send + 'static>(
         &self,
         job: impl FnOnce(&mut Broker) -> T + Send + 'static,
-    ) -> Result<T, ErrorResponse> {
+    ) -> Result<T, HttpError> {
         let result = timeout(JOB_TIMEOUT, self.broker.run(job)).await;
         let result = result.ok().flatten();
         result.ok_or_else(|| unavailable("The broker is stopping or overloaded.").into())
     }
 
     /// The broker's current cluster metadata.
-    async fn metadata(&self) -> Result<Arc<ClusterMetadata>, ErrorResponse> {
+    async fn metadata(&self) -> Result<Arc<ClusterMetadata>, HttpError> {
         self.with_broker(|broker| Arc::clone(broker.cluster_metadata()))
             .await
     }

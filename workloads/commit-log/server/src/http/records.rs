@@ -9,11 +9,11 @@ use bytes::Bytes;
 use quorate_commit_log_core::{Broker, ErrorCode, Millis, Offset, RecordPage};
 use quorate_node::http::base64::Base64;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, busy, internal};
+use quorate_node::http::problem::{ApiError, HttpError, bad_request, busy, internal};
 use serde::Serialize;
 use tokio::task::spawn_blocking;
 
-use super::error::{ErrorResponse, moved, unavailable};
+use super::error::{moved, unavailable};
 use super::topics::no_topic;
 use super::{Api, Name, name};
 
@@ -204,7 +204,7 @@ pub async fn records(
     State(api): State<Arc<Api>>,
     uri: Uri,
     topic: Name,
-) -> Result<Json<Records>, ErrorResponse> {
+) -> Result<Json<Records>, HttpError> {
     let topic = name(topic, "topic")?;
     let query = Query::of(&uri)?;
     let permit = api.read_permits.try_acquire();
@@ -261,7 +261,7 @@ impl Api {
         from: Option<usize>,
         max: usize,
         budget: Budget,
-    ) -> Result<Result<(LocalPartition, Budget), ErrorCode>, ErrorResponse> {
+    ) -> Result<Result<(LocalPartition, Budget), ErrorCode>, HttpError> {
         // An offset that overflows is past any log end.
         let from = from.map(|from| Offset::try_from(from).unwrap_or(Offset::MAX));
         let job = move |broker: &mut Broker| {

@@ -10,10 +10,10 @@ use axum::extract::State;
 use quorate_commit_log_core::cluster::{self, PartitionState, Topic};
 use quorate_commit_log_core::{Broker, Offset};
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::ApiError;
+use quorate_node::http::problem::{ApiError, HttpError};
 use serde::Serialize;
 
-use super::error::{ErrorResponse, not_found};
+use super::error::not_found;
 use super::{Api, Name, name};
 
 #[derive(Serialize)]
@@ -50,7 +50,7 @@ impl TopicSummary {
 }
 
 /// `GET /topics`
-pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Topics>, ErrorResponse> {
+pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Topics>, HttpError> {
     Parameters::of(&uri, &[])?;
     let state = api.metadata().await?;
     let topics = state.topics.iter();
@@ -91,7 +91,7 @@ pub async fn describe(
     State(api): State<Arc<Api>>,
     uri: Uri,
     topic: Name,
-) -> Result<Json<TopicDetails>, ErrorResponse> {
+) -> Result<Json<TopicDetails>, HttpError> {
     let topic = name(topic, "topic")?;
     Parameters::of(&uri, &[])?;
     let requested = topic.clone();

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use quorate_wire::{PROBLEM_BASE, Problem};
 
 /// `Retry-After` for a full queue. Queues drain quickly.
@@ -73,6 +73,31 @@ impl IntoResponse for ApiError {
             );
         }
         response
+    }
+}
+
+/// An error response with an optional extra header.
+#[derive(Debug)]
+pub struct HttpError {
+    /// The problem.
+    pub error: ApiError,
+    /// A header such as `Location`.
+    pub header: Option<(HeaderName, String)>,
+}
+
+impl From<ApiError> for HttpError {
+    fn from(error: ApiError) -> Self {
+        Self {
+            error,
+            header: None,
+        }
+    }
+}
+
+impl IntoResponse for HttpError {
+    fn into_response(self) -> Response {
+        let header = self.header.map(|header| [header]);
+        (header, self.error).into_response()
     }
 }
 
