@@ -15,26 +15,12 @@ use crate::http::origin_policy::OriginPolicy;
 use crate::serve::{ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 
+pub use crate::serve::HttpListener;
+
 /// Connection limit of the admin and health listeners, used by the operator, the kubelet and Prometheus.
 pub const ADMIN_MAX_CONNECTIONS: usize = 64;
 /// The most file descriptors that one such listener uses.
 pub const ADMIN_MAX_FDS: usize = ADMIN_MAX_CONNECTIONS + MAX_OVERFLOW_CONNECTIONS;
-
-/// An HTTP listener with its routes and access policy.
-pub struct HttpListener {
-    /// The listener's name in logs and metrics, such as `client`.
-    pub name: &'static str,
-    /// An open listener.
-    pub listener: TcpListener,
-    /// Whether clients need a certificate.
-    pub client_auth: ClientAuth,
-    /// The allowed hosts and origins.
-    pub origin_policy: OriginPolicy,
-    /// The limit on concurrent connections.
-    pub max_connections: usize,
-    /// The routes.
-    pub routes: Router,
-}
 
 /// The running HTTP listeners.
 pub struct HttpListeners {
@@ -99,14 +85,9 @@ impl HttpListeners {
 
     fn server(&self, config: HttpListener, tls: Option<Arc<Tls>>) -> Server {
         Server {
-            name: config.name,
-            listener: config.listener,
+            config,
             tls,
-            client_auth: config.client_auth,
-            origin_policy: config.origin_policy,
-            max_connections: config.max_connections,
             is_low_memory: false,
-            routes: config.routes,
             connections: self.connections.clone(),
             requests: self.requests.clone(),
         }

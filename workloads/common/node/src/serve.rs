@@ -56,24 +56,30 @@ const LOW_MEMORY_MAX_STREAMS: u32 = 8;
 /// Low-memory listeners: the connection's receive window. This is the smallest initial size in HTTP/2.
 const LOW_MEMORY_WINDOW: u32 = 65_535;
 
-/// An HTTP server on one listener.
-pub struct Server {
+/// An HTTP listener with its routes and access policy.
+pub struct HttpListener {
     /// The listener's name in logs and metrics, such as `client`.
     pub name: &'static str,
     /// An open listener.
     pub listener: TcpListener,
-    /// The certificates, if the listener uses TLS.
-    pub tls: Option<Arc<Tls>>,
     /// Whether clients need a certificate.
     pub client_auth: ClientAuth,
     /// The allowed hosts and origins.
     pub origin_policy: OriginPolicy,
     /// The limit on concurrent connections.
     pub max_connections: usize,
-    /// Whether connections use small buffers, which limits request headers to 16 KiB.
-    pub is_low_memory: bool,
     /// The routes.
     pub routes: Router,
+}
+
+/// An HTTP server on one listener.
+pub struct Server {
+    /// The listener, its routes and its access policy.
+    pub config: HttpListener,
+    /// The certificates, if the listener uses TLS.
+    pub tls: Option<Arc<Tls>>,
+    /// Whether connections use small buffers, which limits request headers to 16 KiB.
+    pub is_low_memory: bool,
     /// Counts connections.
     pub connections: ConnectionMetrics,
     /// Counts requests.
@@ -140,16 +146,21 @@ impl Server {
     pub async fn run(mut self, stop: CancellationToken) {
         let (routes, full) = (
             self.guarded(),
-            Router::new().fallback(refuse(self.max_connections)),
+            Router::new().fallback(refuse(self.config.max_connections)),
         );
-        let (name, refused) = (self.name, self.connections.refused.clone());
+        let (name, refused) = (self.config.name, self.connections.refused.clone());
         let acceptor = Acceptor {
-            client_auth: self.client_auth,
+            client_auth: self.config.client_auth,
             serves_overflow: true,
             on_over_limit: Some(Box::new(move || {
                 refused.with_label_values(&[name, "limit"]).inc()
             })),
-            ..Acceptor::new(name, self.listener, self.tls, self.max_connections)
+            ..Acceptor::new(
+                name,
+                self.config.listener,
+                self.tls,
+                self.config.max_connections,
+            )
         };
         let graceful = GracefulShutdown::new();
         let serve = |incoming: Incoming| {
@@ -174,13 +185,13 @@ impl Server {
     /// Wraps the routes in the shared middleware. Rejected requests are counted too, and their bodies are drained.
     fn guarded(&mut self) -> Router {
         let guard = Arc::new(Guard {
-            origin_policy: std::mem::take(&mut self.origin_policy),
+            origin_policy: std::mem::take(&mut self.config.origin_policy),
             observer: RequestObserver {
-                listener: self.name,
+                listener: self.config.name,
                 metrics: self.requests.clone(),
             },
         });
-        std::mem::take(&mut self.routes).layer(from_fn_with_state(guard, guard_request))
+        std::mem::take(&mut self.config.routes).layer(from_fn_with_state(guard, guard_request))
     }
 }
 

@@ -18,15 +18,18 @@ async fn start(
     let registry = Registry::new();
     let connections = ConnectionMetrics::new(&registry).unwrap();
     let requests = HttpMetrics::new(&registry).unwrap();
-    let server = Server {
+    let config = HttpListener {
         name: "client",
         listener,
-        tls: None,
         client_auth: ClientAuth::Disabled,
         origin_policy: OriginPolicy::default(),
         max_connections,
-        is_low_memory: false,
         routes,
+    };
+    let server = Server {
+        config,
+        tls: None,
+        is_low_memory: false,
         connections,
         requests,
     };
