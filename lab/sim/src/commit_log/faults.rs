@@ -121,8 +121,9 @@ impl World {
         let mut processes = self.nodes.iter().map(|node| node.process.as_ref());
         have_all
             && all_vote
-            && processes
-                .all(|process| process.is_some_and(|process| process.broker.is_registered()))
+            && processes.all(|process| {
+                process.is_some_and(|process| process.broker.lifecycle().is_registered())
+            })
     }
 
     /// Replaces a disk, with the logs and the Raft data on it.

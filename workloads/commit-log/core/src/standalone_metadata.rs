@@ -174,7 +174,10 @@ mod tests {
             for _ in 0..2 {
                 let mut lab = Harness::with(&disk, &group, settings(3), 0);
                 assert_eq!(
-                    (lab.broker.size(), lab.broker.has_cluster_id_mismatch()),
+                    (
+                        lab.broker.size(),
+                        lab.broker.lifecycle().has_cluster_id_mismatch()
+                    ),
                     ((1, 2), false)
                 );
                 let client = lab.broker.connect();

@@ -49,7 +49,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             .with_context(|| format!("data-dir: cannot load the metadata in {folder}"))?;
         (Mode::Standalone(Box::new(controller)), None)
     };
-    let incarnation = format!("{:016x}", broker.incarnation());
+    let incarnation = format!("{:016x}", broker.lifecycle().incarnation());
     let running = data::start(clients, broker, mode, options, member.stop.clone())?;
 
     let (common, hosts) = (&settings.common, &settings.allowed_hosts);

@@ -9,6 +9,7 @@ use crate::Millis;
 use crate::cluster::{
     ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome, ReplicaFailed,
 };
+use crate::lifecycle::BrokerLifecycle;
 
 impl Broker {
     /// The latest metadata that this broker has.
@@ -21,29 +22,9 @@ impl Broker {
         self.lifecycle.metadata().version
     }
 
-    /// The unique id of its disk.
-    pub fn incarnation(&self) -> i64 {
-        self.lifecycle.incarnation()
-    }
-
-    /// Whether this process is registered.
-    pub fn is_registered(&self) -> bool {
-        self.lifecycle.is_registered()
-    }
-
-    /// Whether another process has registered with this broker id. This process must then exit.
-    pub fn is_replaced(&self) -> bool {
-        self.lifecycle.is_replaced()
-    }
-
-    /// Whether the disk belongs to different cluster metadata. The broker then keeps its topics but serves none.
-    pub fn has_cluster_id_mismatch(&self) -> bool {
-        self.lifecycle.has_cluster_id_mismatch()
-    }
-
-    /// Whether this broker is fenced or unregistered, which completes a controlled shutdown.
-    pub fn is_fenced(&self) -> bool {
-        self.lifecycle.is_fenced()
+    /// The broker's registration and the identity of its disk.
+    pub fn lifecycle(&self) -> &BrokerLifecycle {
+        &self.lifecycle
     }
 
     /// Starts a controlled shutdown: asks to be fenced, so that leadership moves away.
@@ -137,7 +118,7 @@ impl Broker {
             callback(self, None, now);
         }
         apis::complete_awaiting_metadata(self, now);
-        if self.is_registered() {
+        if self.lifecycle.is_registered() {
             self.report_failed_replicas(now);
         }
     }

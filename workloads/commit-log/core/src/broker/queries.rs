@@ -103,7 +103,7 @@ impl Broker {
     pub fn leaderless(&self) -> Vec<(&str, i32)> {
         let (state, own) = (self.cluster_metadata(), self.settings.broker);
         let mut found = Vec::new();
-        if !self.is_registered() || !state.is_live(own) {
+        if !self.lifecycle.is_registered() || !state.is_live(own) {
             return found;
         }
         for (name, topic) in &state.topics {

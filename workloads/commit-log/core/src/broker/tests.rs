@@ -88,7 +88,7 @@ impl Harness {
             responses: BTreeMap::new(),
         };
         lab.advance(0);
-        assert!(lab.broker.is_registered());
+        assert!(lab.broker.lifecycle().is_registered());
         lab
     }
 
@@ -490,7 +490,10 @@ fn a_disk_of_another_broker_is_refused() {
             .to_string()
             .contains("belongs to broker 7 of cluster c")
     );
-    assert_eq!(lab.restart().broker.incarnation(), lab.broker.incarnation());
+    assert_eq!(
+        lab.restart().broker.lifecycle().incarnation(),
+        lab.broker.lifecycle().incarnation()
+    );
 }
 
 #[test]

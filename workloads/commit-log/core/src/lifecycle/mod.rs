@@ -183,7 +183,7 @@ impl BrokerLifecycle {
     }
 
     /// Records a clean shutdown, after all logs are closed.
-    pub fn mark_clean_shutdown(&self) -> Result<(), LogError> {
+    pub(crate) fn mark_clean_shutdown(&self) -> Result<(), LogError> {
         self.shutdown_marker.mark_clean(&self.disk)
     }
 

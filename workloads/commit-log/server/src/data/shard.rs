@@ -156,7 +156,7 @@ impl Shard {
             self.broker.begin_controlled_shutdown(now());
             self.wake_tick.notify_one();
         }
-        is_standalone || self.broker.is_fenced()
+        is_standalone || self.broker.lifecycle().is_fenced()
     }
 
     /// Begins a round of flushes.
@@ -253,13 +253,13 @@ impl Shard {
             topics,
             partitions,
             clients: self.clients.len(),
-            is_registered: self.broker.is_registered(),
-            has_cluster_id_mismatch: self.broker.has_cluster_id_mismatch(),
+            is_registered: self.broker.lifecycle().is_registered(),
+            has_cluster_id_mismatch: self.broker.lifecycle().has_cluster_id_mismatch(),
             at_min_isr: self.broker.at_min_isr_partitions(),
             under_replicated: self.broker.under_replicated_partitions(),
             non_preferred_leader: self.broker.non_preferred_leader_partitions(),
             size,
-            is_replaced: self.broker.is_replaced(),
+            is_replaced: self.broker.lifecycle().is_replaced(),
             unassigned,
             first_unassigned,
             offline: faults.chain(leaderless).collect(),
