@@ -120,14 +120,6 @@ impl Wire for Bytes {
     }
 }
 
-fn text(input: &mut Bytes) -> Result<Bytes, Malformed> {
-    let bytes = <Bytes as Wire>::take(input)?;
-    match std::str::from_utf8(&bytes) {
-        Ok(_) => Ok(bytes),
-        Err(_) => Err(Malformed("invalid UTF-8")),
-    }
-}
-
 impl Wire for String {
     fn put(&self, out: &mut Vec<u8>) {
         (self.len() as u64).put(out);
@@ -135,7 +127,8 @@ impl Wire for String {
     }
 
     fn take(input: &mut Bytes) -> Result<Self, Malformed> {
-        String::from_utf8(text(input)?.into()).map_err(|_| Malformed("invalid UTF-8"))
+        let bytes = <Bytes as Wire>::take(input)?;
+        String::from_utf8(bytes.into()).map_err(|_| Malformed("invalid UTF-8"))
     }
 }
 
@@ -146,7 +139,7 @@ impl Wire for Arc<str> {
     }
 
     fn take(input: &mut Bytes) -> Result<Self, Malformed> {
-        let bytes = text(input)?;
+        let bytes = <Bytes as Wire>::take(input)?;
         let text = std::str::from_utf8(&bytes).map_err(|_| Malformed("invalid UTF-8"))?;
         Ok(text.into())
     }
