@@ -1,6 +1,6 @@
 //! The Raft state machine that stores the ring and the rules.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quorate_group_core::metadata::{self, Get};
 use quorate_group_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
@@ -83,13 +83,8 @@ fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
     let Some(mut text) = bytes else {
         return Ok(None);
     };
-    if text.len() < 8 {
-        return Err(undecodable("the stored rule set", "it has no version"));
-    }
-    let version = text.split_to(8);
-    let version = version
-        .iter()
-        .fold(0, |sum, byte| (sum << 8) | u64::from(*byte));
+    let missing = |_| undecodable("the stored rule set", "it has no version");
+    let version = text.try_get_u64().map_err(missing)?;
     Ok(Some((version, text)))
 }
 
