@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use quorate_kafka::ErrorCode;
+use quorate_kafka::{ErrorCode, Request};
 
-use super::{Broker, ControllerCallback, apis};
+use super::{Broker, ControllerCallback, Outcomes, apis};
 use crate::Millis;
+use crate::clients::RequestContext;
 use crate::cluster::{
     ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome, ReplicaFailed,
 };
@@ -83,13 +84,24 @@ impl Broker {
             .take_messages(self.settings.broker, self.lifecycle.session())
     }
 
-    /// Sends commands to the controller, and retries until it responds or the request times out.
-    pub(super) fn call_controller(
+    /// Sends a client's commands to the controller, and then responds with the result of `then`.
+    pub(super) fn forward<R: Request + 'static>(
         &mut self,
+        call: &RequestContext,
         commands: Vec<Command>,
         now: Millis,
-        then: ControllerCallback,
+        then: impl FnOnce(&mut Broker, Outcomes) -> R::Response + Send + 'static,
     ) {
+        let call = call.clone();
+        let respond = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _: Millis| {
+            let response = then(broker, outcomes.unwrap_or_default().into_iter());
+            broker.clients.respond_with::<R>(&call, &response);
+        };
+        self.call_controller(commands, now, Box::new(respond));
+    }
+
+    /// Sends commands to the controller, and retries until it responds or the request times out.
+    fn call_controller(&mut self, commands: Vec<Command>, now: Millis, then: ControllerCallback) {
         match commands.is_empty() {
             true => then(self, Some(Vec::new()), now),
             false => self.channel.call_controller(commands, then, now),

@@ -41,6 +41,9 @@ pub use queries::IsrStats;
 /// The callback of a controller request. It gets `None` on a timeout.
 type ControllerCallback = Box<dyn FnOnce(&mut Broker, Option<Vec<Outcome>>, Millis) + Send>;
 
+/// The outcomes of a controller request, in the order of its commands. There are none after a timeout.
+type Outcomes = std::vec::IntoIter<Outcome>;
+
 /// A sans-I/O Kafka broker.
 pub struct Broker {
     settings: Settings,

@@ -4,7 +4,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, Request};
 
 use super::outcome::{rejected, timed_out};
-use crate::broker::Broker;
+use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::cluster::{AlterTopic, Command, Outcome, Topic};
 use crate::dedup::dedup_by_key;
@@ -373,9 +373,7 @@ fn alter<R: Request<Response = AlterConfigsResponse> + 'static>(
         .filter_map(|(_, _, alter)| alter.as_ref().ok());
     let alterations = alterations.filter(|_| !validate_only);
     let alterations = alterations.cloned().map(Command::AlterTopic).collect();
-    let call = call.clone();
-    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-        let mut outcomes = outcomes.into_iter().flatten();
+    let then = move |_: &mut Broker, mut outcomes: Outcomes| {
         let resources = wanted.into_iter().map(|(kind, name, alter)| {
             let outcome = match alter {
                 Err((error, reason)) => rejected(error, Some(reason)),
@@ -389,13 +387,12 @@ fn alter<R: Request<Response = AlterConfigsResponse> + 'static>(
                 name,
             }
         });
-        let response = AlterConfigsResponse {
+        AlterConfigsResponse {
             throttle_ms: 0,
             resources: resources.collect(),
-        };
-        broker.clients.respond_with::<R>(&call, &response);
+        }
     };
-    broker.call_controller(alterations, now, Box::new(then));
+    broker.forward::<R>(call, alterations, now, then);
 }
 
 /// Refuses settings that the metadata log cannot hold: its strings have a 16-bit length, unlike those of flexible requests.

@@ -4,7 +4,7 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use super::topics::create_offsets_topic_command;
-use crate::broker::Broker;
+use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::{Millis, offsets_topic};
 
@@ -23,15 +23,10 @@ pub fn find_coordinator(
     {
         return Some(coordinators(broker, request, call.version));
     }
-    let call = call.clone();
-    let then = move |broker: &mut Broker, _, _| {
-        let response = coordinators(broker, request, call.version);
-        broker
-            .clients
-            .respond_with::<FindCoordinatorRequest>(&call, &response);
-    };
+    let version = call.version;
+    let then = move |broker: &mut Broker, _: Outcomes| coordinators(broker, request, version);
     let creation = create_offsets_topic_command(broker);
-    broker.call_controller(vec![creation], now, Box::new(then));
+    broker.forward::<FindCoordinatorRequest>(call, vec![creation], now, then);
     None
 }
 

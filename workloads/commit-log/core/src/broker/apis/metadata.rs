@@ -8,7 +8,7 @@ use quorate_kafka::apis::*;
 use super::topics::{
     TopicSpec, create_offsets_topic_command, create_topic_command, is_valid_topic_name,
 };
-use crate::broker::Broker;
+use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::cluster::PartitionState;
 use crate::dedup::dedup_by_key;
@@ -89,14 +89,8 @@ fn look_up(
             false => create_topic_command(broker, spec),
         });
     let creations = creations.collect();
-    let call = call.clone();
-    let then = move |broker: &mut Broker, _, _| {
-        let response = describe_topics(broker, &names);
-        broker
-            .clients
-            .respond_with::<MetadataRequest>(&call, &response);
-    };
-    broker.call_controller(creations, now, Box::new(then));
+    let then = move |broker: &mut Broker, _: Outcomes| describe_topics(broker, &names);
+    broker.forward::<MetadataRequest>(call, creations, now, then);
     None
 }
 

@@ -4,9 +4,9 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use super::outcome::{rejected, timed_out};
-use crate::broker::Broker;
+use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
-use crate::cluster::{AddPartitions, Command, Elect, Outcome};
+use crate::cluster::{AddPartitions, Command, Elect};
 use crate::{Millis, offsets_topic};
 
 /// Handles CreatePartitions.
@@ -22,9 +22,7 @@ pub fn create_partitions(
         refused.push(validated.as_ref().err().cloned());
         growth.extend(validated.map(Command::AddPartitions));
     }
-    let call = call.clone();
-    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-        let mut outcomes = outcomes.into_iter().flatten();
+    let then = move |_: &mut Broker, mut outcomes: Outcomes| {
         let topics = request.topics.into_iter().zip(refused);
         let topics = topics.map(|(topic, refused)| {
             let outcome = match refused {
@@ -37,15 +35,12 @@ pub fn create_partitions(
                 message: outcome.message,
             }
         });
-        let response = CreatePartitionsResponse {
+        CreatePartitionsResponse {
             throttle_ms: 0,
             topics: topics.collect(),
-        };
-        broker
-            .clients
-            .respond_with::<CreatePartitionsRequest>(&call, &response);
+        }
     };
-    broker.call_controller(growth, now, Box::new(then));
+    broker.forward::<CreatePartitionsRequest>(call, growth, now, then);
     None
 }
 
@@ -81,9 +76,8 @@ pub fn elect_leaders(
             }));
         }
     }
-    let call = call.clone();
-    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-        let (mut outcomes, mut known) = (outcomes.into_iter().flatten(), known.into_iter());
+    let then = move |_: &mut Broker, mut outcomes: Outcomes| {
+        let mut known = known.into_iter();
         let topics = topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|index| {
                 let outcome = match known.next() {
@@ -108,15 +102,12 @@ pub fn elect_leaders(
         });
         let mut topics: Vec<_> = topics.collect();
         topics.retain(|topic| !is_all_topics || !topic.partitions.is_empty());
-        let response = ElectLeadersResponse {
+        ElectLeadersResponse {
             topics,
             ..ElectLeadersResponse::default()
-        };
-        broker
-            .clients
-            .respond_with::<ElectLeadersRequest>(&call, &response);
+        }
     };
-    broker.call_controller(elections, now, Box::new(then));
+    broker.forward::<ElectLeadersRequest>(call, elections, now, then);
     None
 }
 

@@ -4,9 +4,9 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{InitProducerIdRequest, InitProducerIdResponse};
 
 use crate::Millis;
-use crate::broker::Broker;
+use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
-use crate::cluster::{AllocateProducerIds, Command, Outcome, PRODUCER_ID_BLOCK_SIZE};
+use crate::cluster::{AllocateProducerIds, Command, PRODUCER_ID_BLOCK_SIZE};
 
 /// Handles InitProducerId.
 pub fn init_producer_id(
@@ -21,21 +21,17 @@ pub fn init_producer_id(
     if let Some(producer) = broker.producer_ids.next() {
         return Some(success(producer));
     }
-    let call = call.clone();
-    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-        let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
+    let then = move |broker: &mut Broker, mut outcomes: Outcomes| {
+        let outcome = outcomes.next_back();
         if let Some(outcome) = outcome.filter(|outcome| outcome.error == ErrorCode::NONE) {
             // A concurrent request may have fetched a block too. The rest of that one is discarded.
             broker.producer_ids = outcome.number..outcome.number + PRODUCER_ID_BLOCK_SIZE;
         }
         let next = broker.producer_ids.next();
-        let response = next.map_or(failure(ErrorCode::COORDINATOR_NOT_AVAILABLE), success);
-        broker
-            .clients
-            .respond_with::<InitProducerIdRequest>(&call, &response);
+        next.map_or(failure(ErrorCode::COORDINATOR_NOT_AVAILABLE), success)
     };
     let take = Command::AllocateProducerIds(AllocateProducerIds {});
-    broker.call_controller(vec![take], now, Box::new(then));
+    broker.forward::<InitProducerIdRequest>(call, vec![take], now, then);
     None
 }
 

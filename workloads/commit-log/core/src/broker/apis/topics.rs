@@ -5,7 +5,7 @@ use quorate_kafka::apis::*;
 
 use super::configs::{check_lengths, check_max_message_bytes, created_settings};
 use super::outcome::{rejected, timed_out};
-use crate::broker::Broker;
+use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::cluster::{Command, CreateTopic, Delete, Outcome};
 use crate::settings::DEFAULT_REPLICATION_FACTOR;
@@ -150,9 +150,7 @@ pub fn create_topics(
         }
         refused.push(validated.err());
     }
-    let call = call.clone();
-    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-        let mut outcomes = outcomes.into_iter().flatten();
+    let then = move |broker: &mut Broker, mut outcomes: Outcomes| {
         let topics = request.topics.iter().zip(refused).map(|(topic, refused)| {
             let outcome = match refused {
                 Some((error, reason)) => rejected(error, Some(reason)),
@@ -160,15 +158,12 @@ pub fn create_topics(
             };
             created(broker, topic, outcome)
         });
-        let response = CreateTopicsResponse {
+        CreateTopicsResponse {
             throttle_ms: 0,
             topics: topics.collect(),
-        };
-        broker
-            .clients
-            .respond_with::<CreateTopicsRequest>(&call, &response);
+        }
     };
-    broker.call_controller(creations, now, Box::new(then));
+    broker.forward::<CreateTopicsRequest>(call, creations, now, then);
     None
 }
 
@@ -191,9 +186,7 @@ pub fn delete_topics(
     let deletions = known
         .map(|topic| Command::DeleteTopic(Delete { id: topic.id }))
         .collect();
-    let call = call.clone();
-    let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-        let mut outcomes = outcomes.into_iter().flatten();
+    let then = move |_: &mut Broker, mut outcomes: Outcomes| {
         let topics = topics.into_iter().map(|mut topic| {
             if topic.error == ErrorCode::NONE {
                 let outcome = outcomes.next().unwrap_or_else(timed_out);
@@ -201,15 +194,12 @@ pub fn delete_topics(
             }
             topic
         });
-        let response = DeleteTopicsResponse {
+        DeleteTopicsResponse {
             throttle_ms: 0,
             topics: topics.collect(),
-        };
-        broker
-            .clients
-            .respond_with::<DeleteTopicsRequest>(&call, &response);
+        }
     };
-    broker.call_controller(deletions, now, Box::new(then));
+    broker.forward::<DeleteTopicsRequest>(call, deletions, now, then);
     None
 }
 
