@@ -34,21 +34,15 @@ impl GroupCoordinator {
         call: &RequestContext,
         now: Millis,
     ) -> Option<JoinGroupResponse> {
-        if request.group.is_empty() {
-            return Some(JoinGroupResponse {
-                error: ErrorCode::INVALID_GROUP_ID,
-                protocol: Some(String::new()),
-                ..JoinGroupResponse::default()
-            });
-        }
         let max_bytes = match request.member.is_empty() {
             true => SOFT_LIMIT_BYTES,
             false => HARD_LIMIT_BYTES,
         };
-        let allowed = self
-            .check_coordinator(replicas, &request.group)
-            .and(self.check_group_memory(max_bytes));
-        if let Err(error) = allowed {
+        let allowed = match request.group.is_empty() {
+            true => Err(ErrorCode::INVALID_GROUP_ID),
+            false => self.check_coordinator(replicas, &request.group),
+        };
+        if let Err(error) = allowed.and(self.check_group_memory(max_bytes)) {
             return Some(JoinGroupResponse {
                 error,
                 protocol: Some(String::new()),
