@@ -29,12 +29,6 @@ impl FromStr for LogFilter {
     }
 }
 
-impl std::fmt::Display for LogFilter {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 /// Initializes logging. Call it once per process.
 pub fn init(format: LogFormat, filter: &LogFilter) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&filter.0)?;
