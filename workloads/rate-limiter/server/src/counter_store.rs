@@ -30,9 +30,7 @@ struct Clock {
 
 /// `CLOCK_BOOTTIME`: monotonic, and advancing during suspend, as leases require.
 pub fn uptime() -> Duration {
-    let time = clock_gettime(ClockId::Boottime);
-    let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
-    Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or_default())
+    Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
 impl Clock {
