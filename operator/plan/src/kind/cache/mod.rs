@@ -3,24 +3,22 @@
 mod config;
 mod constants;
 mod dashboard;
-mod decide;
 #[cfg(feature = "testing")]
 mod example;
-mod example_commands;
 mod resharding;
 mod restarts;
 mod scale;
 mod validate;
 
 use jiff::Timestamp;
-use quorate_api::{Cache, CacheMode, CacheStatus, Status};
-use quorate_wire::cache::Reshard;
+use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus, MemberSummary, Status};
+use quorate_wire::cache::{CacheMemberStatus, Reshard};
 use quorate_wire::{FailoverRequest, GroupRequest};
 use serde_json::Value;
 
-use crate::common::auth::with_password;
+use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
-use crate::pool::{KindNames, Pool, PoolName, Program};
+use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
 use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
@@ -128,20 +126,116 @@ impl Kind for Caches {
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<CacheStatus> {
-        decide::decide(desired, observed, now)
+        let group = match desired.resource.spec.mode {
+            CacheMode::Standalone => None,
+            CacheMode::Cluster => Some(GROUP),
+        };
+        let own = group::GroupHooks {
+            pool: resharding::pool,
+            after_phases: resharding::reshard,
+            restarts: Some(restarts::rules),
+        };
+        group::decide(desired, observed, now, group, Some(own), |status| {
+            &mut status.group
+        })
     }
 
     fn report_status(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
-        decide::report(resource, pools, status);
+        let scheme = match resource.spec.tls {
+            Some(_) => "rediss",
+            None => "redis",
+        };
+        pool::report_status(pools, scheme, &mut status.common);
+        status.members = pool::member_entries(pools, member_status);
+        scale::report(resource.spec.mode, status);
     }
 
+    /// A write and a read, by redis-cli.
     fn example_commands(resource: &Cache, endpoint: &str) -> Vec<String> {
-        example_commands::example_commands(resource, endpoint)
+        let spec = &resource.spec;
+        let mut lines = Vec::new();
+        if let Some(auth) = &spec.auth {
+            lines.push(export("REDISCLI_AUTH", auth, &resource.metadata));
+        }
+        let trust = match spec.tls {
+            Some(_) => " --cacert ca.crt",
+            None => "",
+        };
+        // Follow cluster redirects.
+        let follow = match spec.mode {
+            CacheMode::Standalone => "",
+            CacheMode::Cluster => " -c",
+        };
+        let client = format!("redis-cli{follow} -u {endpoint}{trust}");
+        lines.push(format!("{client} set greeting hello"));
+        lines.push(format!("{client} get greeting"));
+        lines
     }
 }
 
 impl KindStatus for CacheStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+}
+
+fn member_status(common: MemberSummary, member: &Member<'_>) -> CacheMember {
+    let own = member.kind_status::<CacheMemberStatus>();
+    let used = |own: &CacheMemberStatus| (own.used_bytes * 100).checked_div(own.budget_bytes);
+    CacheMember {
+        common,
+        role: own.as_ref().and_then(|own| own.role.clone()),
+        keys: own.as_ref().map(|own| saturating(own.keys)),
+        used_percent: own.as_ref().and_then(used).map(saturating),
+        hit_percent: own
+            .as_ref()
+            .and_then(CacheMemberStatus::hit_percent)
+            .map(saturating),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn of(spec: serde_json::Value, endpoint: &str) -> Vec<String> {
+        let resource = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
+            "metadata": { "name": "a", "namespace": "n" }, "spec": spec,
+        });
+        Caches::example_commands(&serde_json::from_value(resource).unwrap(), endpoint)
+    }
+
+    #[test]
+    fn example_commands_can_be_pasted() {
+        assert_eq!(
+            of(json!({}), "redis://127.0.0.2:6379"),
+            [
+                "redis-cli -u redis://127.0.0.2:6379 set greeting hello",
+                "redis-cli -u redis://127.0.0.2:6379 get greeting",
+            ]
+        );
+        let cluster = of(
+            json!({ "mode": "Cluster", "shards": 3 }),
+            "redis://127.0.0.2:6379",
+        );
+        assert_eq!(
+            cluster[1],
+            "redis-cli -c -u redis://127.0.0.2:6379 get greeting"
+        );
+        let secured = of(
+            json!({ "tls": { "secretName": "s" }, "auth": { "secretName": "p" } }),
+            "rediss://127.0.0.2:6379",
+        );
+        assert!(
+            secured[0].contains("quorate get secret p -n n"),
+            "{secured:?}"
+        );
+        assert_eq!(
+            secured[2],
+            "redis-cli -u rediss://127.0.0.2:6379 --cacert ca.crt get greeting"
+        );
     }
 }

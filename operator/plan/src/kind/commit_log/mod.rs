@@ -6,7 +6,6 @@ mod dashboard;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
-mod example_commands;
 mod validate;
 
 use jiff::Timestamp;
@@ -201,8 +200,23 @@ impl Kind for CommitLogs {
         status.brokers = pool::member_entries(pools, broker_status);
     }
 
+    /// A record written and read, by kcat.
     fn example_commands(resource: &CommitLog, endpoint: &str) -> Vec<String> {
-        example_commands::example_commands(resource, endpoint)
+        let address = endpoint
+            .split_once("://")
+            .map_or(endpoint, |(_, address)| address);
+        // The certificate has DNS names, but the endpoint is an IP address.
+        let security = match resource.spec.tls {
+            Some(_) => {
+                " -X security.protocol=ssl -X ssl.ca.location=ca.crt -X ssl.endpoint.identification.algorithm=none"
+            }
+            None => "",
+        };
+        let client = format!("kcat -b {address}{security} -t greetings");
+        vec![
+            format!("echo hello | {client} -P"),
+            format!("{client} -C -e -q"),
+        ]
     }
 }
 
@@ -220,5 +234,39 @@ fn broker_status(common: MemberSummary, member: &Member<'_>) -> CommitLogBroker 
         partitions: own.as_ref().map(|own| saturating(own.partitions)),
         offline_partitions: own.as_ref().map(|own| saturating(own.offline_partitions)),
         lagging_partitions: own.as_ref().map(|own| saturating(own.lagging_partitions)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn of(spec: serde_json::Value, endpoint: &str) -> Vec<String> {
+        let resource = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",
+            "metadata": { "name": "a", "namespace": "n" }, "spec": spec,
+        });
+        CommitLogs::example_commands(&serde_json::from_value(resource).unwrap(), endpoint)
+    }
+
+    #[test]
+    fn example_commands_can_be_pasted() {
+        assert_eq!(
+            of(json!({}), "kafka://127.0.0.2:9092"),
+            [
+                "echo hello | kcat -b 127.0.0.2:9092 -t greetings -P",
+                "kcat -b 127.0.0.2:9092 -t greetings -C -e -q",
+            ]
+        );
+        let secured = of(
+            json!({ "tls": { "secretName": "s" } }),
+            "kafka+ssl://127.0.0.2:9092",
+        );
+        assert!(
+            secured[1].contains("-b 127.0.0.2:9092 -X security.protocol=ssl"),
+            "{secured:?}"
+        );
     }
 }

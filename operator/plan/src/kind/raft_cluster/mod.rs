@@ -6,7 +6,6 @@ mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
-mod example_commands;
 mod legacy;
 mod validate;
 
@@ -15,6 +14,7 @@ use quorate_api::{RaftCluster, RaftClusterStatus, Status};
 use quorate_wire::GroupRequest;
 use serde_json::Value;
 
+use crate::common::curl::curl;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, KindPanels, RequestClass};
@@ -107,8 +107,18 @@ impl Kind for RaftClusters {
         decide::report(resource, pools, status);
     }
 
+    /// A write and a read, by curl.
     fn example_commands(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
-        example_commands::example_commands(resource, endpoint)
+        let (curl, url) = curl(
+            legacy::names_of(resource),
+            POOL,
+            &resource.metadata,
+            endpoint,
+        );
+        vec![
+            format!("{curl} -X PUT --data 'hello' {url}/kv/greeting"),
+            format!("{curl} {url}/kv/greeting"),
+        ]
     }
 }
 
@@ -119,5 +129,39 @@ impl KindStatus for RaftClusterStatus {
 
     fn clear_observed(&mut self) {
         self.leader = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn of(spec: serde_json::Value, endpoint: &str) -> Vec<String> {
+        let resource = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
+            "metadata": { "name": "a", "namespace": "n" }, "spec": spec,
+        });
+        RaftClusters::example_commands(&serde_json::from_value(resource).unwrap(), endpoint)
+    }
+
+    #[test]
+    fn example_commands_can_be_pasted() {
+        assert_eq!(
+            of(json!({}), "http://127.0.0.2:7070"),
+            [
+                "curl -X PUT --data 'hello' http://127.0.0.2:7070/kv/greeting",
+                "curl http://127.0.0.2:7070/kv/greeting",
+            ]
+        );
+        let secured = of(
+            json!({ "tls": { "secretName": "s" } }),
+            "https://127.0.0.2:7070",
+        );
+        assert_eq!(
+            secured[1],
+            "curl --cacert ca.crt --connect-to ::127.0.0.2: https://a-rcl-client.n.svc:7070/kv/greeting"
+        );
     }
 }

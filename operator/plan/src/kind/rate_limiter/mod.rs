@@ -3,20 +3,22 @@
 mod config;
 mod constants;
 mod dashboard;
-mod decide;
 #[cfg(feature = "testing")]
 mod example;
-mod example_commands;
 mod validate;
 mod warnings;
 
 use jiff::Timestamp;
-use quorate_api::{RateLimiter, RateLimiterMode, RateLimiterStatus, Status};
+use quorate_api::{
+    MemberSummary, RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterStatus, Status,
+};
 use quorate_wire::GroupRequest;
+use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
-use crate::common::auth::with_password;
+use crate::common::auth::{export, with_password};
+use crate::common::curl::curl;
 use crate::group::{self, Voters};
-use crate::pool::{KindNames, Pool, PoolName, Program};
+use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
 use crate::slo::{AlertSpec, KindPanels, RequestClass, Series};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
@@ -98,7 +100,17 @@ impl Kind for RateLimiters {
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<RateLimiterStatus> {
-        decide::decide(desired, observed, now)
+        let group = match desired.resource.spec.mode {
+            RateLimiterMode::Standalone | RateLimiterMode::PerMember => None,
+            RateLimiterMode::Cluster => Some(GROUP),
+        };
+        let mut decision = group::decide(desired, observed, now, group, None, |status| {
+            &mut status.group
+        });
+        decision
+            .events
+            .extend(warnings::literal_wildcard(&desired.resource));
+        decision
     }
 
     fn report_status(
@@ -106,16 +118,66 @@ impl Kind for RateLimiters {
         pools: &[&ObservedMembers<'_>],
         status: &mut RateLimiterStatus,
     ) {
-        decide::report(resource, pools, status);
+        let scheme = match resource.spec.tls {
+            Some(_) => "https",
+            None => "http",
+        };
+        pool::report_status(pools, scheme, &mut status.common);
+        status.members = pool::member_entries(pools, member_status);
     }
 
+    /// A check and an explain request, by curl.
     fn example_commands(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
-        example_commands::example_commands(resource, endpoint)
+        let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
+        let mut lines = Vec::new();
+        if let Some(auth) = &resource.spec.auth {
+            lines.push(export("PASSWORD", auth, &resource.metadata));
+            curl += r#" --oauth2-bearer "$PASSWORD""#;
+        }
+        let body = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
+        lines.push(format!("{curl} -i --data '{body}' {url}/api/v1/check"));
+        lines.push(format!("{curl} --data '{body}' {url}/api/v1/explain"));
+        lines
     }
 }
 
 impl KindStatus for RateLimiterStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+}
+
+fn member_status(common: MemberSummary, member: &Member<'_>) -> RateLimiterMember {
+    let own = member.kind_status::<RateLimiterMemberStatus>();
+    RateLimiterMember {
+        common,
+        rules_version: own.as_ref().map(|own| saturating(own.rules_version)),
+        counters: own.as_ref().map(|own| saturating(own.counters)),
+        refused: own.as_ref().map(|own| saturating(own.refused)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn example_commands_can_be_pasted() {
+        let resource = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
+            "metadata": { "name": "a", "namespace": "n" }, "spec": {},
+        });
+        let resource: RateLimiter = serde_json::from_value(resource).unwrap();
+        assert_eq!(
+            RateLimiters::example_commands(&resource, "http://127.0.0.2:8081")[0],
+            r#"curl -i --data '{"descriptor": {"remote_address": "192.0.2.1"}}' http://127.0.0.2:8081/api/v1/check"#
+        );
+        let secured = RateLimiters::example_commands(&resource, "https://127.0.0.2:8081").remove(1);
+        assert!(
+            secured.ends_with(" https://a-rlm-client.n.svc:8081/api/v1/explain"),
+            "{secured}"
+        );
     }
 }
