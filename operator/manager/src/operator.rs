@@ -20,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tower::layer::layer_fn;
 use tower::{BoxError, Service};
 
 use crate::budgets::Budgets;
@@ -33,9 +34,9 @@ use crate::integrations::Integrations;
 use crate::lease::LeaseTiming;
 use crate::members::MetricsClient;
 use crate::metrics::Metrics;
-use crate::requests::RequestMetricsLayer;
+use crate::requests::RequestMetrics;
 use crate::settings::Settings;
-use crate::timeout::{REQUEST_TIMEOUT, TimeoutLayer};
+use crate::timeout::{REQUEST_TIMEOUT, Timeout};
 use crate::{listen, platform, zones};
 
 /// Changes within this time trigger one reconcile.
@@ -64,7 +65,8 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let client = ClientBuilder::try_from(config)?;
     if settings.check {
         settings.validate()?;
-        let client = client.with_layer(&TimeoutLayer(REQUEST_TIMEOUT)).build();
+        let timeout = layer_fn(|inner| Timeout::new(inner, REQUEST_TIMEOUT));
+        let client = client.with_layer(&timeout).build();
         return check(settings.namespace(), kinds(), &client).await;
     }
     raise_fd_limit();
@@ -105,8 +107,11 @@ where
         .await
         .with_context(|| format!("--listen {}", settings.listen))?;
     let client = client
-        .with_layer(&TimeoutLayer(REQUEST_TIMEOUT))
-        .with_layer(&RequestMetricsLayer(metrics.clone()))
+        .with_layer(&layer_fn(|inner| Timeout::new(inner, REQUEST_TIMEOUT)))
+        .with_layer(&layer_fn(|inner| RequestMetrics {
+            inner,
+            metrics: metrics.clone(),
+        }))
         .build();
     let stop = on_signal()?;
     tokio::select! {

@@ -5,30 +5,15 @@ use std::task::{Context, Poll};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, Request, Response};
-use tower::{Layer, Service};
+use tower::Service;
 
 use crate::metrics::Metrics;
 
-/// A layer of the API client.
-#[derive(Clone, Debug)]
-pub(crate) struct RequestMetricsLayer(pub Metrics);
-
-impl<S> Layer<S> for RequestMetricsLayer {
-    type Service = RequestMetrics<S>;
-
-    fn layer(&self, inner: S) -> RequestMetrics<S> {
-        RequestMetrics {
-            inner,
-            metrics: self.0.clone(),
-        }
-    }
-}
-
-/// The service that [`RequestMetricsLayer`] makes.
+/// A middleware of the API client.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestMetrics<S> {
-    inner: S,
-    metrics: Metrics,
+    pub inner: S,
+    pub metrics: Metrics,
 }
 
 impl<S, B, R> Service<Request<B>> for RequestMetrics<S>

@@ -8,32 +8,23 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use kube::client::DynBody;
-use tower::{BoxError, Layer, Service};
+use tower::{BoxError, Service};
 
 use crate::requests::is_watch;
 
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A layer of the API client.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TimeoutLayer(pub Duration);
-
-impl<S> Layer<S> for TimeoutLayer {
-    type Service = Timeout<S>;
-
-    fn layer(&self, inner: S) -> Timeout<S> {
-        Timeout {
-            inner,
-            limit: self.0,
-        }
-    }
-}
-
-/// The service that [`TimeoutLayer`] makes.
+/// A middleware of the API client.
 #[derive(Clone, Debug)]
 pub(crate) struct Timeout<S> {
     inner: S,
     limit: Duration,
+}
+
+impl<S> Timeout<S> {
+    pub fn new(inner: S, limit: Duration) -> Self {
+        Self { inner, limit }
+    }
 }
 
 impl<S, B> Service<Request<B>> for Timeout<S>
@@ -104,7 +95,7 @@ mod tests {
             future::ready(Ok(Response::new(body))).boxed()
         });
         let request = Request::get(uri).body(()).unwrap();
-        TimeoutLayer(LIMIT).layer(server).call(request)
+        Timeout::new(server, LIMIT).call(request)
     }
 
     #[tokio::test]
