@@ -69,13 +69,7 @@ const MAX_CONFLICT_RETRIES: usize = 10;
 pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError> {
     let resource = node.store.types.writable_type(document)?;
     let key = ObjectKey::of(&resource.plural, document)?;
-    let mut document = document.clone();
-    if let Some(fields) = document.as_object_mut() {
-        fields.remove("status");
-    }
-    if resource.custom.is_none() {
-        encode_string_data(&mut document)?;
-    }
+    let document = normalized(resource, document)?;
     let metadata = &document["metadata"];
     let any_version = metadata["resourceVersion"].is_null() && metadata["uid"].is_null();
     retry_on_conflict(any_version, || {
@@ -112,6 +106,12 @@ pub(crate) fn desired_object(
     old: Option<&Value>,
 ) -> Result<Value, StoreError> {
     let resource = types.writable_type(document)?;
+    let document = normalized(resource, document)?;
+    admit(resource, &merged(&document, old), old)
+}
+
+/// A user's document without its status, and with `stringData` encoded.
+fn normalized(resource: &ResourceType, document: &Value) -> Result<Value, StoreError> {
     let mut document = document.clone();
     if let Some(fields) = document.as_object_mut() {
         fields.remove("status");
@@ -119,7 +119,7 @@ pub(crate) fn desired_object(
     if resource.custom.is_none() {
         encode_string_data(&mut document)?;
     }
-    admit(resource, &merged(&document, old), old)
+    Ok(document)
 }
 
 /// Runs a read-modify-write. With `any_version` it retries on conflicts, which concurrent status writes cause.
@@ -152,10 +152,7 @@ pub fn scale(
         .ok_or_else(|| StoreError::Invalid(format!("a {} cannot be scaled", resource.kind)))?;
     let pointer = format!("/{}", path.join("/"));
     retry_on_conflict(version.is_none(), || {
-        let old = node
-            .store
-            .get(key)
-            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
+        let old = node.store.require(key)?;
         let mut new = old.clone();
         if let Some(version) = version {
             new["metadata"]["resourceVersion"] = json!(version);
@@ -180,10 +177,7 @@ pub(crate) fn patch(
     patch: &Value,
 ) -> Result<Value, StoreError> {
     retry_on_conflict(true, || {
-        let old = node
-            .store
-            .get(key)
-            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
+        let old = node.store.require(key)?;
         let mut new = old.clone();
         merge_patch(&mut new, patch);
         node.store

@@ -43,13 +43,7 @@ fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
     let set: StatefulSet = serde_json::from_value(object.clone())?;
     let (namespace, name, uid) = identity(object);
     adopt(node, namespace, &set)?;
-    let owned = |plural: &str| {
-        node.store
-            .list(plural, Some(namespace))
-            .into_iter()
-            .filter(|object| is_owned_by(object, uid))
-            .collect()
-    };
+    let owned = |plural: &str| node.owned(plural, namespace, uid);
     let revisions: Vec<ControllerRevision> = typed(owned("controllerrevisions"));
     let pods: BTreeMap<String, Pod> = named(owned("pods"));
     let claims: BTreeMap<String, PersistentVolumeClaim> =

@@ -66,14 +66,8 @@ impl LocalHost {
 
     fn members_of(&self, app: &str, namespace: &str, uid: &str, name: &str) -> Observed {
         let store = &self.node.store;
-        let owned = |plural: &str, uid: &str| -> Vec<Value> {
-            store
-                .list(plural, Some(namespace))
-                .into_iter()
-                .filter(|object| is_owned_by(object, uid))
-                .collect()
-        };
-        let stateful_sets = named(owned("statefulsets", uid));
+        let owned = |plural: &str| self.node.owned(plural, namespace, uid);
+        let stateful_sets = named(owned("statefulsets"));
         let mut pods: BTreeMap<String, Pod> = named(store.list("pods", Some(namespace)));
         pods.retain(|_, pod| is_pod_of(pod, uid, &stateful_sets));
         let claims = store
@@ -103,8 +97,8 @@ impl LocalHost {
                     .collect(),
             ),
             objects: others
-                .iter()
-                .flat_map(|plural| owned(plural, uid))
+                .into_iter()
+                .flat_map(owned)
                 .filter_map(Object::of)
                 .collect(),
             ..Observed::default()

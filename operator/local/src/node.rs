@@ -173,6 +173,13 @@ impl Node {
         Ok(self.images.resolve(image.unwrap_or_default(), binary)?)
     }
 
+    /// The objects of a type that name this owner.
+    pub(crate) fn owned(&self, plural: &str, namespace: &str, uid: &str) -> Vec<Value> {
+        let mut objects = self.store.list(plural, Some(namespace));
+        objects.retain(|object| is_owned_by(object, uid));
+        objects
+    }
+
     /// The custom resources, with their types.
     pub fn resources(&self) -> Vec<(&'static ResourceType, Value)> {
         let custom = self.store.types.iter();

@@ -3,7 +3,7 @@
 use quorate_wire::{MemberState, MemberStatus, SummaryPair};
 use serde_json::Value;
 
-use crate::node::{Node, is_owned_by};
+use crate::node::Node;
 use crate::store::ObjectKey;
 
 /// One member.
@@ -43,13 +43,7 @@ pub fn member_rows(node: &Node) -> Vec<MemberRow> {
             resource.singular,
             object["metadata"]["name"].as_str().unwrap_or_default()
         );
-        let owned = |plural: &str, uid: &str| -> Vec<Value> {
-            node.store
-                .list(plural, Some(namespace))
-                .into_iter()
-                .filter(|object| is_owned_by(object, uid))
-                .collect()
-        };
+        let owned = |plural: &str, uid: &str| node.owned(plural, namespace, uid);
         let sets = owned("statefulsets", uid);
         let pods: Vec<Value> = sets
             .iter()

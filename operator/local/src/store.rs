@@ -87,6 +87,12 @@ impl Store {
         self.lock().objects.get(key).cloned()
     }
 
+    /// One object, which must exist.
+    pub(crate) fn require(&self, key: &ObjectKey) -> Result<Value, StoreError> {
+        self.get(key)
+            .ok_or_else(|| StoreError::NotFound(key.clone()))
+    }
+
     /// One typed object. `None` also if it does not parse, which only an external edit can cause.
     pub fn get_as<T: DeserializeOwned>(
         &self,
@@ -156,13 +162,8 @@ impl Store {
     pub fn replace(&self, plural: &str, mut object: Value) -> Result<Value, StoreError> {
         let key = ObjectKey::of(plural, &object)?;
         let mut state = self.lock();
-        let old = state
-            .objects
-            .get(&key)
-            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        precondition(
+        let old = state.checked(
             &key,
-            old,
             object["metadata"]["uid"].as_str(),
             object["metadata"]["resourceVersion"].as_str(),
         )?;
@@ -210,12 +211,7 @@ impl Store {
         change: impl FnOnce(&mut Value),
     ) -> Result<Value, StoreError> {
         let mut state = self.lock();
-        let old = state
-            .objects
-            .get(key)
-            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        precondition(key, old, uid, resource_version)?;
-        let mut object = old.clone();
+        let mut object = state.checked(key, uid, resource_version)?.clone();
         change(&mut object);
         self.persist(&mut state, key.clone(), object)
     }
@@ -237,11 +233,7 @@ impl Store {
     /// Removes an object immediately.
     pub fn remove(&self, key: &ObjectKey, uid: Option<&str>) -> Result<(), StoreError> {
         let mut state = self.lock();
-        let old = state
-            .objects
-            .get(key)
-            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        precondition(key, old, uid, None)?;
+        state.checked(key, uid, None)?;
         self.check_not_moved()?;
         let file = self.file(key);
         match fs::remove_file(&file) {
@@ -346,6 +338,25 @@ impl Store {
 }
 
 impl State {
+    /// The object, if it exists and meets the uid and resourceVersion preconditions.
+    fn checked(
+        &self,
+        key: &ObjectKey,
+        uid: Option<&str>,
+        version: Option<&str>,
+    ) -> Result<&Value, StoreError> {
+        let old = self.objects.get(key);
+        let old = old.ok_or_else(|| StoreError::NotFound(key.clone()))?;
+        let holds = |field: &str, wanted: Option<&str>| {
+            wanted.is_none_or(|wanted| old["metadata"][field].as_str() == Some(wanted))
+        };
+        if holds("uid", uid) && holds("resourceVersion", version) {
+            Ok(old)
+        } else {
+            Err(StoreError::Conflict(key.clone()))
+        }
+    }
+
     /// Recovers the uid of an object with a damaged file from its dependents' owner references.
     fn uid_of_lost(&self, lost: &ObjectKey, types: &ResourceTypes) -> Option<String> {
         let beside = self
@@ -362,22 +373,6 @@ impl State {
                     .is_some_and(|resource_type| resource_type.plural == lost.plural)
         })?;
         Some(owner["uid"].as_str()?.to_owned())
-    }
-}
-
-fn precondition(
-    key: &ObjectKey,
-    old: &Value,
-    uid: Option<&str>,
-    version: Option<&str>,
-) -> Result<(), StoreError> {
-    let holds = |field: &str, wanted: Option<&str>| {
-        wanted.is_none_or(|wanted| old["metadata"][field].as_str() == Some(wanted))
-    };
-    if holds("uid", uid) && holds("resourceVersion", version) {
-        Ok(())
-    } else {
-        Err(StoreError::Conflict(key.clone()))
     }
 }
 
