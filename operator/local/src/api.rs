@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::admission::{Applied, Outcome, apply, patch, scale};
+use crate::admission::{Applied, apply, patch, scale};
 use crate::logs;
 use crate::node::Node;
 use crate::resources::{ResourceType, Writers};
@@ -82,19 +82,19 @@ async fn handle(
     headers: HeaderMap,
     Query(parameters): Query<Parameters>,
     body: Bytes,
-) -> Response {
+) -> Result<Response, StoreError> {
     if method == Method::GET && uri.path() == VERSION_PATH {
         let version = concat!("v", env!("CARGO_PKG_VERSION"));
-        return axum::Json(json!({ "gitVersion": version })).into_response();
+        return Ok(axum::Json(json!({ "gitVersion": version })).into_response());
     }
     let mut types = node.store.types.iter();
     let found = types.find_map(|resource| Some((resource, target(resource, uri.path())?)));
     let Some((resource, target)) = found else {
-        return status_response(
+        return Ok(status_response(
             StatusCode::NOT_FOUND,
             "NotFound",
             format!("{} names no resource of this host", uri.path()),
-        );
+        ));
     };
     match (method, target) {
         (
@@ -117,11 +117,11 @@ async fn handle(
         (Method::PATCH, target) if is_merge(&headers) => merge(&node, resource, &target, &body),
         (Method::PATCH, target) => handle_patch(&node, resource, &target, &body),
         (Method::DELETE, target) => delete(&node, resource, &target, &body),
-        (method, _) => status_response(
+        (method, _) => Ok(status_response(
             StatusCode::METHOD_NOT_ALLOWED,
             "MethodNotAllowed",
             format!("{method}: this host supports GET, PATCH (apply) and DELETE"),
-        ),
+        )),
     }
 }
 
@@ -157,70 +157,62 @@ fn key(target: &Target) -> Result<ObjectKey, StoreError> {
     }
 }
 
-fn read(node: &Node, resource: &ResourceType, target: &Target) -> Response {
+fn read(node: &Node, resource: &ResourceType, target: &Target) -> Result<Response, StoreError> {
     if target.name.is_none() {
         let items = node
             .store
             .list(&resource.plural, target.namespace.as_deref());
         let metadata = json!({ "resourceVersion": node.store.version().to_string() });
         let list = json!({ "apiVersion": resource.api_version, "kind": format!("{}List", resource.kind), "metadata": metadata, "items": items });
-        return axum::Json(list).into_response();
+        return Ok(axum::Json(list).into_response());
     }
-    match key(target).and_then(|key| node.store.get(&key).ok_or(StoreError::NotFound(key))) {
-        Ok(object) => axum::Json(object).into_response(),
-        Err(error) => error_response(&error),
-    }
+    Ok(axum::Json(node.store.require(&key(target)?)?).into_response())
+}
+
+fn parse_body(body: &[u8]) -> Result<Value, StoreError> {
+    serde_json::from_slice(body)
+        .map_err(|error| StoreError::Invalid(format!("the body is not valid JSON: {error}")))
 }
 
 /// `PATCH` applies a whole document, or sets `spec.replicas` on the `scale` subresource.
-fn handle_patch(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
-    let changed = key(target).and_then(|key| {
-        let document: Value = serde_json::from_slice(body)
-            .map_err(|error| StoreError::Invalid(format!("the body is not valid JSON: {error}")))?;
-        match target.subresource.as_deref() {
-            None if ObjectKey::of(&resource.plural, &document)? == key => {
-                let Outcome {
-                    applied, object, ..
-                } = apply(node, &document)?;
-                Ok((applied, object))
-            }
-            None => Err(StoreError::Invalid(
-                "the document and the path name different objects".to_owned(),
-            )),
-            Some("scale") => {
-                let replicas = document["spec"]["replicas"].as_i64();
-                let replicas = replicas.ok_or_else(|| {
-                    StoreError::Invalid("spec.replicas must be a number".to_owned())
-                })?;
-                let version = document["metadata"]["resourceVersion"].as_str();
-                scale(node, resource, &key, replicas, version)
-                    .map(|object| (Applied::Configured, object))
-            }
-            Some(part) => Err(StoreError::Invalid(format!(
-                "this host has no subresource `{part}`"
-            ))),
+fn handle_patch(
+    node: &Node,
+    resource: &ResourceType,
+    target: &Target,
+    body: &[u8],
+) -> Result<Response, StoreError> {
+    let key = key(target)?;
+    let document = parse_body(body)?;
+    match target.subresource.as_deref() {
+        None if ObjectKey::of(&resource.plural, &document)? == key => {
+            let outcome = apply(node, &document)?;
+            let status = match outcome.applied {
+                Applied::Created => StatusCode::CREATED,
+                Applied::Configured | Applied::Unchanged => StatusCode::OK,
+            };
+            Ok((status, axum::Json(outcome.object)).into_response())
         }
-    });
-    match changed {
-        Ok((Applied::Created, object)) => (StatusCode::CREATED, axum::Json(object)).into_response(),
-        Ok((_, object)) => axum::Json(object).into_response(),
-        Err(error) => error_response(&error),
+        None => Err(StoreError::Invalid(
+            "the document and the path name different objects".to_owned(),
+        )),
+        Some("scale") => {
+            let replicas = document["spec"]["replicas"].as_i64();
+            let replicas = replicas
+                .ok_or_else(|| StoreError::Invalid("spec.replicas must be a number".to_owned()))?;
+            let version = document["metadata"]["resourceVersion"].as_str();
+            Ok(axum::Json(scale(node, resource, &key, replicas, version)?).into_response())
+        }
+        Some(part) => Err(StoreError::Invalid(format!(
+            "this host has no subresource `{part}`"
+        ))),
     }
 }
 
 /// Predicts the effect of applying the document, without changing anything.
-async fn handle_dry_run(node: &Arc<Node>, body: &[u8]) -> Response {
-    let document: Value = match serde_json::from_slice(body) {
-        Ok(document) => document,
-        Err(error) => {
-            let message = format!("the body is not valid JSON: {error}");
-            return error_response(&StoreError::Invalid(message));
-        }
-    };
-    match crate::predict::predict_on_node(node, &document).await {
-        Ok(plan) => axum::Json(plan).into_response(),
-        Err(error) => error_response(&error),
-    }
+async fn handle_dry_run(node: &Arc<Node>, body: &[u8]) -> Result<Response, StoreError> {
+    let document = parse_body(body)?;
+    let plan = crate::predict::predict_on_node(node, &document).await?;
+    Ok(axum::Json(plan).into_response())
 }
 
 fn reject_host_owned(resource: &ResourceType) -> Option<Response> {
@@ -240,50 +232,50 @@ fn is_merge(headers: &HeaderMap) -> bool {
 }
 
 /// A merge patch of the annotations or of the spec.
-fn merge(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
+fn merge(
+    node: &Node,
+    resource: &ResourceType,
+    target: &Target,
+    body: &[u8],
+) -> Result<Response, StoreError> {
     if let Some(refused) = reject_host_owned(resource) {
-        return refused;
+        return Ok(refused);
     }
-    let merged = key(target).and_then(|key| {
-        let changes: Value = serde_json::from_slice(body)
-            .map_err(|error| StoreError::Invalid(format!("the body is not valid JSON: {error}")))?;
-        let annotations = changes["metadata"]["annotations"].as_object();
-        if changes != json!({ "metadata": { "annotations": annotations } })
-            && changes != json!({ "spec": changes["spec"] })
-        {
-            return Err(StoreError::Invalid(
-                "a merge patch changes either metadata.annotations or spec".to_owned(),
-            ));
-        }
-        patch(node, resource, &key, &changes)
-    });
-    match merged {
-        Ok(object) => axum::Json(object).into_response(),
-        Err(error) => error_response(&error),
+    let key = key(target)?;
+    let changes = parse_body(body)?;
+    let annotations = changes["metadata"]["annotations"].as_object();
+    if changes != json!({ "metadata": { "annotations": annotations } })
+        && changes != json!({ "spec": changes["spec"] })
+    {
+        return Err(StoreError::Invalid(
+            "a merge patch changes either metadata.annotations or spec".to_owned(),
+        ));
     }
+    Ok(axum::Json(patch(node, resource, &key, &changes)?).into_response())
 }
 
-fn delete(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
+fn delete(
+    node: &Node,
+    resource: &ResourceType,
+    target: &Target,
+    body: &[u8],
+) -> Result<Response, StoreError> {
     if let Some(refused) = reject_host_owned(resource) {
-        return refused;
+        return Ok(refused);
     }
     let options: Value = serde_json::from_slice(body).unwrap_or_default();
-    let deleted = key(target).and_then(|key| {
-        node.store
-            .delete(&key, options["preconditions"]["uid"].as_str())?;
-        Ok(key)
-    });
-    match deleted {
-        Ok(key) => axum::Json(json!({ "apiVersion": "v1", "kind": "Status", "status": "Success", "details": { "name": key.name, "kind": key.plural } })).into_response(),
-        Err(error) => error_response(&error),
-    }
+    let key = key(target)?;
+    node.store
+        .delete(&key, options["preconditions"]["uid"].as_str())?;
+    let status = json!({ "apiVersion": "v1", "kind": "Status", "status": "Success", "details": { "name": key.name, "kind": key.plural } });
+    Ok(axum::Json(status).into_response())
 }
 
-fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Response {
+fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Result<Response, StoreError> {
     let files = node.pod_files(key);
     // The log of a deleted pod stays readable.
     if !files.log().exists() {
-        return error_response(&StoreError::NotFound(key.clone()));
+        return Err(StoreError::NotFound(key.clone()));
     }
     let (to, from) = mpsc::channel(4);
     let (file, tail, follow) = (
@@ -294,24 +286,23 @@ fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Response {
     tokio::spawn(async move { logs::send(file, tail, follow, to).await });
     let chunks = ReceiverStream::new(from)
         .map(|chunk| Ok::<_, std::convert::Infallible>(Bytes::from(chunk)));
-    (
-        [(header::CONTENT_TYPE, "text/plain; charset=utf-8")],
-        Body::from_stream(chunks),
-    )
-        .into_response()
+    let headers = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
+    Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
-fn error_response(error: &StoreError) -> Response {
-    let (status, reason) = match error {
-        StoreError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
-        StoreError::Exists(_) => (StatusCode::CONFLICT, "AlreadyExists"),
-        StoreError::Conflict(_) | StoreError::Quarantined { .. } => {
-            (StatusCode::CONFLICT, "Conflict")
-        }
-        StoreError::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, "Invalid"),
-        StoreError::State(_) => (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
-    };
-    status_response(status, reason, error.to_string())
+impl IntoResponse for StoreError {
+    fn into_response(self) -> Response {
+        let (status, reason) = match &self {
+            StoreError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
+            StoreError::Exists(_) => (StatusCode::CONFLICT, "AlreadyExists"),
+            StoreError::Conflict(_) | StoreError::Quarantined { .. } => {
+                (StatusCode::CONFLICT, "Conflict")
+            }
+            StoreError::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, "Invalid"),
+            StoreError::State(_) => (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
+        };
+        status_response(status, reason, self.to_string())
+    }
 }
 
 fn status_response(code: StatusCode, reason: &str, message: String) -> Response {
