@@ -9,7 +9,7 @@ mod stampede;
 
 use serde_json::{Value, json};
 
-use super::harness::{Demo, Kind};
+use super::harness::{Demo, Kind, manifest};
 
 pub(super) const KIND: Kind = Kind {
     name: "cache",
@@ -43,20 +43,13 @@ pub(super) const KIND: Kind = Kind {
 
 /// Three shards, each with a synchronous replica.
 fn cluster() -> Value {
-    resource(json!({
+    let spec = json!({
         "mode": "Cluster", "shards": 3, "replicas": 1, "memory": "64Mi",
         "replication": { "acknowledge": "Replica" },
-    }))
+    });
+    manifest("Cache", spec)
 }
 
 fn standalone() -> Value {
-    resource(json!({ "memory": "64Mi" }))
-}
-
-fn resource(spec: Value) -> Value {
-    json!({
-        "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
-        "metadata": { "name": "demo", "namespace": "default" },
-        "spec": spec,
-    })
+    manifest("Cache", json!({ "memory": "64Mi" }))
 }

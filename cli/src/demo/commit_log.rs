@@ -9,7 +9,7 @@ mod topic;
 
 use serde_json::{Value, json};
 
-use super::harness::{Demo, Kind};
+use super::harness::{Demo, Kind, manifest};
 
 pub(super) const KIND: Kind = Kind {
     name: "commitlog",
@@ -36,9 +36,5 @@ pub(super) const KIND: Kind = Kind {
 };
 
 fn resource() -> Value {
-    json!({
-        "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",
-        "metadata": { "name": "demo", "namespace": "default" },
-        "spec": { "brokers": 3 },
-    })
+    manifest("CommitLog", json!({ "brokers": 3 }))
 }

@@ -11,7 +11,7 @@ use quorate_local::{
     resource_types,
 };
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -45,6 +45,15 @@ pub(crate) struct Demo {
     pub resource: fn() -> Value,
     /// Runs and narrates the scenario, and returns its assertions. The resource is Ready when it is called.
     pub show: fn(&Harness) -> DemoFuture<'_>,
+}
+
+/// The resource that a demo runs.
+pub(crate) fn manifest(kind: &str, spec: Value) -> Value {
+    json!({
+        "apiVersion": "quorate.dev/v1alpha1", "kind": kind,
+        "metadata": { "name": "demo", "namespace": "default" },
+        "spec": spec,
+    })
 }
 
 /// The future of a demo. `|harness| Box::pin(show(harness))` adapts an `async fn`.

@@ -2,20 +2,15 @@
 
 use serde_json::{Value, json};
 
+use crate::demo::harness::manifest;
+
 /// One member with these rules.
 pub(super) fn standalone(rules: Value) -> Value {
-    resource(json!({ "rules": rules }))
+    manifest("RateLimiter", json!({ "rules": rules }))
 }
 
 /// A cluster of three members with these rules.
 pub(super) fn cluster(rules: Value) -> Value {
-    resource(json!({ "mode": "Cluster", "replicas": 3, "rules": rules }))
-}
-
-fn resource(spec: Value) -> Value {
-    json!({
-        "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
-        "metadata": { "name": "demo", "namespace": "default" },
-        "spec": spec,
-    })
+    let spec = json!({ "mode": "Cluster", "replicas": 3, "rules": rules });
+    manifest("RateLimiter", spec)
 }
