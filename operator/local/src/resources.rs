@@ -2,6 +2,12 @@
 
 use std::sync::LazyLock;
 
+use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
+use k8s_openapi::api::core::v1::{
+    ConfigMap, Event, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount,
+};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::JSONSchemaProps;
 use quorate_plan::{AnyKind, Registry, Rejected, kinds};
 use serde_json::Value;
@@ -163,44 +169,41 @@ fn fill(schema: &JSONSchemaProps, value: &mut Value) {
     }
 }
 
-/// The built-in Kubernetes types that the host supports.
-fn built_in() -> [ResourceType; 11] {
+fn built_in<K: k8s_openapi::Resource>(
+    short: &[&str],
+    writers: Writers,
+    columns: &[(&str, &str)],
+    wide: &[(&str, &str)],
+) -> ResourceType {
     let age = ("Age", ".metadata.creationTimestamp");
-    let built_in = |api_version: &str,
-                    kind: &str,
-                    plural: &str,
-                    short: &[&str],
-                    writers,
-                    columns: &[(&str, &str)],
-                    wide: &[(&str, &str)]| {
-        let column = |(name, path): &(&str, &str), wide| Column {
-            name: (*name).to_owned(),
-            path: (*path).to_owned(),
-            age: *name == "Age",
-            wide,
-        };
-        ResourceType {
-            api_version: api_version.to_owned(),
-            kind: kind.to_owned(),
-            plural: plural.to_owned(),
-            singular: kind.to_ascii_lowercase(),
-            short: short.iter().map(|name| (*name).to_owned()).collect(),
-            writers,
-            columns: columns
-                .iter()
-                .chain([&age])
-                .map(|c| column(c, false))
-                .chain(wide.iter().map(|c| column(c, true)))
-                .collect(),
-            custom: None,
-        }
+    let column = |(name, path): &(&str, &str), wide| Column {
+        name: (*name).to_owned(),
+        path: (*path).to_owned(),
+        age: *name == "Age",
+        wide,
     };
+    ResourceType {
+        api_version: K::API_VERSION.to_owned(),
+        kind: K::KIND.to_owned(),
+        plural: K::URL_PATH_SEGMENT.to_owned(),
+        singular: K::KIND.to_ascii_lowercase(),
+        short: short.iter().map(|name| (*name).to_owned()).collect(),
+        writers,
+        columns: columns
+            .iter()
+            .chain([&age])
+            .map(|c| column(c, false))
+            .chain(wide.iter().map(|c| column(c, true)))
+            .collect(),
+        custom: None,
+    }
+}
+
+/// The built-in Kubernetes types that the host supports.
+fn built_in_types() -> [ResourceType; 11] {
     use Writers::{Host, HostWithUserDelete, Users};
     [
-        built_in(
-            "v1",
-            "Pod",
-            "pods",
+        built_in::<Pod>(
             &["po"],
             HostWithUserDelete,
             &[
@@ -214,10 +217,7 @@ fn built_in() -> [ResourceType; 11] {
                 ("Image", ".spec.containers[0].image"),
             ],
         ),
-        built_in(
-            "apps/v1",
-            "StatefulSet",
-            "statefulsets",
+        built_in::<StatefulSet>(
             &["sts"],
             Host,
             &[
@@ -226,19 +226,8 @@ fn built_in() -> [ResourceType; 11] {
             ],
             &[("Image", ".spec.template.spec.containers[0].image")],
         ),
-        built_in(
-            "apps/v1",
-            "ControllerRevision",
-            "controllerrevisions",
-            &[],
-            Host,
-            &[("Revision", ".revision")],
-            &[],
-        ),
-        built_in(
-            "v1",
-            "PersistentVolumeClaim",
-            "persistentvolumeclaims",
+        built_in::<ControllerRevision>(&[], Host, &[("Revision", ".revision")], &[]),
+        built_in::<PersistentVolumeClaim>(
             &["pvc"],
             HostWithUserDelete,
             &[
@@ -247,56 +236,23 @@ fn built_in() -> [ResourceType; 11] {
             ],
             &[("Folder", ".metadata.annotations['quorate.dev/folder']")],
         ),
-        built_in(
-            "v1",
-            "Service",
-            "services",
+        built_in::<Service>(
             &["svc"],
             Host,
             &[("Type", ".spec.type"), ("ClusterIP", ".spec.clusterIP")],
             &[],
         ),
-        built_in("v1", "ConfigMap", "configmaps", &["cm"], Users, &[], &[]),
-        built_in(
-            "v1",
-            "Secret",
-            "secrets",
-            &[],
-            Users,
-            &[("Type", ".type")],
-            &[],
-        ),
-        built_in(
-            "v1",
-            "ServiceAccount",
-            "serviceaccounts",
-            &["sa"],
-            Host,
-            &[],
-            &[],
-        ),
-        built_in(
-            "networking.k8s.io/v1",
-            "NetworkPolicy",
-            "networkpolicies",
-            &["netpol"],
-            Host,
-            &[],
-            &[],
-        ),
-        built_in(
-            "policy/v1",
-            "PodDisruptionBudget",
-            "poddisruptionbudgets",
+        built_in::<ConfigMap>(&["cm"], Users, &[], &[]),
+        built_in::<Secret>(&[], Users, &[("Type", ".type")], &[]),
+        built_in::<ServiceAccount>(&["sa"], Host, &[], &[]),
+        built_in::<NetworkPolicy>(&["netpol"], Host, &[], &[]),
+        built_in::<PodDisruptionBudget>(
             &["pdb"],
             Host,
             &[("Max Unavailable", ".spec.maxUnavailable")],
             &[],
         ),
-        built_in(
-            "v1",
-            "Event",
-            "events",
+        built_in::<Event>(
             &["ev"],
             Host,
             &[
@@ -347,7 +303,7 @@ impl ResourceTypes {
     #[must_use]
     pub fn of(kinds: Registry) -> Self {
         let custom = kinds.iter().map(|kind| custom(*kind));
-        Self(custom.chain(built_in()).collect())
+        Self(custom.chain(built_in_types()).collect())
     }
 
     /// All types, custom kinds first.
