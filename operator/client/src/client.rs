@@ -93,6 +93,19 @@ impl Client {
         })
     }
 
+    /// A client for the health listeners, which never use TLS, with one timeout for every call.
+    ///
+    /// # Errors
+    /// When rustls has no usable protocol version.
+    pub fn plain(timeout: Duration) -> Result<Self, TlsError> {
+        let timeouts = Timeouts {
+            connect: timeout,
+            read: timeout,
+            change: timeout,
+        };
+        Self::new(Resolver::System, None, timeouts)
+    }
+
     /// `GET /status` of a health listener, given as `HOST:PORT`.
     ///
     /// # Errors

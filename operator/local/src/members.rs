@@ -1,13 +1,13 @@
 //! Polls each member's status several times per second.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use quorate_client::{Client, Resolver, Timeouts, TlsError};
-use quorate_plan::{StatusResponse, health_address};
+use quorate_client::{Client, TlsError};
+use quorate_plan::{StatusResponse, health_address, health_addresses};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -27,14 +27,8 @@ pub(crate) struct Members {
 
 impl Members {
     pub fn new() -> Result<Self, TlsError> {
-        let timeouts = Timeouts {
-            connect: TIMEOUT,
-            read: TIMEOUT,
-            change: TIMEOUT,
-        };
-        let client = Client::new(Resolver::System, None, timeouts)?;
         Ok(Self {
-            client,
+            client: Client::plain(TIMEOUT)?,
             responses: Mutex::default(),
             changed: watch::Sender::new(0),
         })
@@ -47,37 +41,27 @@ impl Members {
 
     /// The latest status of a pod's member.
     pub fn latest_status(&self, key: &ObjectKey) -> Option<StatusResponse> {
-        self.responses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(key)
-            .cloned()
+        self.responses().get(key).cloned()
     }
 
     /// Scrapes the metrics of these pods' members.
     pub async fn metrics(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, String> {
-        let members = pods.iter().filter_map(|(name, pod)| {
-            let health = health_address(pod)?;
-            Some((name.clone(), health.to_string()))
-        });
-        let members: Vec<_> = members.collect();
-        self.client.metrics(members).await
+        self.client.metrics(health_addresses(pods)).await
     }
 
     pub fn forget(&self, key: &ObjectKey) {
-        self.responses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(key);
+        self.responses().remove(key);
         self.changed.send_modify(|count| *count += 1);
     }
 
-    fn record(&self, key: &ObjectKey, response: StatusResponse) {
-        let old = self
-            .responses
+    fn responses(&self) -> MutexGuard<'_, BTreeMap<ObjectKey, StatusResponse>> {
+        self.responses
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .insert(key.clone(), response.clone());
+    }
+
+    fn record(&self, key: &ObjectKey, response: StatusResponse) {
+        let old = self.responses().insert(key.clone(), response.clone());
         if old.is_none_or(|old| old.status != response.status || old.pod_uid != response.pod_uid) {
             self.changed.send_modify(|count| *count += 1);
         }

@@ -18,7 +18,8 @@ use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, analysis_run,
-    certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
+    certificate_names, co_owner_reference, health_addresses, is_analysed, is_pod_of,
+    owner_reference,
 };
 use quorate_wire::{CertificateFault, MemberRequest};
 use serde_json::{Value, json};
@@ -29,7 +30,7 @@ use crate::caches::Caches;
 use crate::drift::{DesiredObject, DriftTracker, is_owned_by};
 use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
-use crate::members::{MetricsClient, StatusPoller, admin_request, client_certificate};
+use crate::members::{StatusPoller, admin_request, client_certificate};
 use crate::metrics::Metrics;
 use crate::packed::Owner;
 use crate::pod_failures::PodCreateFailures;
@@ -43,7 +44,7 @@ const ANNOTATION_PREFIX: &str = "quorate.dev/";
 pub(crate) struct SharedContext {
     pub client: Client,
     pub caches: Caches,
-    pub member_metrics: MetricsClient,
+    pub member_metrics: quorate_client::Client,
     pub reporter: Reporter,
     pub metrics: Metrics,
     pub env: Env,
@@ -441,7 +442,10 @@ impl Host for KubeHost {
         };
         self.inputs = Some(Inputs::new(cached, &members));
         let shown = match is_analysed(&resource) {
-            true => self.shared.member_metrics.scrape(&pods).await,
+            true => {
+                let members = health_addresses(&pods);
+                self.shared.member_metrics.metrics(members).await
+            }
             false => BTreeMap::new(),
         };
         let certificates = kind.tls_secret_name(&resource);

@@ -7,38 +7,13 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::Api;
-use quorate_client::{Client, ClientCertificate, Resolver, StatusConnection, Timeouts, TlsError};
+use quorate_client::{Client, ClientCertificate, Resolver, StatusConnection, Timeouts};
 use quorate_engine::HostError;
 use quorate_plan::{StatusResponse, admin_address, health_address};
 use quorate_wire::MemberRequest;
 
 /// Short, so that an unreachable member does not delay the reconcile.
-const TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Scrapes the members' health listeners, which never use TLS. Cheap to clone.
-#[derive(Clone, Debug)]
-pub(crate) struct MetricsClient(Client);
-
-impl MetricsClient {
-    pub fn new() -> Result<Self, TlsError> {
-        let timeouts = Timeouts {
-            connect: TIMEOUT,
-            read: TIMEOUT,
-            change: TIMEOUT,
-        };
-        Client::new(Resolver::System, None, timeouts).map(Self)
-    }
-
-    /// Scrapes the metrics of these pods' members.
-    pub async fn scrape(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, String> {
-        let members = pods.iter().filter_map(|(name, pod)| {
-            let health = health_address(pod)?;
-            Some((name.clone(), health.to_string()))
-        });
-        let members: Vec<_> = members.collect();
-        self.0.metrics(members).await
-    }
-}
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Polls the status of one resource's members, over one connection each.
 #[derive(Debug, Default)]

@@ -32,12 +32,11 @@ use crate::health::Health;
 use crate::host::{KubeHost, SharedContext};
 use crate::integrations::Integrations;
 use crate::lease::LeaseTiming;
-use crate::members::MetricsClient;
 use crate::metrics::Metrics;
 use crate::requests::RequestMetrics;
 use crate::settings::Settings;
 use crate::timeout::{REQUEST_TIMEOUT, Timeout};
-use crate::{listen, platform, zones};
+use crate::{listen, members, platform, zones};
 
 /// Changes within this time trigger one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(50);
@@ -215,7 +214,7 @@ async fn run_controllers(
         },
         client: client.clone(),
         caches,
-        member_metrics: MetricsClient::new()?,
+        member_metrics: quorate_client::Client::plain(members::TIMEOUT)?,
         metrics: metrics.clone(),
         env: settings.env(platform),
         rules_as: integrations.rules_as,

@@ -46,7 +46,7 @@ pub use kind::*;
 pub use object::Object;
 pub use objects::*;
 pub use observed::*;
-pub use pod::{admin_address, certificate_names, health_address};
+pub use pod::{admin_address, certificate_names, health_address, health_addresses};
 pub use pool::*;
 pub use prometheus_rule::PrometheusRule;
 pub use refusal::Refusal;

@@ -17,6 +17,13 @@ pub fn health_address(pod: &Pod) -> Option<SocketAddr> {
     Some(SocketAddr::new(address, named_port(pod, "health")?))
 }
 
+/// The name and health address of each pod that has one.
+pub fn health_addresses(pods: &BTreeMap<String, Pod>) -> Vec<(String, String)> {
+    pods.iter()
+        .filter_map(|(name, pod)| Some((name.clone(), health_address(pod)?.to_string())))
+        .collect()
+}
+
 /// The member's port of this name. An injected sidecar may be the first container, and may use the same port names.
 pub(crate) fn named_port(pod: &Pod, name: &str) -> Option<u16> {
     let mut containers = pod.spec.as_ref()?.containers.iter();
