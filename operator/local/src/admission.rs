@@ -198,6 +198,8 @@ fn admit(
         fields.remove("status");
     }
     check(&object)?;
+    let no_such_field =
+        |name: &str| StoreError::Invalid(format!("{name}: a {} has no such field", resource.kind));
     match resource.custom {
         Some(kind) => {
             let known = ["apiVersion", "kind", "metadata", "spec", "status"];
@@ -206,10 +208,7 @@ fn admit(
                 .into_iter()
                 .find(|(name, _)| !known.contains(&name.as_str()))
             {
-                return Err(StoreError::Invalid(format!(
-                    "{unknown}: a {} has no such field",
-                    resource.kind
-                )));
+                return Err(no_such_field(unknown));
             }
             if object["spec"].is_null() {
                 let cause = "spec: is missing or empty; write `spec: {}` to use the defaults";
@@ -237,10 +236,7 @@ fn admit(
         }
         None => {
             if let Some(unknown) = audit(&object).unknown.first() {
-                return Err(StoreError::Invalid(format!(
-                    "{unknown}: a {} has no such field",
-                    resource.kind
-                )));
+                return Err(no_such_field(unknown));
             }
         }
     }

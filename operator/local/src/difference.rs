@@ -1,5 +1,7 @@
 //! A human-readable diff of two versions of an object.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use crate::resources::ResourceType;
@@ -21,14 +23,8 @@ impl Difference {
     #[must_use]
     pub fn between(resource: &ResourceType, before: &Value, after: &Value) -> Self {
         let mut difference = Self::default();
-        let mut names: Vec<&String> = [before, after]
-            .iter()
-            .filter_map(|object| object.as_object())
-            .flat_map(|fields| fields.keys())
-            .filter(|name| !["apiVersion", "kind", "metadata", "status"].contains(&name.as_str()))
-            .collect();
-        names.sort();
-        names.dedup();
+        let mut names = keys(before, after);
+        names.retain(|name| !["apiVersion", "kind", "metadata", "status"].contains(&name.as_str()));
         for name in names {
             // Paths omit the `spec.` prefix.
             let path = if name == "spec" { "" } else { name };
@@ -52,16 +48,8 @@ impl Difference {
         if before == after {
             return;
         }
-        let (old, new) = (before.as_object(), after.as_object());
-        if (old.is_some() || before.is_null()) && (new.is_some() || after.is_null()) {
-            let mut names: Vec<&String> = [old, new]
-                .into_iter()
-                .flatten()
-                .flat_map(|o| o.keys())
-                .collect();
-            names.sort();
-            names.dedup();
-            for name in names {
+        if (before.is_object() || before.is_null()) && (after.is_object() || after.is_null()) {
+            for name in keys(before, after) {
                 let child_path = match path {
                     "" => name.clone(),
                     path => format!("{path}.{name}"),
@@ -106,6 +94,12 @@ impl Difference {
             ));
         }
     }
+}
+
+/// The field names of both objects.
+fn keys<'a>(before: &'a Value, after: &'a Value) -> BTreeSet<&'a String> {
+    let objects = [before, after].into_iter().filter_map(Value::as_object);
+    objects.flat_map(|fields| fields.keys()).collect()
 }
 
 fn format_value(value: &Value) -> String {

@@ -14,7 +14,7 @@ use crate::admission::desired_object;
 use crate::difference::Difference;
 use crate::env::env;
 use crate::host::LocalHost;
-use crate::node::{Node, is_owned_by};
+use crate::node::Node;
 use crate::resources::{ResourceTypes, resource_types};
 use crate::store::{ObjectKey, StoreError};
 
@@ -62,9 +62,10 @@ pub(crate) async fn predict_on_node(
     };
     let revisions = observed.stateful_sets.iter().map(|(name, set)| {
         let uid = set.metadata.uid.as_deref().unwrap_or_default();
-        let all = node.store.list("controllerrevisions", Some(&at.namespace));
-        let own = all.into_iter().filter(|object| is_owned_by(object, uid));
-        let own = own.filter_map(|object| serde_json::from_value(object).ok());
+        let own = node.owned("controllerrevisions", &at.namespace, uid);
+        let own = own
+            .into_iter()
+            .filter_map(|object| serde_json::from_value(object).ok());
         (name.clone(), own.collect::<Vec<ControllerRevision>>())
     });
     let before = InitialState {

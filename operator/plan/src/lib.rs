@@ -28,7 +28,7 @@ mod third_party;
 
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
-pub use common::check::{Checked, Invalid};
+pub use common::check::{Checked, Invalid, is_dns_subdomain};
 pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;
 pub use common::owner::{

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use quorate_plan::is_dns_subdomain;
 use serde_json::Value;
 
 use crate::state_dir::StateDirError;
@@ -36,7 +37,8 @@ impl ObjectKey {
         let name = metadata["name"].as_str().unwrap_or_default();
         let namespace = metadata["namespace"].as_str().unwrap_or("default");
         for (field, label) in [("metadata.name", name), ("metadata.namespace", namespace)] {
-            if !is_dns_name(label) {
+            // This check also prevents path traversal.
+            if !is_dns_subdomain(label) {
                 return Err(StoreError::Invalid(format!(
                     "{field}: `{label}` is not a DNS name: lower-case letters, digits, `-` and `.`, at most 253"
                 )));
@@ -44,17 +46,6 @@ impl ObjectKey {
         }
         Ok(Self::new(plural, namespace, name))
     }
-}
-
-/// This check also prevents path traversal.
-fn is_dns_name(name: &str) -> bool {
-    let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
-    name.len() <= 253
-        && edge(name.chars().next())
-        && edge(name.chars().last())
-        && name
-            .chars()
-            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '.')
 }
 
 impl std::fmt::Display for ObjectKey {

@@ -95,7 +95,7 @@ impl ValidationErrors {
 }
 
 /// Whether `text` is an RFC 1123 subdomain, as most object names must be: `^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`.
-pub(crate) fn is_dns_subdomain(text: &str) -> bool {
+pub fn is_dns_subdomain(text: &str) -> bool {
     text.len() <= 253 && text.starts_with(is_lower) && ends_and_holds(text, "-.", is_lower)
 }
 
