@@ -113,13 +113,7 @@ impl Applier {
             && refused.is_invalid()
             && let Some(reset) = reset(wanted, &live)
         {
-            let params = PatchParams {
-                field_manager: Some(OBJECTS_MANAGER.to_owned()),
-                ..PatchParams::default()
-            };
-            let reset = Patch::Merge(reset);
-            let reset = self.api.patch(&self.name, &params, &reset).await;
-            let live = self.value(reset.map_err(|error| self.failure(error))?)?;
+            let live = self.merge(&reset).await?;
             let live = self.adopt(&live).await?;
             applied = self.patch(wanted.clone(), &live, apply()).await;
         }
@@ -158,15 +152,18 @@ impl Applier {
             "resourceVersion": created["metadata"]["resourceVersion"],
             "managedFields": managed,
         }});
+        self.merge(&patch).await
+    }
+
+    /// Sends a JSON merge patch as the operator's field manager.
+    async fn merge(&self, patch: &Value) -> Result<Value, HostError> {
         let params = PatchParams {
             field_manager: Some(OBJECTS_MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        let adopted = self
-            .api
-            .patch(&self.name, &params, &Patch::Merge(&patch))
-            .await;
-        self.value(adopted.map_err(|error| self.failure(error))?)
+        let patch = Patch::Merge(patch);
+        let merged = self.api.patch(&self.name, &params, &patch).await;
+        self.value(merged.map_err(|error| self.failure(error))?)
     }
 
     /// Parses the JSON into a typed object.
