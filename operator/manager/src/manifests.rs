@@ -6,9 +6,9 @@ mod metadata;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
-    Capabilities, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, Namespace,
-    ObjectFieldSelector, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements,
-    SeccompProfile, SecurityContext, ServiceAccount, TopologySpreadConstraint,
+    Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, Namespace, ObjectFieldSelector,
+    PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile,
+    ServiceAccount, TopologySpreadConstraint,
 };
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPort, NetworkPolicySpec,
@@ -20,9 +20,8 @@ use k8s_openapi::api::rbac::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_plan::Registry;
-use serde::Serialize;
-use serde_json::Value;
+use quorate_plan::{Registry, restricted_security_context};
+use serde_json::{Value, to_value};
 
 use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG};
 
@@ -42,18 +41,18 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 /// When an object cannot be written as JSON.
 pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>> {
     Ok(vec![
-        json(namespace())?,
-        json(ServiceAccount {
+        to_value(namespace())?,
+        to_value(ServiceAccount {
             metadata: namespaced(NAME),
             ..ServiceAccount::default()
         })?,
-        json(cluster_role(NAME, rules(kinds)))?,
-        json(ClusterRoleBinding {
+        to_value(cluster_role(NAME, rules(kinds)))?,
+        to_value(ClusterRoleBinding {
             metadata: cluster_scoped(NAME),
             role_ref: role_ref("ClusterRole", NAME),
             subjects: Some(vec![subject()]),
         })?,
-        json(Role {
+        to_value(Role {
             metadata: namespaced(LEASE_ROLE),
             rules: Some(vec![rule(
                 "coordination.k8s.io",
@@ -61,21 +60,21 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
                 &["create", "get", "update"],
             )]),
         })?,
-        json(RoleBinding {
+        to_value(RoleBinding {
             metadata: namespaced(LEASE_ROLE),
             role_ref: role_ref("Role", LEASE_ROLE),
             subjects: Some(vec![subject()]),
         })?,
-        json(aggregated("view", &["get", "list", "watch"], kinds))?,
-        json(aggregated(
+        to_value(aggregated("view", &["get", "list", "watch"], kinds))?,
+        to_value(aggregated(
             "edit",
             &["create", "delete", "deletecollection", "patch", "update"],
             kinds,
         ))?,
-        json(deletion::policy(kinds)?)?,
-        json(deletion::binding())?,
-        json(deployment(image))?,
-        json(PodDisruptionBudget {
+        to_value(deletion::policy(kinds)?)?,
+        to_value(deletion::binding())?,
+        to_value(deployment(image))?,
+        to_value(PodDisruptionBudget {
             metadata: namespaced(NAME),
             spec: Some(PodDisruptionBudgetSpec {
                 max_unavailable: Some(IntOrString::Int(1)),
@@ -84,7 +83,7 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
             }),
             status: None,
         })?,
-        json(network_policy())?,
+        to_value(network_policy())?,
     ])
 }
 
@@ -300,15 +299,7 @@ fn container(image: &str) -> Container {
             limits: Some([("memory".to_owned(), Quantity("256Mi".to_owned()))].into()),
             claims: None,
         }),
-        security_context: Some(SecurityContext {
-            allow_privilege_escalation: Some(false),
-            read_only_root_filesystem: Some(true),
-            capabilities: Some(Capabilities {
-                drop: Some(vec!["ALL".to_owned()]),
-                add: None,
-            }),
-            ..SecurityContext::default()
-        }),
+        security_context: Some(restricted_security_context()),
         ..Container::default()
     }
 }
@@ -370,8 +361,4 @@ fn subject() -> Subject {
         namespace: Some(NAMESPACE.to_owned()),
         api_group: None,
     }
-}
-
-fn json(object: impl Serialize) -> serde_json::Result<Value> {
-    serde_json::to_value(object)
 }

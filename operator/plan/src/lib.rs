@@ -34,7 +34,7 @@ pub use common::overrides::forbidden_overrides;
 pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, is_pod_of, owner_reference,
 };
-pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME};
+pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME, restricted_security_context};
 pub use common::rules::Rules;
 pub use decision::*;
 pub use defaults::{ConditionalDefault, conditional_defaults};

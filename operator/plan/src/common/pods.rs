@@ -138,7 +138,7 @@ pub(crate) fn pod_spec(
 }
 
 /// The `restricted` Pod Security Standard, plus a read-only root file system.
-pub(crate) fn restricted() -> SecurityContext {
+pub fn restricted_security_context() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         read_only_root_filesystem: Some(true),

@@ -180,7 +180,7 @@ fn container(pool: &Pool, release: &Release, env: &Env) -> Container {
         // Restarts are disruptive, so a member counts as hung only after a minute.
         liveness_probe: Some(probe("/livez", 10, 5, 6)),
         readiness_probe: Some(probe("/readyz", 2, 2, 2)),
-        security_context: Some(pods::restricted()),
+        security_context: Some(pods::restricted_security_context()),
         // Conditions quote the last log line of a crashed container.
         termination_message_policy: Some("FallbackToLogsOnError".into()),
         volume_mounts: Some(mounts(pool, env)),
