@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::probe::{ProbeSpec, ProbeState, http_probe};
@@ -31,13 +31,7 @@ pub(crate) struct Health {
 #[derive(Debug)]
 pub(crate) struct Prober {
     health: watch::Receiver<Health>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Prober {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _task: JoinSet<()>,
 }
 
 impl Prober {
@@ -54,7 +48,8 @@ impl Prober {
             process_spec.liveness.clone(),
             process_spec.readiness.clone(),
         );
-        let task = tokio::spawn(async move {
+        let mut task = JoinSet::new();
+        task.spawn(async move {
             if let Some(spec) = startup.filter(|_| !initial.started) {
                 let started = first_success(address, &spec).await;
                 if !started {
@@ -68,7 +63,10 @@ impl Prober {
                 watch_readiness(address, readiness, &sender)
             );
         });
-        Self { health, task }
+        Self {
+            health,
+            _task: task,
+        }
     }
 
     /// The current health.

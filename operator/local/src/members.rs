@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use quorate_client::{Client, TlsError};
 use quorate_plan::{StatusResponse, health_address, health_addresses};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 
 use crate::store::ObjectKey;
 
@@ -68,25 +68,14 @@ impl Members {
     }
 }
 
-/// The polling of one member; it ends when this is dropped.
-#[derive(Debug)]
-pub(crate) struct Poller(Option<JoinHandle<()>>);
-
-impl Drop for Poller {
-    fn drop(&mut self) {
-        if let Some(task) = &self.0 {
-            task.abort();
-        }
-    }
-}
-
 /// Polls a pod's member until the result is dropped.
-pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) -> Poller {
+pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) -> JoinSet<()> {
+    let mut task = JoinSet::new();
     let (Some(health), Some(pod_uid)) = (health_address(pod), pod.metadata.uid.clone()) else {
-        return Poller(None);
+        return task;
     };
     let (members, key, health) = (Arc::clone(members), key.clone(), health.to_string());
-    Poller(Some(tokio::spawn(async move {
+    task.spawn(async move {
         loop {
             let status = members.client.status(&health).await;
             let status = status.map_err(|error| error.to_string());
@@ -100,5 +89,6 @@ pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) ->
             );
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-    })))
+    });
+    task
 }
