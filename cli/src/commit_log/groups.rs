@@ -47,11 +47,7 @@ pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
         ..FindCoordinatorRequest::default()
     };
     let found = client.request_any(3, &request)?;
-    ensure!(
-        found.error == ErrorCode::NONE,
-        "group {group}: {}",
-        found.error
-    );
+    check_error(group, found.error)?;
     let described = describe(client, found.broker, group)?;
     let lags = partition_lags(client, found.broker, group)?;
     let owners = owners(&described);
@@ -97,11 +93,7 @@ fn partition_lags(client: &mut Client, coordinator: i32, group: &str) -> Result<
         ..OffsetFetchRequest::default()
     };
     let found = client.request(coordinator, 7, &request)?;
-    ensure!(
-        found.error == ErrorCode::NONE,
-        "group {group}: {}",
-        found.error
-    );
+    check_error(group, found.error)?;
     // Some topics may have been deleted.
     let mut topics = client.topics(None, false)?;
     topics.retain(|topic| found.topics.iter().any(|known| known.name == topic.name));
@@ -129,9 +121,13 @@ fn describe(client: &mut Client, coordinator: i32, group: &str) -> Result<Descri
     };
     let response = client.request(coordinator, 5, &request)?;
     let described = response.groups.into_iter().next().unwrap_or_default();
-    let error = described.error;
-    ensure!(error == ErrorCode::NONE, "group {group}: {error}");
+    check_error(group, described.error)?;
     Ok(described)
+}
+
+fn check_error(group: &str, error: ErrorCode) -> Result<()> {
+    ensure!(error == ErrorCode::NONE, "group {group}: {error}");
+    Ok(())
 }
 
 /// The consumer assigned to each partition.

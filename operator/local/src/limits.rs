@@ -19,17 +19,16 @@ pub(crate) fn check(object: &Value) -> Result<(), StoreError> {
         .map(|(key, value)| key.len() + value.len())
         .sum();
     within("metadata.annotations", annotations, MAX_ANNOTATIONS_BYTES)?;
-    let plain = pairs(&object["data"]).map(|(_, value)| match object["kind"].as_str() {
-        Some("Secret") => STANDARD
-            .decode(value)
-            .map_or(value.len(), |bytes| bytes.len()),
-        _ => value.len(),
-    });
-    let binary = pairs(&object["binaryData"]).map(|(_, value)| {
+    let decoded_len = |value: &str| {
         STANDARD
             .decode(value)
             .map_or(value.len(), |bytes| bytes.len())
+    };
+    let plain = pairs(&object["data"]).map(|(_, value)| match object["kind"].as_str() {
+        Some("Secret") => decoded_len(value),
+        _ => value.len(),
     });
+    let binary = pairs(&object["binaryData"]).map(|(_, value)| decoded_len(value));
     within("data", plain.chain(binary).sum(), MAX_DATA_BYTES)?;
     within("the object", object.to_string().len(), MAX_OBJECT_BYTES)
 }

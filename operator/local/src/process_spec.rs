@@ -8,6 +8,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::Context;
 use k8s_openapi::api::core::v1::{ConfigMap, Container, KeyToPath, Pod, Secret, Volume};
 
 use crate::launch::{Launch, PodFiles, write_mounted};
@@ -53,18 +54,14 @@ pub(crate) fn prepare_process(
     files: &PodFiles,
     store: &Store,
 ) -> anyhow::Result<ProcessSpec> {
-    let wrong = |what: &str| anyhow::anyhow!("{what}");
-    let spec = pod
-        .spec
-        .as_ref()
-        .ok_or_else(|| wrong("the pod has no spec"))?;
+    let spec = pod.spec.as_ref().context("the pod has no spec")?;
     let [container] = spec.containers.as_slice() else {
         anyhow::bail!(
             "this host runs one container per pod, and the pod has {}; remove the others from podOverrides",
             spec.containers.len()
         );
     };
-    let address = address(pod).ok_or_else(|| wrong("the pod has no address"))?;
+    let address = address(pod).context("the pod has no address")?;
     let mounts = Mounts::prepare(pod, container, dir, files, store)?;
     let mut env: BTreeMap<String, String> = INHERITED
         .iter()
@@ -103,7 +100,7 @@ pub(crate) fn prepare_process(
             .as_ref()
             .map(|probe| ProbeSpec::read(probe, container))
             .transpose()
-            .map_err(|error| wrong(&error))
+            .map_err(anyhow::Error::msg)
     };
     let ports = container.ports.iter().flatten();
     Ok(ProcessSpec {
@@ -159,6 +156,11 @@ fn expand(text: &str, env: &BTreeMap<String, String>) -> String {
 fn downward_api_field(pod: &Pod, path: &str) -> anyhow::Result<String> {
     let meta = &pod.metadata;
     let keyed = |prefix: &str| path.strip_prefix(prefix)?.strip_suffix("']");
+    let entry = |map: Option<&BTreeMap<String, String>>, key: &str| {
+        map.and_then(|map| map.get(key))
+            .cloned()
+            .unwrap_or_default()
+    };
     let value = match path {
         "metadata.name" => meta.name.clone(),
         "metadata.namespace" => meta.namespace.clone(),
@@ -170,20 +172,8 @@ fn downward_api_field(pod: &Pod, path: &str) -> anyhow::Result<String> {
             .and_then(|spec| spec.service_account_name.clone()),
         "spec.nodeName" => Some("localhost".to_owned()),
         _ => match (keyed("metadata.labels['"), keyed("metadata.annotations['")) {
-            (Some(key), _) => Some(
-                meta.labels
-                    .as_ref()
-                    .and_then(|labels| labels.get(key))
-                    .cloned()
-                    .unwrap_or_default(),
-            ),
-            (_, Some(key)) => Some(
-                meta.annotations
-                    .as_ref()
-                    .and_then(|notes| notes.get(key))
-                    .cloned()
-                    .unwrap_or_default(),
-            ),
+            (Some(key), _) => Some(entry(meta.labels.as_ref(), key)),
+            (_, Some(key)) => Some(entry(meta.annotations.as_ref(), key)),
             _ => None,
         },
     };
