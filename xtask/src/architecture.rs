@@ -221,7 +221,7 @@ mod tests {
             ],
         ),
         (
-            "lab/world",
+            "lab/testkit",
             &[
                 "lab/sim",
                 "operator/local",
@@ -236,13 +236,13 @@ mod tests {
                 "operator/manager",
                 "operator/plan",
                 "workloads/kv/server",
-                "lab/world",
+                "lab/testkit",
                 "lab/check",
             ],
         ),
         (
             "xtask",
-            &["operator/plan", "lab/world", "workloads/kv/server"],
+            &["operator/plan", "lab/testkit", "workloads/kv/server"],
         ),
     ];
 
@@ -266,7 +266,7 @@ mod tests {
             ("operator/client", "operator/api"),
             ("operator/manager", "operator/local"),
             ("operator/manager", "operator/model"),
-            ("operator/local", "lab/world"),
+            ("operator/local", "lab/testkit"),
             ("workloads/common/raft", "workloads/common/group"),
             ("workloads/common/raft", "workloads/kv/core"),
             ("workloads/common/group", "workloads/kv/core"),
@@ -281,7 +281,7 @@ mod tests {
             ("lab/sim", "workloads/common/group"),
             ("lab/sim", "workloads/kv/server"),
             ("lab/check", "lab/sim"),
-            ("lab/world", "workloads/kv/server"),
+            ("lab/testkit", "workloads/kv/server"),
             ("cli", "xtask"),
             ("cli", "rocksdb"),
             ("operator/api", "xtask"),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use quorate_world::release::Release;
+use quorate_testkit::release::Release;
 
 use crate::say::say;
 

@@ -56,7 +56,7 @@ mod tests {
     use std::io::{Read, Write};
     use std::net::TcpListener;
 
-    use quorate_world::certificates;
+    use quorate_testkit::certificates;
     use rustls::pki_types::PrivateKeyDer;
     use rustls::{ServerConfig, ServerConnection};
 

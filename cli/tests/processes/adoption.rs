@@ -5,8 +5,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::release::Release;
-use quorate_world::{Up, condition};
+use quorate_testkit::release::Release;
+use quorate_testkit::{Up, condition};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

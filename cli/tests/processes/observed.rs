@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 use quorate_plan::slo::overviews;
-use quorate_world::{CrashFs, Fault, Prometheus, Up, query_prometheus, signal};
+use quorate_testkit::{CrashFs, Fault, Prometheus, Up, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -4,9 +4,9 @@ use std::sync::MutexGuard;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::raft_cluster::ClientOptions;
-use quorate_world::raft_cluster::canary::{BAD, Canary, CanaryHost, GOOD, KillPoint, image};
-use quorate_world::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
+use quorate_testkit::raft_cluster::ClientOptions;
+use quorate_testkit::raft_cluster::canary::{BAD, Canary, CanaryHost, GOOD, KillPoint, image};
+use quorate_testkit::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;

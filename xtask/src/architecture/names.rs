@@ -16,7 +16,7 @@ const SHARED: [&str; 5] = [
 
 /// The files that register the kinds, and may name them.
 const REGISTRIES: [&str; 6] = [
-    "lab/world/src/release/cases.rs",
+    "lab/testkit/src/release/cases.rs",
     "operator/api/src/lib.rs",
     "cli/src/demo/mod.rs",
     "operator/plan/src/registry.rs",

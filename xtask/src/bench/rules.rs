@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use quorate_plan::slo::BUDGETS;
 use quorate_plan::{AnyKind, kinds};
-use quorate_world::{Up, query_prometheus};
+use quorate_testkit::{Up, query_prometheus};
 use serde_json::{Value, json};
 
 use super::output::Output;

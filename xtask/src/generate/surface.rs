@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::Metadata;
-use quorate_world::release::Release;
+use quorate_testkit::release::Release;
 use serde_json::Value;
 
 use index::Index;

@@ -1,8 +1,8 @@
 //! Canary rollouts that the real Argo Rollouts controller analyses with a real Prometheus.
 
 use anyhow::{Result, ensure};
-use quorate_world::Load;
-use quorate_world::raft_cluster::canary::{Canary, CanaryHost, KillPoint};
+use quorate_testkit::Load;
+use quorate_testkit::raft_cluster::canary::{Canary, CanaryHost, KillPoint};
 use serde_json::{Value, json};
 
 use crate::cluster::{cluster as cluster_command, external_loader, run, skipped};

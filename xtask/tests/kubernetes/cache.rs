@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_world::cache::Clients;
+use quorate_testkit::cache::Clients;
 use serde_json::json;
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, run, wait};

@@ -4,8 +4,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::raft_cluster::ClientOptions;
-use quorate_world::{Authority, Load, Trust};
+use quorate_testkit::raft_cluster::ClientOptions;
+use quorate_testkit::{Authority, Load, Trust};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, run, wait};

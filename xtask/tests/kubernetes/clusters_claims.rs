@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use quorate_plan::ADOPT_CLAIMS;
-use quorate_world::condition;
+use quorate_testkit::condition;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, RunningCluster, lock_machine, wait};

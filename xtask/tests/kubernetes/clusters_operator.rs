@@ -1,7 +1,7 @@
 //! The operator's chart on a real Kubernetes: upgrading an older release, two releases side by side, and their settings.
 
 use anyhow::{Result, ensure};
-use quorate_world::condition;
+use quorate_testkit::condition;
 use serde_json::{Value, json};
 
 use crate::charts::check_charts_match_manifests;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_plan::{ZONE, ZONE_ANNOTATION};
-use quorate_world::condition;
+use quorate_testkit::condition;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, RunningCluster, lock_machine, skipped, wait};

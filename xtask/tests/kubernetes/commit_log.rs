@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use quorate_world::commit_log::Numbers;
+use quorate_testkit::commit_log::Numbers;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, wait};

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::raft_cluster::ClientOptions;
-use quorate_world::{Load, condition, is_soak, signal};
+use quorate_testkit::raft_cluster::ClientOptions;
+use quorate_testkit::{Load, condition, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::Value;
 

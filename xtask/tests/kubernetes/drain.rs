@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Child;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::signal;
+use quorate_testkit::signal;
 use rustix::process::Signal;
 use tempfile::TempDir;
 

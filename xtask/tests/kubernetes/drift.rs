@@ -1,7 +1,7 @@
 //! Scenario: the operator reverts external changes to the objects that it owns.
 
 use anyhow::{Result, ensure};
-use quorate_world::Load;
+use quorate_testkit::Load;
 use serde_json::json;
 
 use crate::cluster::{Cluster, wait};

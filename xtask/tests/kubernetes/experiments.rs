@@ -1,7 +1,7 @@
 //! Runs `chaos-mesh/` on the real Chaos Mesh: its webhooks validate every file, and the pod experiments are executed.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Load, Prometheus};
+use quorate_testkit::{Load, Prometheus};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, cluster as cluster_command, run, skipped, wait};

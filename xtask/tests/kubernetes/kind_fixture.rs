@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_plan::INCARNATION;
-use quorate_world::{Load, Workload, condition};
+use quorate_testkit::{Load, Workload, condition};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, skipped, wait};

@@ -2,7 +2,7 @@
 //! blocks upgrades.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Load, Prometheus, query_prometheus, signal};
+use quorate_testkit::{Load, Prometheus, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use quorate_world::{Load, signal};
+use quorate_testkit::{Load, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

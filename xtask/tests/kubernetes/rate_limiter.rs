@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_world::rate_limiter::{RateLimitWorkload, owners, spec};
+use quorate_testkit::rate_limiter::{RateLimitWorkload, owners, spec};
 use serde_json::json;
 
 use crate::cache::{NAMESPACE, expect_redis_reply};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_plan::ROLLOUT;
-use quorate_world::raft_cluster::ClientOptions;
-use quorate_world::release::{Build, Host, Release, Upgrade};
-use quorate_world::{Load, Workload, cache, commit_log, rate_limiter};
+use quorate_testkit::raft_cluster::ClientOptions;
+use quorate_testkit::release::{Build, Host, Release, Upgrade};
+use quorate_testkit::{Load, Workload, cache, commit_log, rate_limiter};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, NAMESERVER, RunningCluster, load_image, lock_machine};

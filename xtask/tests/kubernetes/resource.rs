@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_plan::{APP, INSTANCE, kinds};
-use quorate_world::{Expect, Load, condition};
+use quorate_testkit::{Expect, Load, condition};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, wait};

@@ -3,7 +3,7 @@
 //! The benchmarks are in `failover_bench` and `many`.
 
 use anyhow::Result;
-use quorate_world::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
+use quorate_testkit::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
 
 use crate::analyses::{analyse_builds, install_argo_rollouts};
 use crate::audit::check_least_privilege;

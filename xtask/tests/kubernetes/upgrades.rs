@@ -6,8 +6,8 @@ use std::process::Child;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use quorate_world::Load;
-use quorate_world::raft_cluster::canary::{self, KillPoint};
+use quorate_testkit::Load;
+use quorate_testkit::raft_cluster::canary::{self, KillPoint};
 use serde_json::json;
 use tempfile::TempDir;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::Load;
+use quorate_testkit::Load;
 use serde_json::{Value, json};
 
 use crate::cluster::wait;

@@ -1,7 +1,7 @@
 //! Tests failover of a Cache cluster whose primaries are killed under load.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Expect, Member, signal};
+use quorate_testkit::{Expect, Member, signal};
 use rustix::process::Signal;
 
 use super::{Cache, DEADLINE, KIND};

@@ -1,7 +1,7 @@
 //! Tests one shard of three members under pauses, partitions, upgrades, full disks and power loss.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
+use quorate_testkit::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Tests a cluster with a paused member: what clients see, and how an upgrade reacts.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Member, signal};
+use quorate_testkit::{Member, signal};
 use rustix::process::Signal;
 use serde_json::json;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
-use quorate_world::is_soak;
+use quorate_testkit::is_soak;
 use serde_json::json;
 
 use super::{Cache, KIND};

@@ -12,8 +12,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::cache::Clients;
-use quorate_world::{Load, Up, certificates};
+use quorate_testkit::cache::Clients;
+use quorate_testkit::{Load, Up, certificates};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;

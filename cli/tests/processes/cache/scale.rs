@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::Expect;
+use quorate_testkit::Expect;
 use serde_json::Value;
 
 use super::{Cache, DEADLINE, KIND};

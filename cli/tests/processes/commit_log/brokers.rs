@@ -4,8 +4,8 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::commit_log::TOPIC;
-use quorate_world::{Expect, Member, is_soak, signal};
+use quorate_testkit::commit_log::TOPIC;
+use quorate_testkit::{Expect, Member, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::commit_log::TOPIC;
-use quorate_world::{Crash, CrashFs, Expect, Load, NetworkPartition, condition, signal};
+use quorate_testkit::commit_log::TOPIC;
+use quorate_testkit::{Crash, CrashFs, Expect, Load, NetworkPartition, condition, signal};
 use rustix::process::Signal;
 
 use super::brokers::BROKERS;

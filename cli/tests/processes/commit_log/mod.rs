@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::commit_log::{Numbers, TOPIC};
-use quorate_world::{Expect, Load, Up, certificates, is_soak, signal};
+use quorate_testkit::commit_log::{Numbers, TOPIC};
+use quorate_testkit::{Expect, Load, Up, certificates, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Expect, signal};
+use quorate_testkit::{Expect, signal};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::{Value, json};
 

@@ -7,9 +7,9 @@ use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-pub use quorate_world::raft_cluster::KIND;
-use quorate_world::raft_cluster::{self, ClientOptions};
-use quorate_world::{CrashFs, Expect, Load, Member, Up};
+pub use quorate_testkit::raft_cluster::KIND;
+use quorate_testkit::raft_cluster::{self, ClientOptions};
+use quorate_testkit::{CrashFs, Expect, Load, Member, Up};
 use tempfile::TempDir;
 
 use crate::turn::{lock_machine, quorate};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Result, ensure};
-use quorate_world::{Member, condition, signal};
+use quorate_testkit::{Member, condition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{condition, signal};
+use quorate_testkit::{condition, signal};
 use rustix::process::Signal;
 use serde_json::Value;
 

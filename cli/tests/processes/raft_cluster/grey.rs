@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{CrashFs, Fault, Member, condition, signal};
+use quorate_testkit::{CrashFs, Fault, Member, condition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};

@@ -1,7 +1,7 @@
 //! Tests members that are killed, paused or partitioned.
 
 use anyhow::{Result, ensure};
-use quorate_world::{NetworkPartition, signal};
+use quorate_testkit::{NetworkPartition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Crash, condition};
+use quorate_testkit::{Crash, condition};
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::signal;
+use quorate_testkit::signal;
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, KIND, Spec};

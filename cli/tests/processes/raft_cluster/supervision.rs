@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::Up;
+use quorate_testkit::Up;
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, manifest};

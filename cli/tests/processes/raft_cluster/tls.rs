@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Up, certificates, condition};
+use quorate_testkit::{Up, certificates, condition};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

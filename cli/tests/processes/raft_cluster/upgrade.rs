@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::condition;
+use quorate_testkit::condition;
 use serde_json::Value;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};

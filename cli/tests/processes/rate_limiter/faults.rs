@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::rate_limiter::{
+use quorate_testkit::rate_limiter::{
     LIMIT, RateLimitWorkload, add, allowed, allowed_by, owners, spec,
 };
-use quorate_world::{
+use quorate_testkit::{
     Crash, CrashFs, Expect, Fault, Load, Member, NetworkPartition, Up, condition, signal,
 };
 use rustix::process::Signal;

@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::Up;
+use quorate_testkit::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

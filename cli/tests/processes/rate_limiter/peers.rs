@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::rate_limiter::{LIMIT, SHARES, add, allowed, allowed_by, spec};
-use quorate_world::{Up, signal};
+use quorate_testkit::rate_limiter::{LIMIT, SHARES, add, allowed, allowed_by, spec};
+use quorate_testkit::{Up, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Editing the rules of a running cluster: usage survives, `overdraft` reaches all members, and doubtful rules cause a warning.
 
 use anyhow::{Result, ensure};
-use quorate_world::Up;
+use quorate_testkit::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
-use quorate_world::commit_log::Kafka;
+use quorate_testkit::commit_log::Kafka;
 
 use super::output::Output;
 use super::{median, probe, usage};

@@ -5,8 +5,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use quorate_world::Up;
-use quorate_world::commit_log::Brokers;
+use quorate_testkit::Up;
+use quorate_testkit::commit_log::Brokers;
 use serde_json::json;
 
 const DEADLINE: Duration = Duration::from_secs(300);

@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
-use quorate_world::raft_cluster::{ClientOptions, Clients, KIND, leader};
-use quorate_world::{Up, signal};
+use quorate_testkit::raft_cluster::{ClientOptions, Clients, KIND, leader};
+use quorate_testkit::{Up, signal};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 

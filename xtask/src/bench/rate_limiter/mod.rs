@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use quorate_world::{Member, Up};
+use quorate_testkit::{Member, Up};
 use serde::Deserialize;
 use serde_json::json;
 

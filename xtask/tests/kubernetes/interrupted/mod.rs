@@ -18,7 +18,7 @@ use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams};
 use kube::api::{Patch, PatchParams, PostParams, PropagationPolicy};
 use kube::{Api, Client};
-use quorate_world::condition;
+use quorate_testkit::condition;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::sleep;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::commit_log::Kafka;
-use quorate_world::signal;
+use quorate_testkit::commit_log::Kafka;
+use quorate_testkit::signal;
 use rustix::process::Signal;
 use serde_json::Value;
 

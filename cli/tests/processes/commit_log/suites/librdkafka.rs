@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::Up;
+use quorate_testkit::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

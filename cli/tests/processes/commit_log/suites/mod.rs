@@ -8,7 +8,7 @@ mod kafka_python;
 mod librdkafka;
 
 use anyhow::{Result, ensure};
-use quorate_world::commit_log::Kafka;
+use quorate_testkit::commit_log::Kafka;
 use rustix::process::Signal;
 
 use super::{DEADLINE, EXAMPLE, Log};
