@@ -78,7 +78,7 @@ pub enum Effect {
         /// The write that must be durable first.
         after: Option<WriteId>,
     },
-    /// Run a task; completed by [`Input::Done`]. A group's [`Lane::State`] tasks run one at a time, in order.
+    /// Run a task; completed by [`Input::Done`]. A group's [`TaskQueue::State`] tasks run one at a time, in order.
     Task {
         /// The group.
         group: GroupId,

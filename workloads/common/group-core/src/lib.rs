@@ -12,7 +12,7 @@
 //!     // execute the effects, in order:
 //!     //   Log            -> log.append(id, &records)?; after the batch: one log.sync()? -> an Input for step
 //!     //   Send           -> when `after` is durable; encode_message(&message) -> bytes -> decode_message(bytes)
-//!     //   Task           -> Input::Done { group, result: run(task, &Context { .. }) }, lanes by task.lane()
+//!     //   Task           -> Input::Done { group, result: run(task, &Context { .. }) }, queued by task.queue()
 //!     //   Reply          -> to the caller
 //!     //   DropSegments   -> log.drop_below(below)?
 //!     //   Changed        -> read status again

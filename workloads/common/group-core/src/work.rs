@@ -10,7 +10,7 @@ use crate::types::{Outcome, SnapshotFile};
 
 /// Which queue a task belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
+pub enum TaskQueue {
     /// Tasks that change the group's state. They run one at a time, in order.
     State,
     /// File tasks, which may run concurrently with any other task.
@@ -71,10 +71,10 @@ pub enum Task {
 
 impl Task {
     /// Which queue of the group it belongs to.
-    pub fn lane(&self) -> Lane {
+    pub fn queue(&self) -> TaskQueue {
         match self {
-            Task::Apply(_) | Task::Flush { .. } | Task::Install { .. } => Lane::State,
-            _ => Lane::File,
+            Task::Apply(_) | Task::Flush { .. } | Task::Install { .. } => TaskQueue::State,
+            _ => TaskQueue::File,
         }
     }
 

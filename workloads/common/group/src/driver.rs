@@ -19,7 +19,6 @@ use crate::degradation::{describe, label};
 use crate::events::{Admission, Event};
 use crate::fatal::Fatal;
 use crate::handle::{Call, PROPOSAL, Pending};
-use crate::lanes::Lanes;
 use crate::latency::Latencies;
 use crate::metrics::Metrics;
 use crate::spans::{Spans, outcome};
@@ -27,6 +26,7 @@ use crate::status::Publisher;
 use crate::transport::listener::Delivery;
 use crate::transport::outbox::Outgoing;
 use crate::transport::peers::Peers;
+use crate::workers::Workers;
 use crate::writer::{Job, Writer};
 
 /// Maximum number of events, and of calls, per round. Keeps a round far shorter than a heartbeat interval.
@@ -57,7 +57,7 @@ pub(crate) struct Driver {
     pub(crate) inbox: Inbox,
     pub(crate) budget: Arc<Budget>,
     pub(crate) writer: Option<Writer>,
-    pub(crate) lanes: Lanes,
+    pub(crate) workers: Workers,
     pub(crate) peers: Peers,
     pub(crate) publisher: Publisher,
     pub(crate) metrics: Arc<Metrics>,
@@ -394,7 +394,7 @@ impl Driver {
             );
         }
         self.state.tasks += 1;
-        self.lanes.run(group, task)
+        self.workers.run(group, task)
     }
 
     fn report_transfer(&self, group: GroupId, to: MemberId, degradation: Degradation) {

@@ -4,7 +4,7 @@
 //!   blocks.
 //! - The WAL [`writer`] thread writes for all groups with group commit. Messages that depend on a write are sent when it
 //!   is durable. All others are sent at once, so a leader's disk write overlaps with replication.
-//! - One thread applies committed commands in order, and a few more read and write snapshot files ([`lanes`]).
+//! - One thread applies committed commands in order, and a few more read and write snapshot files ([`workers`]).
 //! - All groups share one connection to each peer and one from each peer ([`transport`]).
 //!
 //! A workload opens its [`data`] folder, calls [`start`] and keeps the [`Handle`]. Beside its own protocol it serves the
@@ -20,7 +20,6 @@ mod driver;
 mod events;
 mod fatal;
 mod handle;
-mod lanes;
 mod latency;
 pub mod lifecycle;
 mod metrics;
@@ -32,6 +31,7 @@ mod start;
 mod status;
 mod status_source;
 mod transport;
+mod workers;
 mod writer;
 
 pub use access::{GroupAccess, GroupHandle};

@@ -17,13 +17,13 @@ use crate::driver::{Driver, Inbox};
 use crate::events::Events;
 use crate::fatal::Fatal;
 use crate::handle::{Call, Handle};
-use crate::lanes::{Lanes, Worker};
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::space;
 use crate::status::Publisher;
 use crate::transport::listener::PeerListener;
 use crate::transport::peers::Peers;
+use crate::workers::{Worker, Workers};
 use crate::writer::Writer;
 
 /// Why the groups could not be started.
@@ -116,7 +116,7 @@ pub async fn start(
         Some(log) => Some(Writer::start(log, events.clone(), Arc::clone(&metrics))?),
         None => None,
     };
-    let lanes = Lanes::start(Worker {
+    let workers = Workers::start(Worker {
         disk: Arc::clone(&disks.disk),
         store: Arc::clone(&disks.store),
         machine,
@@ -134,7 +134,7 @@ pub async fn start(
         },
         budget: Arc::clone(&budget),
         writer,
-        lanes,
+        workers,
         peers: Peers::new(
             Arc::clone(&options),
             me,
@@ -249,12 +249,12 @@ async fn supervise(
     // Each thread finishes and syncs its queued work, and exits once the driver's sender is dropped.
     let Driver {
         writer,
-        lanes,
+        workers,
         peers,
         ..
     } = driver;
     drop(peers);
-    let threads = [writer.map(Writer::close), Some(lanes.close())];
+    let threads = [writer.map(Writer::close), Some(workers.close())];
     let joined = tokio::task::spawn_blocking(move || {
         threads
             .into_iter()

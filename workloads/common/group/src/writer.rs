@@ -11,8 +11,8 @@ use quorate_store::LogError;
 
 use crate::events::{Event, Events};
 use crate::fatal::Fatal;
-use crate::lanes::PanicGuard;
 use crate::metrics::Metrics;
+use crate::workers::PanicGuard;
 
 /// Maximum number of rounds per fsync, so that the first round does not wait indefinitely.
 const MAX_ROUNDS: usize = 256;

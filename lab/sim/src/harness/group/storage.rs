@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use quorate_group_core::{Context, Input, Lane, Record, Task, run};
+use quorate_group_core::{Context, Input, Record, Task, TaskQueue, run};
 use quorate_raft::WriteId;
 use quorate_store::{Batch, Disk, MapStore, Read, StateError, StateStore};
 
@@ -25,8 +25,8 @@ pub struct IoQueues {
     pub running_tasks: usize,
     /// Writes that wait for that sync to end.
     writes: Vec<(WriteId, Vec<Record>)>,
-    /// Tasks that wait for the running [`Lane::State`] task. `None` if none is running.
-    state_lane: Option<VecDeque<Task>>,
+    /// Tasks that wait for the running [`TaskQueue::State`] task. `None` if none is running.
+    state_queue: Option<VecDeque<Task>>,
 }
 
 impl<K: Kind> World<K> {
@@ -116,10 +116,10 @@ impl<K: Kind> World<K> {
         let Some(member) = &mut self.nodes[at].member else {
             return;
         };
-        if task.lane() == Lane::State {
-            match &mut member.io.state_lane {
+        if task.queue() == TaskQueue::State {
+            match &mut member.io.state_queue {
                 Some(waiting) => return waiting.push_back(task),
-                lane => *lane = Some(VecDeque::new()),
+                queue => *queue = Some(VecDeque::new()),
             }
         }
         member.io.running_tasks += 1;
@@ -140,7 +140,7 @@ impl<K: Kind> World<K> {
         if self.now() < self.nodes[at].disk.state_stalled_until {
             return self.member_event_after(STALL_POLL_INTERVAL, at, MemberEvent::TaskDue(task));
         }
-        let (lane, budget) = (task.lane(), self.crash_budget(&task));
+        let (queue, budget) = (task.queue(), self.crash_budget(&task));
         let group = self.group();
         let (machine, feature_level) = (group.machine.clone(), group.config.feature_level);
         let data = &self.nodes[at].disk.raft;
@@ -175,18 +175,18 @@ impl<K: Kind> World<K> {
         K::on_group_event(self, at, GroupEvent::TaskDone(&result));
         let group = GROUP;
         self.push_input(at, Input::Done { group, result });
-        self.end_task(at, lane);
+        self.end_task(at, queue);
     }
 
-    /// Starts the next task of the lane, if one is waiting.
-    fn end_task(&mut self, at: usize, lane: Lane) {
+    /// Starts the next task of the queue, if one is waiting.
+    fn end_task(&mut self, at: usize, queue: TaskQueue) {
         let Some(member) = &mut self.nodes[at].member else {
             return;
         };
-        if lane == Lane::State {
-            match member.io.state_lane.as_mut().and_then(VecDeque::pop_front) {
+        if queue == TaskQueue::State {
+            match member.io.state_queue.as_mut().and_then(VecDeque::pop_front) {
                 Some(next) => return self.schedule_task(at, next),
-                None => member.io.state_lane = None,
+                None => member.io.state_queue = None,
             }
         }
         member.io.running_tasks -= 1;

@@ -2,7 +2,7 @@
 
 mod auto_transfer;
 mod clients;
-mod lanes;
+mod disk_tasks;
 mod peers;
 mod status;
 
@@ -62,7 +62,7 @@ pub(crate) struct Group {
     self_removed: bool,
     /// Committed entries not yet passed to an apply task.
     queue: VecDeque<Entry>,
-    /// A state lane task is running.
+    /// A task of the state queue (apply, flush or install) is running.
     state_busy: bool,
     /// Committed entries are queued or being applied.
     apply_pending: bool,

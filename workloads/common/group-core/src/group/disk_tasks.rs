@@ -18,7 +18,7 @@ const MAX_APPLY: usize = 4096;
 const HOLD_FACTOR: u64 = 4;
 
 impl Group {
-    /// Starts the next state lane task unless one is running.
+    /// Starts the next task of the state queue unless one is running.
     pub(super) fn schedule_state_task(&mut self, round: &mut Round<'_>) {
         self.flush_wanted |= self.compaction.begin_flush(&round.shared.config);
         if self.state_busy {

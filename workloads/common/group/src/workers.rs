@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use quorate_group_core::{
-    Context, GroupId, Input, Lane, StateMachine, Task, TaskKind, TaskResult, run,
+    Context, GroupId, Input, StateMachine, Task, TaskKind, TaskQueue, TaskResult, run,
 };
 use quorate_store::{Disk, StateStore};
 use tokio::sync::Semaphore;
@@ -94,45 +94,45 @@ impl Worker {
     }
 }
 
-/// The state lane and the file lane.
-pub(crate) struct Lanes {
+/// The workers of both task queues: one thread for state tasks, and a bounded pool for file tasks.
+pub(crate) struct Workers {
     state: Sender<(GroupId, Task)>,
     thread: JoinHandle<()>,
     files: Arc<Semaphore>,
     worker: Arc<Worker>,
 }
 
-impl Lanes {
-    pub(crate) fn start(bench: Worker) -> std::io::Result<Self> {
+impl Workers {
+    pub(crate) fn start(worker: Worker) -> std::io::Result<Self> {
         let (state, tasks) = channel();
-        let bench = Arc::new(bench);
-        let worker = Arc::clone(&bench);
+        let worker = Arc::new(worker);
+        let state_worker = Arc::clone(&worker);
         let thread = std::thread::Builder::new()
             .name("state".into())
-            .spawn(move || work_in_order(&worker, &tasks))?;
+            .spawn(move || work_in_order(&state_worker, &tasks))?;
         Ok(Self {
             state,
             thread,
             files: Arc::new(Semaphore::new(FILE_TASKS)),
-            worker: bench,
+            worker,
         })
     }
 
     /// Queues a task; its result comes as an event.
     pub(crate) fn run(&self, group: GroupId, task: Task) -> Result<(), Fatal> {
-        match task.lane() {
-            Lane::State => self
+        match task.queue() {
+            TaskQueue::State => self
                 .state
                 .send((group, task))
                 .map_err(|_| Fatal::Ended("the state thread")),
-            Lane::File => {
-                let (files, bench) = (Arc::clone(&self.files), Arc::clone(&self.worker));
+            TaskQueue::File => {
+                let (files, worker) = (Arc::clone(&self.files), Arc::clone(&self.worker));
                 tokio::spawn(async move {
                     let Ok(_permit) = files.acquire().await else {
                         return;
                     };
-                    let events = bench.events.clone();
-                    if tokio::task::spawn_blocking(move || bench.work(group, task))
+                    let events = worker.events.clone();
+                    if tokio::task::spawn_blocking(move || worker.work(group, task))
                         .await
                         .is_err()
                     {
@@ -150,13 +150,13 @@ impl Lanes {
     }
 }
 
-fn work_in_order(bench: &Worker, tasks: &Receiver<(GroupId, Task)>) {
-    let _panic_guard = PanicGuard::new("the state thread", &bench.events);
+fn work_in_order(worker: &Worker, tasks: &Receiver<(GroupId, Task)>) {
+    let _panic_guard = PanicGuard::new("the state thread", &worker.events);
     while let Ok((group, task)) = tasks.recv() {
-        bench.work(group, task);
+        worker.work(group, task);
     }
     // Flush, so that the next start has nothing to reapply.
-    if let Err(error) = bench.store.flush() {
+    if let Err(error) = worker.store.flush() {
         tracing::warn!(%error, "the state was not flushed; the next start applies it again from the log");
     }
 }
