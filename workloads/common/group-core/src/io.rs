@@ -59,7 +59,7 @@ pub struct Durable {
 /// An action for the runtime. Effects must be executed in order.
 #[derive(Debug)]
 pub enum Effect {
-    /// Append these records to the shared WAL and make them durable. A round has at most one such effect, so all groups
+    /// Append these records to the shared WAL and make them durable. An input batch has at most one, so all groups
     /// share one write and one fsync. Completed by [`Input::Written`].
     Log {
         /// The write id, consecutive across all groups.

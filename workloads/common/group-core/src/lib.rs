@@ -8,7 +8,7 @@
 //! groups.set_machine(machine);
 //! loop {
 //!     groups.step(input, now, &mut effects);                // for all available inputs (Tick when groups.deadline() is due)
-//!     groups.flush(now, &mut effects);                      // once per round: at most one Effect::Log
+//!     groups.flush(now, &mut effects);                      // once per batch: at most one Effect::Log
 //!     // execute the effects, in order:
 //!     //   Log            -> log.append(id, &records)?; after the batch: one log.sync()? -> an Input for step
 //!     //   Send           -> when `after` is durable; encode_message(&message) -> bytes -> decode_message(bytes)
@@ -51,11 +51,11 @@ mod record;
 mod recovery;
 mod replay;
 mod request;
-mod round;
 mod sessions;
 mod snapshot_file;
 mod snapshot_receive;
 mod snapshot_send;
+mod step_context;
 mod tasks;
 #[cfg(test)]
 mod testing;

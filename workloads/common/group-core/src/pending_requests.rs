@@ -11,7 +11,7 @@ use quorate_raft::{CorrelationId, Entry, Index, MemberId, Now, Refusal, Term, Tr
 
 use crate::planted::planted;
 use crate::request::{Refused, Reply};
-use crate::round::Shared;
+use crate::step_context::Shared;
 
 /// The sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use quorate_raft::{CorrelationId, Index, Now};
 
 use crate::planted::planted;
-use crate::round::Shared;
+use crate::step_context::Shared;
 
 /// Limit on confirmed rounds that wait for their index to be applied. Dropping one without readers only loosens the bound.
 const MAX_CONFIRMED: usize = 64;

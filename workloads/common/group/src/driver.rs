@@ -42,9 +42,9 @@ pub(crate) struct Inbox {
     pub(crate) calls: mpsc::UnboundedReceiver<Call>,
 }
 
-/// The inputs of one round.
+/// The inputs of one event loop round.
 #[derive(Default)]
-struct Round {
+struct InputBatch {
     events: Vec<Event>,
     deliveries: Vec<Delivery>,
     calls: Vec<Call>,
@@ -89,12 +89,12 @@ struct Shutdown {
 impl Driver {
     /// Runs until a graceful shutdown completes or a fatal error occurs.
     pub(crate) async fn run(&mut self) -> Result<(), Fatal> {
-        let mut round = Round::default();
+        let mut inputs = InputBatch::default();
         let mut effects = Vec::new();
         loop {
-            self.gather(&mut round).await;
+            self.gather(&mut inputs).await;
             let now = self.origin.elapsed();
-            self.step_round(&mut round, now, &mut effects)?;
+            self.step_batch(&mut inputs, now, &mut effects)?;
             let changed = self.handle_effects(&mut effects)?;
             self.metrics.rounds.inc();
             if self.publisher.publish(&self.groups, now, changed) {
@@ -111,7 +111,7 @@ impl Driver {
     }
 
     /// Waits for an input or a deadline, then drains the queues, so that one flush and one fsync serve the whole batch.
-    async fn gather(&mut self, round: &mut Round) {
+    async fn gather(&mut self, inputs: &mut InputBatch) {
         let leave = self.state.shutdown.as_ref().map(|shutdown| shutdown.until);
         let deadline = [self.groups.deadline(), self.publisher.deadline(), leave]
             .into_iter()
@@ -126,33 +126,33 @@ impl Driver {
         let inbox = &mut self.inbox;
         tokio::select! {
             biased;
-            _ = inbox.events.recv_many(&mut round.events, MAX_ROUND) => {}
-            _ = inbox.deliveries.recv_many(&mut round.deliveries, MAX_ROUND_FRAMES) => {}
-            _ = inbox.calls.recv_many(&mut round.calls, MAX_ROUND) => {}
+            _ = inbox.events.recv_many(&mut inputs.events, MAX_ROUND) => {}
+            _ = inbox.deliveries.recv_many(&mut inputs.deliveries, MAX_ROUND_FRAMES) => {}
+            _ = inbox.calls.recv_many(&mut inputs.calls, MAX_ROUND) => {}
             () = &mut self.timer => {}
         }
-        fill(&mut round.events, MAX_ROUND, || {
+        fill(&mut inputs.events, MAX_ROUND, || {
             inbox.events.try_recv().ok()
         });
-        fill(&mut round.deliveries, MAX_ROUND_FRAMES, || {
+        fill(&mut inputs.deliveries, MAX_ROUND_FRAMES, || {
             inbox.deliveries.try_recv().ok()
         });
-        fill(&mut round.calls, MAX_ROUND, || inbox.calls.try_recv().ok());
+        fill(&mut inputs.calls, MAX_ROUND, || inbox.calls.try_recv().ok());
     }
 
-    fn step_round(
+    fn step_batch(
         &mut self,
-        round: &mut Round,
+        inputs: &mut InputBatch,
         now: Now,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        for event in round.events.drain(..) {
+        for event in inputs.events.drain(..) {
             self.handle_event(event, now, effects)?;
         }
-        for delivery in round.deliveries.drain(..) {
+        for delivery in inputs.deliveries.drain(..) {
             self.handle_delivery(delivery, now, effects);
         }
-        for call in round.calls.drain(..) {
+        for call in inputs.calls.drain(..) {
             self.handle_call(call, now, effects);
         }
         if self

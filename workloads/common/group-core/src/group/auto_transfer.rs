@@ -10,7 +10,7 @@ use super::Group;
 use crate::health::Degradation;
 use crate::io::Effect;
 use crate::planted::planted;
-use crate::round::Round;
+use crate::step_context::StepContext;
 
 /// A group's automatic transfer state.
 #[derive(Debug, Default)]
@@ -39,54 +39,54 @@ impl Group {
     }
 
     /// Runs before the Raft tick. Records how late the heartbeat is, and tells the core whether to defer campaigning.
-    pub(super) fn observe_health(&mut self, round: &mut Round<'_>) {
+    pub(super) fn observe_health(&mut self, ctx: &mut StepContext<'_>) {
         if self.raft.role() == Role::Leader
-            && let Some(late) = round.now.checked_sub(self.raft.deadline())
+            && let Some(late) = ctx.now.checked_sub(self.raft.deadline())
         {
-            round.shared.health.record_heartbeat_delay(late);
+            ctx.shared.health.record_heartbeat_delay(late);
         }
-        let is_degraded = round.shared.health.degradation().is_some();
+        let is_degraded = ctx.shared.health.degradation().is_some();
         if std::mem::replace(&mut self.auto_transfer.defers_campaign, is_degraded) != is_degraded {
-            self.step_raft(CoreInput::DeferCampaign(is_degraded), round);
+            self.step_raft(CoreInput::DeferCampaign(is_degraded), ctx);
         }
     }
 
     /// Transfers leadership if this member is degraded and a healthier voter exists.
-    pub(super) fn transfer_if_degraded(&mut self, round: &mut Round<'_>) {
-        let Some(degradation) = round.shared.health.degradation() else {
+    pub(super) fn transfer_if_degraded(&mut self, ctx: &mut StepContext<'_>) {
+        let Some(degradation) = ctx.shared.health.degradation() else {
             return;
         };
         let too_soon =
-            round.now < self.auto_transfer.not_before || self.raft.lead_transferee().is_some();
+            ctx.now < self.auto_transfer.not_before || self.raft.lead_transferee().is_some();
         // If every disk is stalled, no other quorum could make progress either.
         let pointless = degradation == Degradation::Stalled && !self.is_left_behind();
         if !self.raft.is_ready() || too_soon || pointless || planted!(DegradedLeaderStays) {
             return;
         }
-        let Some((peer_degradation, to)) = self.best_transferee(round) else {
+        let Some((peer_degradation, to)) = self.best_transferee(ctx) else {
             return;
         };
         if peer_degradation >= Some(degradation) {
             return;
         }
-        let (group, correlation_id) = (round.group, round.shared.next_request_id());
+        let (group, correlation_id) = (ctx.group, ctx.shared.next_request_id());
         self.auto_transfer.correlation_id = Some(correlation_id);
-        self.auto_transfer.not_before = round.now + round.shared.config.min_transfer_interval;
-        round.out.push(Effect::TransferStarted {
+        self.auto_transfer.not_before = ctx.now + ctx.shared.config.min_transfer_interval;
+        ctx.out.push(Effect::TransferStarted {
             group,
             to,
             degradation,
         });
         let to = Some(to);
-        self.step_raft(CoreInput::Transfer { correlation_id, to }, round);
+        self.step_raft(CoreInput::Transfer { correlation_id, to }, ctx);
     }
 
     /// The healthiest active voter that holds all committed entries, with its degradation.
     pub(super) fn best_transferee(
         &self,
-        round: &Round<'_>,
+        ctx: &StepContext<'_>,
     ) -> Option<(Option<Degradation>, MemberId)> {
-        let (raft, shared) = (&self.raft, &*round.shared);
+        let (raft, shared) = (&self.raft, &*ctx.shared);
         let voters = &raft.configuration().voters;
         let known = raft.progress().into_iter().filter(|known| {
             let holds_all = known.caught_up && known.matched >= raft.commit();
@@ -105,13 +105,12 @@ impl Group {
         &mut self,
         correlation_id: CorrelationId,
         outcome: TransferOutcome,
-        round: &Round<'_>,
+        ctx: &StepContext<'_>,
     ) {
         if self.auto_transfer.correlation_id == Some(correlation_id)
             && outcome == TransferOutcome::Failed
         {
-            self.auto_transfer.not_before =
-                round.now + round.shared.config.min_transfer_interval / 10;
+            self.auto_transfer.not_before = ctx.now + ctx.shared.config.min_transfer_interval / 10;
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::message::PeerBody;
 use crate::pending_requests::{ForwardCopy, Kind, Origin};
 use crate::planted::planted;
 use crate::request::{Refused, Reply, Request};
-use crate::round::Round;
+use crate::step_context::StepContext;
 
 impl Group {
     /// Handles a request. [`Request::Bootstrap`] and [`Request::Quarantine`] are handled earlier, for all groups.
@@ -18,59 +18,59 @@ impl Group {
         &mut self,
         correlation_id: CorrelationId,
         request: Request,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         if self.self_removed {
             let why = "this member was removed from the group".to_owned();
-            return round.reply(correlation_id, Reply::Refused(Refused::OutOfService(why)));
+            return ctx.reply(correlation_id, Reply::Refused(Refused::OutOfService(why)));
         }
-        let max_sessions = round.shared.config.max_sessions;
+        let max_sessions = ctx.shared.config.max_sessions;
         let taken = match request {
-            Request::Write(write) => self.command(correlation_id, Body::write(write, 0), round),
+            Request::Write(write) => self.command(correlation_id, Body::write(write, 0), ctx),
             Request::VersionedWrite { level, write } => {
-                self.command(correlation_id, Body::write(write, level), round)
+                self.command(correlation_id, Body::write(write, level), ctx)
             }
             Request::RaiseLevel { level } => {
-                self.command(correlation_id, Body::RaiseLevel(level), round)
+                self.command(correlation_id, Body::RaiseLevel(level), ctx)
             }
             Request::OpenSession { lifetime_ms } => {
                 let body = Body::Open {
                     lifetime_ms,
                     max_sessions,
                 };
-                self.command(correlation_id, body, round)
+                self.command(correlation_id, body, ctx)
             }
             Request::CloseSession { session } => {
-                self.command(correlation_id, Body::Close { session }, round)
+                self.command(correlation_id, Body::Close { session }, ctx)
             }
-            Request::Read => self.read(correlation_id, round),
+            Request::Read => self.read(correlation_id, ctx),
             Request::StaleRead => {
-                let sent = self.reads.stale(round.shared, round.now);
-                round.reply(correlation_id, Reply::Stale { sent });
+                let sent = self.reads.stale(ctx.shared, ctx.now);
+                ctx.reply(correlation_id, Reply::Stale { sent });
                 Ok(())
             }
             Request::Change { expected, change } => {
-                self.change(correlation_id, expected, change, round)
+                self.change(correlation_id, expected, change, ctx)
             }
             Request::Transfer { to } => self
-                .admit(Origin::Client(correlation_id), Kind::Transfer, 0, round)
+                .admit(Origin::Client(correlation_id), Kind::Transfer, 0, ctx)
                 .map(|request_id| {
-                    let to = to.or_else(|| Some(self.best_transferee(round)?.1));
+                    let to = to.or_else(|| Some(self.best_transferee(ctx)?.1));
                     self.step_raft(
                         CoreInput::Transfer {
                             correlation_id: request_id,
                             to,
                         },
-                        round,
+                        ctx,
                     );
                 }),
-            Request::Snapshot => round.shared.admit(0).map(|()| {
+            Request::Snapshot => ctx.shared.admit(0).map(|()| {
                 self.awaiting_flush.push(correlation_id);
                 self.compaction.request(0);
             }),
             // The group already exists.
             Request::Bootstrap { .. } => {
-                round.reply(correlation_id, Reply::Done);
+                ctx.reply(correlation_id, Reply::Done);
                 Ok(())
             }
             Request::Quarantine { .. } => {
@@ -78,7 +78,7 @@ impl Group {
             }
         };
         if let Err(refused) = taken {
-            round.reply(correlation_id, Reply::Refused(refused));
+            ctx.reply(correlation_id, Reply::Refused(refused));
         }
     }
 
@@ -87,12 +87,12 @@ impl Group {
         &mut self,
         correlation_id: CorrelationId,
         body: Body,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
-        let body = self.checked(body, round)?;
+        let body = self.checked(body, ctx)?;
         if self.raft.role() == Role::Leader {
-            self.check_free_space(round)?;
-            return self.propose(Origin::Client(correlation_id), body, round);
+            self.check_free_space(ctx)?;
+            return self.propose(Origin::Client(correlation_id), body, ctx);
         }
         let command = Command {
             leader_time_ms: 0,
@@ -104,24 +104,24 @@ impl Group {
             Origin::Client(correlation_id),
             Kind::Command,
             command.len(),
-            round,
+            ctx,
         )?;
         self.requests.forwarded(request_id, leader);
-        self.forward(leader, request_id, command, round);
+        self.forward(leader, request_id, command, ctx);
         Ok(())
     }
 
-    fn forward(&self, leader: MemberId, id: u64, command: Bytes, round: &mut Round<'_>) {
+    fn forward(&self, leader: MemberId, id: u64, command: Bytes, ctx: &mut StepContext<'_>) {
         let term = self.raft.term();
         if planted!(ForwardResent) {
             let again = PeerBody::Forward {
                 term,
-                id: round.shared.next_request_id(),
+                id: ctx.shared.next_request_id(),
                 command: command.clone(),
             };
-            self.send(leader, again, None, round);
+            self.send(leader, again, None, ctx);
         }
-        self.send(leader, PeerBody::Forward { term, id, command }, None, round);
+        self.send(leader, PeerBody::Forward { term, id, command }, None, ctx);
     }
 
     /// Handles a forwarded command. The reply must be true for every duplicate of the message, so only the leader of
@@ -133,20 +133,18 @@ impl Group {
         term: u64,
         id: u64,
         command: Bytes,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         let is_leader = self.raft.role() == Role::Leader && self.raft.term() == term;
         let reply = match self.forward_dedup.classify(is_leader, term, from, id) {
-            ForwardCopy::First => {
-                match self.accept_forwarded(from, is_leader, id, command, round) {
-                    Ok(()) => return,
-                    Err(refused) => Reply::Refused(refused),
-                }
-            }
+            ForwardCopy::First => match self.accept_forwarded(from, is_leader, id, command, ctx) {
+                Ok(()) => return,
+                Err(refused) => Reply::Refused(refused),
+            },
             ForwardCopy::Duplicate => return,
             ForwardCopy::Unknown => Reply::Unknown,
         };
-        self.send_replies([(Origin::Member { from, id }, reply)], round);
+        self.send_replies([(Origin::Member { from, id }, reply)], ctx);
     }
 
     fn accept_forwarded(
@@ -155,24 +153,24 @@ impl Group {
         is_leader: bool,
         id: u64,
         command: Bytes,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
         if !is_leader || !super::is_member(self.raft.configuration(), from) {
             return Err(self.no_leader());
         }
-        self.check_free_space(round)?;
+        self.check_free_space(ctx)?;
         // An undecodable entry in the log would stop every member.
         let command = Command::decode(command).map_err(|error| {
             Refused::OutOfService(format!("the forwarded command cannot be decoded: {error}"))
         })?;
-        let body = self.checked(command.body, round)?;
-        self.propose(Origin::Member { from, id }, body, round)
+        let body = self.checked(command.body, ctx)?;
+        self.propose(Origin::Member { from, id }, body, ctx)
     }
 
     /// Has the state machine validate a write, and records the required feature level in the command.
-    fn checked(&self, mut body: Body, round: &Round<'_>) -> Result<Body, Refused> {
+    fn checked(&self, mut body: Body, ctx: &StepContext<'_>) -> Result<Body, Refused> {
         if let Body::Write { command, level, .. } = &mut body
-            && let Some(machine) = &round.shared.machine
+            && let Some(machine) = &ctx.shared.machine
         {
             *level = check_command(&**machine, command, self.level)?.max(*level);
         }
@@ -181,8 +179,8 @@ impl Group {
 
     /// Refuses writes unless the leader and a quorum have free space. Every member must store what is in the log, and a
     /// member exits when its disk is completely full.
-    fn check_free_space(&self, round: &Round<'_>) -> Result<(), Refused> {
-        let (me, health) = (round.shared.id, &round.shared.health);
+    fn check_free_space(&self, ctx: &StepContext<'_>) -> Result<(), Refused> {
+        let (me, health) = (ctx.shared.id, &ctx.shared.health);
         let has_room = |id| id == me || !health.is_peer_full(id);
         match !health.is_full() && self.raft.configuration().is_quorum(has_room) {
             true => Ok(()),
@@ -192,8 +190,8 @@ impl Group {
 
     /// Refuses commands above the group's feature level, even if this build supports them, because every member must
     /// apply them. A raise is limited to the level of this build.
-    fn check_level(&self, body: &Body, round: &Round<'_>) -> Result<(), Refused> {
-        let known = round.shared.config.feature_level;
+    fn check_level(&self, body: &Body, ctx: &StepContext<'_>) -> Result<(), Refused> {
+        let known = ctx.shared.config.feature_level;
         let (needed, level) = match body {
             Body::Write { level, .. } => (*level, self.level),
             Body::RaiseLevel(level) => (*level, known),
@@ -210,13 +208,13 @@ impl Group {
         &mut self,
         origin: Origin,
         body: Body,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
-        self.check_level(&body, round)?;
+        self.check_level(&body, ctx)?;
         let led = if planted!(SessionsByOwnClock) {
-            round.now
+            ctx.now
         } else {
-            self.raft.leader_time(round.now).unwrap_or_default()
+            self.raft.leader_time(ctx.now).unwrap_or_default()
         };
         let led_ms = u64::try_from(led.as_millis()).unwrap_or(u64::MAX);
         let command = Command {
@@ -224,13 +222,13 @@ impl Group {
             body,
         }
         .encode();
-        let correlation_id = self.admit(origin, Kind::Command, command.len(), round)?;
+        let correlation_id = self.admit(origin, Kind::Command, command.len(), ctx)?;
         self.step_raft(
             CoreInput::Propose {
                 correlation_id,
                 command,
             },
-            round,
+            ctx,
         );
         Ok(())
     }
@@ -238,17 +236,17 @@ impl Group {
     fn read(
         &mut self,
         correlation_id: CorrelationId,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
-        round.shared.admit(0)?;
-        self.reads.enqueue(round.shared, round.now, correlation_id);
+        ctx.shared.admit(0)?;
+        self.reads.enqueue(ctx.shared, ctx.now, correlation_id);
         Ok(())
     }
 
-    pub(super) fn release_reads(&mut self, round: &mut Round<'_>) {
+    pub(super) fn release_reads(&mut self, ctx: &mut StepContext<'_>) {
         for correlation_id in self.reads.release(self.raft.applied()) {
-            round.shared.release(0);
-            round.reply(correlation_id, Reply::Ready);
+            ctx.shared.release(0);
+            ctx.reply(correlation_id, Reply::Ready);
         }
     }
 
@@ -257,23 +255,23 @@ impl Group {
         correlation_id: CorrelationId,
         expected: Index,
         change: Change,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
         if let Change::AddLearner(id, contact) = &change
             && self.removed.contains(id)
         {
             // A member removed before it learned the configuration contacts no peer, so it has not been notified yet.
-            round.send(*id, contact.clone(), PeerBody::RemovalNotice, None);
+            ctx.send(*id, contact.clone(), PeerBody::RemovalNotice, None);
             return Err(Refused::Removed(*id));
         }
-        let correlation_id = self.admit(Origin::Client(correlation_id), Kind::Change, 0, round)?;
+        let correlation_id = self.admit(Origin::Client(correlation_id), Kind::Change, 0, ctx)?;
         self.step_raft(
             CoreInput::Change {
                 correlation_id,
                 expected,
                 change,
             },
-            round,
+            ctx,
         );
         Ok(())
     }
@@ -283,9 +281,9 @@ impl Group {
         origin: Origin,
         kind: Kind,
         bytes: usize,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) -> Result<u64, Refused> {
         self.requests
-            .admit(round.shared, round.now, origin, kind, bytes)
+            .admit(ctx.shared, ctx.now, origin, kind, bytes)
     }
 }

@@ -7,7 +7,7 @@ use crate::apply::removed_members;
 use crate::message::PeerBody;
 use crate::planted::planted;
 use crate::request::{Refused, Reply};
-use crate::round::Round;
+use crate::step_context::StepContext;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
 
@@ -19,8 +19,8 @@ const HOLD_FACTOR: u64 = 4;
 
 impl Group {
     /// Starts the next task of the state queue unless one is running.
-    pub(super) fn schedule_state_task(&mut self, round: &mut Round<'_>) {
-        self.flush_wanted |= self.compaction.begin_flush(&round.shared.config);
+    pub(super) fn schedule_state_task(&mut self, ctx: &mut StepContext<'_>) {
+        self.flush_wanted |= self.compaction.begin_flush(&ctx.shared.config);
         if self.state_busy {
             return;
         }
@@ -31,7 +31,7 @@ impl Group {
                     .receiver
                     .install()
                     .map(|snapshot| Task::Install { snapshot });
-                return install.into_iter().for_each(|task| round.task(task));
+                return install.into_iter().for_each(|task| ctx.task(task));
             }
             if let Some((to, snapshot)) = self.receiver.end() {
                 self.send(
@@ -41,16 +41,16 @@ impl Group {
                         offset: None,
                     },
                     None,
-                    round,
+                    ctx,
                 );
             }
         }
         if std::mem::take(&mut self.flush_wanted) {
             if planted!(CompactsBeyondDurable) {
-                return self.flushed(self.raft.applied(), round);
+                return self.flushed(self.raft.applied(), ctx);
             }
             self.state_busy = true;
-            return round.task(Task::Flush {
+            return ctx.task(Task::Flush {
                 applied: self.raft.applied(),
             });
         }
@@ -58,13 +58,17 @@ impl Group {
             self.state_busy = true;
             let count = self.queue.len().min(MAX_APPLY);
             let entries: Vec<Entry> = self.queue.drain(..count).collect();
-            self.compaction.applying(&entries, &round.shared.config);
-            round.task(Task::Apply(entries));
+            self.compaction.applying(&entries, &ctx.shared.config);
+            ctx.task(Task::Apply(entries));
         }
     }
 
     /// Handles a task result. An error means that this member must stop serving.
-    pub(crate) fn done(&mut self, result: TaskResult, round: &mut Round<'_>) -> Result<(), String> {
+    pub(crate) fn done(
+        &mut self,
+        result: TaskResult,
+        ctx: &mut StepContext<'_>,
+    ) -> Result<(), String> {
         match result {
             TaskResult::Applied {
                 index,
@@ -72,17 +76,17 @@ impl Group {
                 outcomes,
             } => {
                 self.level = level.max(FIRST_LEVEL);
-                self.applied(index, outcomes, round);
+                self.applied(index, outcomes, ctx);
             }
             TaskResult::Flushed { applied } => {
                 self.state_busy = false;
-                self.on_state_progress(round);
-                self.flushed(applied, round);
+                self.on_state_progress(ctx);
+                self.flushed(applied, ctx);
             }
             TaskResult::SnapshotTaken(file) => {
-                let actions = self.sender.taken(file, round.now, send_config(round));
-                self.send_snapshots(actions, round);
-                self.snapshot_written(&Reply::Done, round);
+                let actions = self.sender.taken(file, ctx.now, send_config(ctx));
+                self.send_snapshots(actions, ctx);
+                self.snapshot_written(&Reply::Done, ctx);
             }
             TaskResult::ChunkRead {
                 to,
@@ -92,16 +96,16 @@ impl Group {
             } => {
                 let actions = self
                     .sender
-                    .read(to, &snapshot, offset, data, send_config(round));
-                self.send_snapshots(actions, round);
+                    .read(to, &snapshot, offset, data, send_config(ctx));
+                self.send_snapshots(actions, ctx);
             }
             TaskResult::PartOpened { snapshot, have, .. } => {
                 let action = self.receiver.opened(&snapshot, have);
-                self.receive_snapshots(action, round);
+                self.receive_snapshots(action, ctx);
             }
             TaskResult::PartWritten { snapshot, have } => {
                 let actions = self.receiver.written(&snapshot, have);
-                self.receive_snapshots(actions, round);
+                self.receive_snapshots(actions, ctx);
             }
             TaskResult::Installed {
                 meta,
@@ -109,14 +113,14 @@ impl Group {
                 level,
             } => {
                 self.level = level.max(FIRST_LEVEL);
-                self.installed(meta, removed, round);
+                self.installed(meta, removed, ctx);
             }
             TaskResult::BadSnapshot { .. } => {
                 self.state_busy = false;
                 self.receiver.end();
             }
             TaskResult::Removed | TaskResult::MarkedRemoved | TaskResult::QuarantineFailed(_) => {}
-            TaskResult::Failed { task, why } => self.failed(task, &why, round),
+            TaskResult::Failed { task, why } => self.failed(task, &why, ctx),
             TaskResult::Fatal(why) | TaskResult::Unusable(why) | TaskResult::Unsupported(why) => {
                 return Err(why);
             }
@@ -128,60 +132,60 @@ impl Group {
         &mut self,
         index: Index,
         outcomes: Vec<(Index, Term, Outcome)>,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         self.state_busy = false;
-        self.on_state_progress(round);
-        self.step_raft(CoreInput::Applied(index), round);
+        self.on_state_progress(ctx);
+        self.step_raft(CoreInput::Applied(index), ctx);
         for (index, term, outcome) in outcomes {
             let addressed_reply =
                 self.requests
-                    .applied(round.shared, index, term, || Reply::Outcome {
+                    .applied(ctx.shared, index, term, || Reply::Outcome {
                         index,
                         outcome,
                     });
-            self.send_replies(addressed_reply, round);
+            self.send_replies(addressed_reply, ctx);
         }
         while let Some((at, configuration)) = self.upcoming.pop_front_if(|(at, _)| *at <= index) {
             self.removed
                 .extend(removed_members(&self.configuration, &configuration));
             self.configuration = configuration;
             if self.configuration.outgoing.is_empty() {
-                let done = self.requests.settled(round.shared, at);
-                self.send_replies(done, round);
+                let done = self.requests.settled(ctx.shared, at);
+                self.send_replies(done, ctx);
             }
         }
-        self.release_reads(round);
-        self.self_removed |= self.removed.contains(&round.shared.id);
+        self.release_reads(ctx);
+        self.self_removed |= self.removed.contains(&ctx.shared.id);
     }
 
     /// Reports apply progress to the health monitor.
-    fn on_state_progress(&mut self, round: &mut Round<'_>) {
+    fn on_state_progress(&mut self, ctx: &mut StepContext<'_>) {
         if std::mem::replace(&mut self.apply_pending, !self.queue.is_empty()) {
-            round.shared.health.apply_progressed(self.apply_pending);
+            ctx.shared.health.apply_progressed(self.apply_pending);
         }
     }
 
     /// Compacts the log after the state became durable up to `flushed`.
-    fn flushed(&mut self, flushed: Index, round: &mut Round<'_>) {
-        let (config, applied) = (&round.shared.config, self.raft.applied());
+    fn flushed(&mut self, flushed: Index, ctx: &mut StepContext<'_>) {
+        let (config, applied) = (&ctx.shared.config, self.raft.applied());
         let room = self.raft.bytes_held() < config.compact_after_bytes.saturating_mul(HOLD_FACTOR);
         let hold = self.sender.lowest().filter(|_| room);
         let compact_to = self.compaction.flushed(flushed, applied, config, hold);
         let before = self.raft.log_start();
         if compact_to > before.index {
-            self.step_raft(CoreInput::Compact(compact_to), round);
+            self.step_raft(CoreInput::Compact(compact_to), ctx);
         }
         let start = self.raft.log_start();
         if start != before {
-            round.log_start(start.index, start.term);
-            self.starts.push_back((round.shared.write, start.index));
+            ctx.log_start(start.index, start.term);
+            self.starts.push_back((ctx.shared.write, start.index));
         }
         let waiters = std::mem::take(&mut self.awaiting_flush);
         if !waiters.is_empty() {
             self.awaiting_snapshot_file.extend(waiters);
             let actions = self.sender.take();
-            self.send_snapshots(actions, round);
+            self.send_snapshots(actions, ctx);
         }
     }
 
@@ -189,7 +193,7 @@ impl Group {
         &mut self,
         meta: SnapshotMeta,
         removed: std::collections::BTreeSet<MemberId>,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         self.state_busy = false;
         let index = meta.index;
@@ -202,29 +206,29 @@ impl Group {
         {}
         while self.upcoming.pop_front_if(|(at, _)| *at <= index).is_some() {}
         self.compaction.installed(index);
-        self.on_state_progress(round);
-        self.step_raft(CoreInput::Installed(meta), round);
-        let covered = self.requests.covered(round.shared, index);
-        self.send_replies(covered, round);
-        self.release_reads(round);
+        self.on_state_progress(ctx);
+        self.step_raft(CoreInput::Installed(meta), ctx);
+        let covered = self.requests.covered(ctx.shared, index);
+        self.send_replies(covered, ctx);
+        self.release_reads(ctx);
         if let Some((to, snapshot)) = self.receiver.end() {
             let offset = Some(snapshot.size);
-            self.send(to, PeerBody::SnapshotWant { snapshot, offset }, None, round);
+            self.send(to, PeerBody::SnapshotWant { snapshot, offset }, None, ctx);
         }
-        self.self_removed |= self.removed.contains(&round.shared.id);
+        self.self_removed |= self.removed.contains(&ctx.shared.id);
     }
 
-    fn failed(&mut self, task: TaskKind, why: &str, round: &mut Round<'_>) {
+    fn failed(&mut self, task: TaskKind, why: &str, ctx: &mut StepContext<'_>) {
         match task {
             TaskKind::TakeSnapshot => {
-                let actions = self.sender.not_taken(round.now, send_config(round));
-                self.send_snapshots(actions, round);
+                let actions = self.sender.not_taken(ctx.now, send_config(ctx));
+                self.send_snapshots(actions, ctx);
                 let refused = Refused::Busy(format!("the snapshot could not be written: {why}"));
-                self.snapshot_written(&Reply::Refused(refused), round);
+                self.snapshot_written(&Reply::Refused(refused), ctx);
             }
             TaskKind::ReadChunk(to) => {
                 let actions = self.sender.unreadable(to);
-                self.send_snapshots(actions, round);
+                self.send_snapshots(actions, ctx);
             }
             TaskKind::OpenPart | TaskKind::WritePart => self.receiver.failed(),
             // The first three never fail this way. The others leave nothing that is not redone later.
@@ -237,10 +241,10 @@ impl Group {
         }
     }
 
-    fn snapshot_written(&mut self, reply: &Reply, round: &mut Round<'_>) {
+    fn snapshot_written(&mut self, reply: &Reply, ctx: &mut StepContext<'_>) {
         for correlation_id in std::mem::take(&mut self.awaiting_snapshot_file) {
-            round.shared.release(0);
-            round.reply(correlation_id, reply.clone());
+            ctx.shared.release(0);
+            ctx.reply(correlation_id, reply.clone());
         }
     }
 }

@@ -22,9 +22,9 @@ use crate::pending_requests::{
 use crate::reads::Reads;
 use crate::record::Record;
 use crate::request::{Refused, Reply};
-use crate::round::Round;
 use crate::snapshot_receive::Receiver;
 use crate::snapshot_send::Sender;
+use crate::step_context::StepContext;
 
 use auto_transfer::AutoTransfer;
 
@@ -160,35 +160,35 @@ impl Group {
     }
 
     /// Runs the timers.
-    pub(crate) fn tick(&mut self, round: &mut Round<'_>) {
+    pub(crate) fn tick(&mut self, ctx: &mut StepContext<'_>) {
         if self.self_removed {
             return;
         }
-        self.observe_health(round);
-        self.step_raft(CoreInput::Tick, round);
-        self.transfer_if_degraded(round);
-        let late = self.requests.expire(round.shared, round.now);
-        self.send_replies(late, round);
-        let late = self.reads.expire(round.now);
-        self.refuse_reads(late, &self.no_leader(), round);
+        self.observe_health(ctx);
+        self.step_raft(CoreInput::Tick, ctx);
+        self.transfer_if_degraded(ctx);
+        let late = self.requests.expire(ctx.shared, ctx.now);
+        self.send_replies(late, ctx);
+        let late = self.reads.expire(ctx.now);
+        self.refuse_reads(late, &self.no_leader(), ctx);
         let actions = self
             .sender
-            .tick(round.now, self.raft.log_start().index, send_config(round));
-        self.send_snapshots(actions, round);
+            .tick(ctx.now, self.raft.log_start().index, send_config(ctx));
+        self.send_snapshots(actions, ctx);
     }
 
     /// The connection to a member broke.
-    pub(crate) fn unreachable(&mut self, member: MemberId, round: &mut Round<'_>) {
+    pub(crate) fn unreachable(&mut self, member: MemberId, ctx: &mut StepContext<'_>) {
         if self.self_removed {
             return;
         }
-        self.step_raft(CoreInput::Unreachable(member), round);
-        let lost = self.requests.unreachable(round.shared, member);
-        self.send_replies(lost, round);
+        self.step_raft(CoreInput::Unreachable(member), ctx);
+        let lost = self.requests.unreachable(ctx.shared, member);
+        self.send_replies(lost, ctx);
     }
 
     /// Handles the WAL becoming durable up to write `up_to`.
-    pub(crate) fn written(&mut self, up_to: WriteId, round: &mut Round<'_>) {
+    pub(crate) fn written(&mut self, up_to: WriteId, ctx: &mut StepContext<'_>) {
         let mut durable = None;
         while let Some((own, _)) = self.writes.pop_front_if(|(_, common)| *common <= up_to) {
             durable = Some(own);
@@ -199,7 +199,7 @@ impl Group {
         if let Some(own) = durable
             && !self.self_removed
         {
-            self.step_raft(CoreInput::Written(own), round);
+            self.step_raft(CoreInput::Written(own), ctx);
         }
     }
 
@@ -210,54 +210,54 @@ impl Group {
         }
     }
 
-    /// Ends a round.
-    pub(crate) fn flush(&mut self, round: &mut Round<'_>) {
+    /// Ends an input batch.
+    pub(crate) fn flush(&mut self, ctx: &mut StepContext<'_>) {
         if self.self_removed {
             return;
         }
-        if let Some(correlation_id) = self.reads.begin(round.shared, round.now) {
-            self.step_raft(CoreInput::Read { correlation_id }, round);
+        if let Some(correlation_id) = self.reads.begin(ctx.shared, ctx.now) {
+            self.step_raft(CoreInput::Read { correlation_id }, ctx);
         }
         let mut effects = Vec::new();
-        self.raft.flush(round.now, &mut effects);
-        self.handle_effects(effects, round);
+        self.raft.flush(ctx.now, &mut effects);
+        self.handle_effects(effects, ctx);
         if self.raft.role() != Role::Leader {
             self.sender.stop();
         }
-        self.schedule_state_task(round);
+        self.schedule_state_task(ctx);
     }
 
     /// Takes the group out of service and fails all pending requests.
-    pub(crate) fn retire(&mut self, why: &str, round: &mut Round<'_>) {
-        let waiting = self.requests.abandon(round.shared);
-        self.send_replies(waiting, round);
+    pub(crate) fn retire(&mut self, why: &str, ctx: &mut StepContext<'_>) {
+        let waiting = self.requests.abandon(ctx.shared);
+        self.send_replies(waiting, ctx);
         let readers = self.reads.abandon();
         let refused = Refused::OutOfService(why.into());
-        self.refuse_reads(readers, &refused, round);
+        self.refuse_reads(readers, &refused, ctx);
         let snapshots = [
             std::mem::take(&mut self.awaiting_flush),
             std::mem::take(&mut self.awaiting_snapshot_file),
         ]
         .concat();
-        self.refuse_reads(snapshots, &refused, round);
+        self.refuse_reads(snapshots, &refused, ctx);
         self.queue.clear();
     }
 
-    fn step_raft(&mut self, input: CoreInput, round: &mut Round<'_>) {
+    fn step_raft(&mut self, input: CoreInput, ctx: &mut StepContext<'_>) {
         let mut effects = Vec::new();
-        self.raft.step(input, round.now, &mut effects);
-        self.handle_effects(effects, round);
+        self.raft.step(input, ctx.now, &mut effects);
+        self.handle_effects(effects, ctx);
     }
 
-    fn handle_effects(&mut self, effects: Vec<Core>, round: &mut Round<'_>) {
+    fn handle_effects(&mut self, effects: Vec<Core>, ctx: &mut StepContext<'_>) {
         for effect in effects {
             match effect {
-                Core::Write(write) => self.write(write, round),
+                Core::Write(write) => self.write(write, ctx),
                 Core::Send { to, message, after } => {
                     let after = after.and_then(|own| self.wal_write_id(own));
-                    self.send(to, PeerBody::Raft(message), after, round);
+                    self.send(to, PeerBody::Raft(message), after, ctx);
                 }
-                Core::Apply(entries) => self.committed(entries, round),
+                Core::Apply(entries) => self.committed(entries, ctx),
                 Core::Proposed {
                     correlation_id,
                     index,
@@ -267,60 +267,58 @@ impl Group {
                     correlation_id,
                     index,
                 } => {
-                    self.reads.confirm(correlation_id, index, round.now);
-                    self.release_reads(round);
+                    self.reads.confirm(correlation_id, index, ctx.now);
+                    self.release_reads(ctx);
                 }
                 Core::Refused {
                     correlation_id,
                     reason,
                 } => match self.reads.refuse(correlation_id) {
-                    Some(readers) => self.refuse_reads(readers, &to_client_refusal(reason), round),
+                    Some(readers) => self.refuse_reads(readers, &to_client_refusal(reason), ctx),
                     None => {
-                        self.on_transfer_finished(correlation_id, TransferOutcome::Failed, round);
+                        self.on_transfer_finished(correlation_id, TransferOutcome::Failed, ctx);
                         let addressed_reply =
-                            self.requests.refused(round.shared, correlation_id, reason);
-                        self.send_replies(addressed_reply, round);
+                            self.requests.refused(ctx.shared, correlation_id, reason);
+                        self.send_replies(addressed_reply, ctx);
                     }
                 },
                 Core::Transferred {
                     correlation_id,
                     outcome,
                 } => {
-                    self.on_transfer_finished(correlation_id, outcome, round);
+                    self.on_transfer_finished(correlation_id, outcome, ctx);
                     let addressed_reply =
                         self.requests
-                            .transferred(round.shared, correlation_id, outcome);
-                    self.send_replies(addressed_reply, round);
+                            .transferred(ctx.shared, correlation_id, outcome);
+                    self.send_replies(addressed_reply, ctx);
                 }
                 Core::NeedSnapshot { to, at_least } => {
-                    let actions = self
-                        .sender
-                        .need(to, at_least, round.now, send_config(round));
-                    self.send_snapshots(actions, round);
+                    let actions = self.sender.need(to, at_least, ctx.now, send_config(ctx));
+                    self.send_snapshots(actions, ctx);
                 }
                 Core::LostAckedEntry { index } => {
                     let words = format!(
                         "group {}: the disk has lost entry {index}, which this member had acknowledged",
-                        round.group
+                        ctx.group
                     );
-                    round.shared.data_loss.get_or_insert(words);
+                    ctx.shared.data_loss.get_or_insert(words);
                 }
-                Core::Changed => round.out.push(Effect::Changed),
+                Core::Changed => ctx.out.push(Effect::Changed),
             }
         }
     }
 
-    /// Adds a write of the Raft core to this round's WAL write.
-    fn write(&mut self, write: Write, round: &mut Round<'_>) {
+    /// Adds a write of the Raft core to this input batch's WAL write.
+    fn write(&mut self, write: Write, ctx: &mut StepContext<'_>) {
         let Write {
             id,
             vote,
             reset,
             entries,
         } = write;
-        let (group, common) = (round.group, round.shared.write);
+        let (group, common) = (ctx.group, ctx.shared.write);
         self.writes.push_back((id, common));
-        let records = &mut round.shared.records;
+        let records = &mut ctx.shared.records;
         if let Some(start) = reset {
             records.push(Record::Start { group, start });
             self.starts.push_back((common, start.index));
@@ -339,13 +337,13 @@ impl Group {
             .map(|(_, common)| *common)
     }
 
-    fn committed(&mut self, entries: Vec<Entry>, round: &mut Round<'_>) {
+    fn committed(&mut self, entries: Vec<Entry>, ctx: &mut StepContext<'_>) {
         let lost = self
             .requests
-            .committed(round.shared, &entries, self.raft.leader());
-        self.send_replies(lost, round);
+            .committed(ctx.shared, &entries, self.raft.leader());
+        self.send_replies(lost, ctx);
         if !std::mem::replace(&mut self.apply_pending, true) {
-            round.shared.health.apply_started();
+            ctx.shared.health.apply_started();
         }
         for entry in entries {
             if let Payload::Configuration(configuration) = &entry.payload {
@@ -356,13 +354,19 @@ impl Group {
         }
     }
 
-    fn send(&self, to: MemberId, body: PeerBody, after: Option<WriteId>, round: &mut Round<'_>) {
+    fn send(
+        &self,
+        to: MemberId,
+        body: PeerBody,
+        after: Option<WriteId>,
+        ctx: &mut StepContext<'_>,
+    ) {
         if let Some(contact) = self
             .contact(to)
-            .or_else(|| round.shared.sender_contact(to))
+            .or_else(|| ctx.shared.sender_contact(to))
             .cloned()
         {
-            round.send(to, contact, body, after);
+            ctx.send(to, contact, body, after);
         }
     }
 
@@ -375,13 +379,13 @@ impl Group {
     fn send_replies(
         &self,
         replies: impl IntoIterator<Item = AddressedReply>,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         for (origin, reply) in replies {
             match origin {
-                Origin::Client(correlation_id) => round.reply(correlation_id, reply),
+                Origin::Client(correlation_id) => ctx.reply(correlation_id, reply),
                 Origin::Member { from, id } => {
-                    self.send(from, PeerBody::ForwardReply { id, reply }, None, round)
+                    self.send(from, PeerBody::ForwardReply { id, reply }, None, ctx)
                 }
             }
         }
@@ -391,11 +395,11 @@ impl Group {
         &self,
         correlation_ids: Vec<CorrelationId>,
         why: &Refused,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         for correlation_id in correlation_ids {
-            round.shared.release(0);
-            round.reply(correlation_id, Reply::Refused(why.clone()));
+            ctx.shared.release(0);
+            ctx.reply(correlation_id, Reply::Refused(why.clone()));
         }
     }
 
@@ -406,8 +410,8 @@ impl Group {
     }
 }
 
-fn send_config(round: &Round<'_>) -> crate::snapshot_send::SendConfig {
-    let config = &round.shared.config;
+fn send_config(ctx: &StepContext<'_>) -> crate::snapshot_send::SendConfig {
+    let config = &ctx.shared.config;
     crate::snapshot_send::SendConfig {
         chunk: config.chunk_bytes,
         window: config.chunk_window,

@@ -4,43 +4,41 @@ use quorate_raft::{Input as CoreInput, MemberId};
 
 use super::{Group, send_config};
 use crate::message::PeerBody;
-use crate::round::Round;
 use crate::snapshot_receive::Action as Receive;
 use crate::snapshot_send::Action as Send;
+use crate::step_context::StepContext;
 use crate::types::SnapshotFile;
 use crate::work::Task;
 
 impl Group {
     /// Handles a message from a peer.
-    pub(crate) fn receive(&mut self, from: MemberId, body: PeerBody, round: &mut Round<'_>) {
+    pub(crate) fn receive(&mut self, from: MemberId, body: PeerBody, ctx: &mut StepContext<'_>) {
         if self.self_removed {
             return;
         }
         if self.removed.contains(&from) {
             if body != PeerBody::RemovalNotice {
-                self.send(from, PeerBody::RemovalNotice, None, round);
+                self.send(from, PeerBody::RemovalNotice, None, ctx);
             }
             return;
         }
         match body {
-            PeerBody::Raft(message) => self.step_raft(CoreInput::Receive { from, message }, round),
+            PeerBody::Raft(message) => self.step_raft(CoreInput::Receive { from, message }, ctx),
             PeerBody::Forward { term, id, command } => {
-                self.on_forward(from, term, id, command, round)
+                self.on_forward(from, term, id, command, ctx)
             }
             PeerBody::ForwardReply { id, reply } => {
-                let addressed_reply = self
-                    .requests
-                    .on_forward_reply(round.shared, from, id, reply);
-                self.send_replies(addressed_reply, round);
+                let addressed_reply = self.requests.on_forward_reply(ctx.shared, from, id, reply);
+                self.send_replies(addressed_reply, ctx);
             }
             PeerBody::SnapshotOffer { term, snapshot } => {
-                self.on_snapshot_offer(from, term, snapshot, round)
+                self.on_snapshot_offer(from, term, snapshot, ctx)
             }
             PeerBody::SnapshotWant { snapshot, offset } => {
                 let actions =
                     self.sender
-                        .wanted(from, &snapshot, offset, round.now, send_config(round));
-                self.send_snapshots(actions, round);
+                        .wanted(from, &snapshot, offset, ctx.now, send_config(ctx));
+                self.send_snapshots(actions, ctx);
             }
             PeerBody::SnapshotChunk {
                 term,
@@ -51,7 +49,7 @@ impl Group {
             } => {
                 if term >= self.raft.term() {
                     let action = self.receiver.chunk(from, &snapshot, offset, data, crc);
-                    self.receive_snapshots(action, round);
+                    self.receive_snapshots(action, ctx);
                 }
             }
             // Only a member of this cluster can send this, and only after a committed removal. The sender need not be in
@@ -66,14 +64,14 @@ impl Group {
         from: MemberId,
         term: u64,
         snapshot: SnapshotFile,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         if term < self.raft.term() || snapshot.size == 0 {
             return;
         }
         if self.raft.wants_snapshot(&snapshot.meta) {
             let action = self.receiver.offered(from, snapshot);
-            self.receive_snapshots(action, round);
+            self.receive_snapshots(action, ctx);
         } else {
             self.send(
                 from,
@@ -82,7 +80,7 @@ impl Group {
                     offset: None,
                 },
                 None,
-                round,
+                ctx,
             );
         }
     }
@@ -90,11 +88,11 @@ impl Group {
     pub(super) fn receive_snapshots(
         &mut self,
         actions: impl IntoIterator<Item = Receive>,
-        round: &mut Round<'_>,
+        ctx: &mut StepContext<'_>,
     ) {
         for action in actions {
             match action {
-                Receive::Open { from, snapshot } => round.task(Task::OpenPart { from, snapshot }),
+                Receive::Open { from, snapshot } => ctx.task(Task::OpenPart { from, snapshot }),
                 Receive::Want {
                     to,
                     snapshot,
@@ -107,14 +105,14 @@ impl Group {
                             offset: Some(offset),
                         },
                         None,
-                        round,
+                        ctx,
                     );
                 }
                 Receive::Write {
                     snapshot,
                     offset,
                     data,
-                } => round.task(Task::WritePart {
+                } => ctx.task(Task::WritePart {
                     snapshot,
                     offset,
                     data,
@@ -123,14 +121,14 @@ impl Group {
         }
     }
 
-    pub(super) fn send_snapshots(&mut self, actions: Vec<Send>, round: &mut Round<'_>) {
+    pub(super) fn send_snapshots(&mut self, actions: Vec<Send>, ctx: &mut StepContext<'_>) {
         let term = self.raft.term();
         for action in actions {
             match action {
-                Send::Take => round.task(Task::TakeSnapshot),
+                Send::Take => ctx.task(Task::TakeSnapshot),
                 Send::Offer(to, snapshot) => {
                     let snapshot = SnapshotFile::clone(&snapshot);
-                    self.send(to, PeerBody::SnapshotOffer { term, snapshot }, None, round);
+                    self.send(to, PeerBody::SnapshotOffer { term, snapshot }, None, ctx);
                 }
                 Send::Read {
                     to,
@@ -138,7 +136,7 @@ impl Group {
                     offset,
                     len,
                 } => {
-                    round.task(Task::ReadChunk {
+                    ctx.task(Task::ReadChunk {
                         snapshot,
                         to,
                         offset,
@@ -162,13 +160,13 @@ impl Group {
                             crc,
                         },
                         None,
-                        round,
+                        ctx,
                     );
                 }
                 Send::Done { to, index } => {
-                    self.step_raft(CoreInput::SnapshotDone { to, index }, round)
+                    self.step_raft(CoreInput::SnapshotDone { to, index }, ctx)
                 }
-                Send::Remove(snapshot) => round.task(Task::RemoveSnapshot(snapshot)),
+                Send::Remove(snapshot) => ctx.task(Task::RemoveSnapshot(snapshot)),
             }
         }
     }

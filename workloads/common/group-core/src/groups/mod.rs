@@ -19,7 +19,7 @@ use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
 use crate::record::Record;
 use crate::request::{Refused, Reply, Request};
-use crate::round::{Round, Shared};
+use crate::step_context::{Shared, StepContext};
 use crate::types::GroupId;
 use crate::work::TaskResult;
 
@@ -29,14 +29,14 @@ use pending::{Bootstraps, QuarantineState};
 const MAX_GROUPS: usize = 1 << 16;
 
 /// The sans-io state machine of one member, for all its groups. Pass all available inputs to [`Groups::step`], then end
-/// the round with [`Groups::flush`], so that all groups share one write, one fsync and one batch of messages per peer.
+/// the batch with [`Groups::flush`], so that all groups share one write, one fsync and one batch of messages per peer.
 pub struct Groups {
     shared: Shared,
     groups: BTreeMap<GroupId, Group>,
     /// When each group's tick is due.
     timers: BTreeSet<(Now, GroupId)>,
     armed: BTreeMap<GroupId, Now>,
-    /// The groups that received input in this round.
+    /// The groups that received input in this batch.
     touched: BTreeSet<GroupId>,
     /// WAL writes that are not yet durable.
     writes: VecDeque<PendingWrite>,
@@ -118,9 +118,7 @@ impl Groups {
             Input::Unreachable(member) => {
                 let groups: Vec<GroupId> = self.groups.keys().copied().collect();
                 for group in groups {
-                    self.with_group(group, now, out, |group, round| {
-                        group.unreachable(member, round)
-                    });
+                    self.with_group(group, now, out, |group, ctx| group.unreachable(member, ctx));
                 }
             }
             Input::Written(durable) => self.written(durable, now, out),
@@ -139,7 +137,7 @@ impl Groups {
         }
     }
 
-    /// Ends a round: one [`Effect::Log`] for all groups, then the messages; each group's next task.
+    /// Ends an input batch: one [`Effect::Log`] for all groups, then the messages; each group's next task.
     pub fn flush(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.out_of_service().is_some() {
             return;
@@ -149,10 +147,10 @@ impl Groups {
             out.push(Effect::Changed);
         }
         for group in std::mem::take(&mut self.touched) {
-            self.with_group(group, now, out, |group, round| group.flush(round));
+            self.with_group(group, now, out, |group, ctx| group.flush(ctx));
             self.arm_timer(group);
         }
-        // The flush has covered everything that touched a group in this round.
+        // The flush has covered everything that touched a group in this batch.
         self.touched.clear();
         if let Some(why) = self.shared.data_loss.take() {
             return self.mark_damaged(why, now, out);
@@ -175,7 +173,7 @@ impl Groups {
             .map(|(_, group)| *group)
             .collect();
         for group in due {
-            self.with_group(group, now, out, |group, round| group.tick(round));
+            self.with_group(group, now, out, |group, ctx| group.tick(ctx));
         }
     }
 
@@ -191,9 +189,7 @@ impl Groups {
         if !self.groups.contains_key(&group) && !self.join(group, &body, now) {
             return;
         }
-        self.with_group(group, now, out, |group, round| {
-            group.receive(from, body, round)
-        });
+        self.with_group(group, now, out, |group, ctx| group.receive(from, body, ctx));
     }
 
     /// Creates a group when a peer's message shows that this member is or was in its configuration.
@@ -256,15 +252,15 @@ impl Groups {
                 reply,
             });
         }
-        self.with_group(group, now, out, |group, round| {
-            group.request(correlation_id, request, round)
+        self.with_group(group, now, out, |group, ctx| {
+            group.request(correlation_id, request, ctx)
         });
     }
 
     fn done(&mut self, group: GroupId, result: TaskResult, now: Now, out: &mut Vec<Effect>) {
         let mut fatal = None;
-        self.with_group(group, now, out, |group, round| {
-            fatal = group.done(result, round).err()
+        self.with_group(group, now, out, |group, ctx| {
+            fatal = group.done(result, ctx).err()
         });
         if let Some(why) = fatal {
             self.mark_damaged(why, now, out);
@@ -293,7 +289,7 @@ impl Groups {
         }
         let groups: Vec<GroupId> = self.touched.iter().copied().collect();
         for group in groups {
-            self.with_group(group, now, out, |group, round| group.written(up_to, round));
+            self.with_group(group, now, out, |group, ctx| group.written(up_to, ctx));
         }
         self.bootstrapped(up_to, now, out);
         self.drop_segments(new_segment, out);
@@ -318,7 +314,7 @@ impl Groups {
         }
     }
 
-    /// Emits the round's records as one WAL write.
+    /// Emits the input batch's records as one WAL write.
     fn write(&mut self, out: &mut Vec<Effect>) {
         let records = std::mem::take(&mut self.shared.records);
         if records.is_empty() {
@@ -343,7 +339,7 @@ impl Groups {
     fn retire(&mut self, why: &str, now: Now, out: &mut Vec<Effect>) {
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for group in groups {
-            self.with_group(group, now, out, |group, round| group.retire(why, round));
+            self.with_group(group, now, out, |group, ctx| group.retire(why, ctx));
         }
         self.bootstraps.retire(why, out);
         // Replies to forwarded commands are still sent. Messages that wait for a write are dropped.
@@ -363,12 +359,12 @@ impl Groups {
         id: GroupId,
         now: Now,
         out: &mut Vec<Effect>,
-        act: impl FnOnce(&mut Group, &mut Round<'_>),
+        act: impl FnOnce(&mut Group, &mut StepContext<'_>),
     ) {
         if let Some(group) = self.groups.get_mut(&id) {
             act(
                 group,
-                &mut Round {
+                &mut StepContext {
                     shared: &mut self.shared,
                     group: id,
                     now,

@@ -1,4 +1,4 @@
-//! State that all Raft groups share during a round of inputs: admission limits, request ids, WAL records and outgoing messages.
+//! State that all Raft groups share while they handle a batch of inputs: admission limits, request ids, WAL records and outgoing messages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,11 +32,11 @@ pub(crate) struct Shared {
     last_request_id: u64,
     /// Contacts that senders report, for replying to members that are not in any local configuration yet.
     sender_contacts: BTreeMap<MemberId, MemberAddress>,
-    /// The id of this round's [`Effect::Log`], if the round writes anything.
+    /// The id of this batch's [`Effect::Log`], if the batch writes anything.
     pub write: WriteId,
     pub records: Vec<Record>,
     pub sends: Vec<Effect>,
-    /// Describes acknowledged data that this round found missing from the disk.
+    /// Describes acknowledged data that this batch found missing from the disk.
     pub data_loss: Option<String>,
 }
 
@@ -125,15 +125,15 @@ impl Shared {
     }
 }
 
-/// One group's view of the round.
-pub(crate) struct Round<'a> {
+/// What a group needs to handle an input: the shared state, its id, the time and the effect buffer.
+pub(crate) struct StepContext<'a> {
     pub shared: &'a mut Shared,
     pub group: GroupId,
     pub now: Now,
     pub out: &'a mut Vec<Effect>,
 }
 
-impl Round<'_> {
+impl StepContext<'_> {
     pub(crate) fn reply(&mut self, correlation_id: CorrelationId, reply: Reply) {
         self.out.push(Effect::Reply {
             correlation_id,
@@ -148,7 +148,7 @@ impl Round<'_> {
         });
     }
 
-    /// Sends at the end of the round, when `after` is durable.
+    /// Sends at the end of the input batch, when `after` is durable.
     pub(crate) fn send(
         &mut self,
         to: MemberId,
