@@ -121,7 +121,7 @@ impl Command {
             }),
         };
         CommandProto {
-            led_ms: self.leader_time_ms,
+            leader_time_ms: self.leader_time_ms,
             body: Some(body),
         }
         .encode_to_vec()
@@ -151,7 +151,7 @@ impl Command {
             },
         };
         Ok(Self {
-            leader_time_ms: command.led_ms,
+            leader_time_ms: command.leader_time_ms,
             body,
         })
     }
@@ -160,7 +160,7 @@ impl Command {
 #[derive(Clone, PartialEq, prost::Message)]
 struct CommandProto {
     #[prost(uint64, tag = "1")]
-    led_ms: u64,
+    leader_time_ms: u64,
     #[prost(oneof = "BodyProto", tags = "2, 3, 4, 5")]
     body: Option<BodyProto>,
 }

@@ -58,8 +58,8 @@ impl Sessions<'_, '_> {
     /// Advances the session clock to a command's time and removes expired sessions, oldest deadline first. The time is
     /// relative to the clock at the start of the leader's term. Every entry of an earlier term was created before that
     /// leader was elected, so the clock never runs ahead of real time.
-    pub(crate) fn advance(&mut self, led_ms: u64) -> Result<(), StateError> {
-        let time = self.meta.term_began_ms.saturating_add(led_ms);
+    pub(crate) fn advance(&mut self, leader_time_ms: u64) -> Result<(), StateError> {
+        let time = self.meta.term_began_ms.saturating_add(leader_time_ms);
         self.meta.clock_ms = self.meta.clock_ms.max(time);
         let start = keys::prefix(self.group, Space::Deadline);
         // Deadlines before the clock have passed.

@@ -211,14 +211,14 @@ impl Group {
         ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
         self.check_level(&body, ctx)?;
-        let led = if planted!(SessionsByOwnClock) {
+        let leader_time = if planted!(SessionsByOwnClock) {
             ctx.now
         } else {
             self.raft.leader_time(ctx.now).unwrap_or_default()
         };
-        let led_ms = u64::try_from(led.as_millis()).unwrap_or(u64::MAX);
+        let leader_time_ms = u64::try_from(leader_time.as_millis()).unwrap_or(u64::MAX);
         let command = Command {
-            leader_time_ms: led_ms,
+            leader_time_ms,
             body,
         }
         .encode();
