@@ -190,16 +190,22 @@ impl Group {
     /// Handles the WAL becoming durable up to write `up_to`.
     pub(crate) fn written(&mut self, up_to: WriteId, ctx: &mut StepContext<'_>) {
         let mut durable = None;
-        while let Some((own, _)) = self.writes.pop_front_if(|(_, common)| *common <= up_to) {
-            durable = Some(own);
+        while let Some((raft_write, _)) = self
+            .writes
+            .pop_front_if(|(_, wal_write)| *wal_write <= up_to)
+        {
+            durable = Some(raft_write);
         }
-        while let Some((_, start)) = self.starts.pop_front_if(|(common, _)| *common <= up_to) {
+        while let Some((_, start)) = self
+            .starts
+            .pop_front_if(|(wal_write, _)| *wal_write <= up_to)
+        {
             self.durable_start = start;
         }
-        if let Some(own) = durable
+        if let Some(raft_write) = durable
             && !self.self_removed
         {
-            self.step_raft(CoreInput::Written(own), ctx);
+            self.step_raft(CoreInput::Written(raft_write), ctx);
         }
     }
 
@@ -254,7 +260,7 @@ impl Group {
             match effect {
                 Core::Write(write) => self.write(write, ctx),
                 Core::Send { to, message, after } => {
-                    let after = after.and_then(|own| self.wal_write_id(own));
+                    let after = after.and_then(|raft_write| self.wal_write_id(raft_write));
                     self.send(to, PeerBody::Raft(message), after, ctx);
                 }
                 Core::Apply(entries) => self.committed(entries, ctx),
@@ -297,11 +303,11 @@ impl Group {
                     self.send_snapshots(actions, ctx);
                 }
                 Core::LostAckedEntry { index } => {
-                    let words = format!(
+                    let description = format!(
                         "group {}: the disk has lost entry {index}, which this member had acknowledged",
                         ctx.group
                     );
-                    ctx.shared.data_loss.get_or_insert(words);
+                    ctx.shared.data_loss.get_or_insert(description);
                 }
                 Core::Changed => ctx.out.push(Effect::Changed),
             }
@@ -316,12 +322,12 @@ impl Group {
             reset,
             entries,
         } = write;
-        let (group, common) = (ctx.group, ctx.shared.write);
-        self.writes.push_back((id, common));
+        let (group, wal_write) = (ctx.group, ctx.shared.write);
+        self.writes.push_back((id, wal_write));
         let records = &mut ctx.shared.records;
         if let Some(start) = reset {
             records.push(Record::Start { group, start });
-            self.starts.push_back((common, start.index));
+            self.starts.push_back((wal_write, start.index));
         }
         records.extend(vote.map(|vote| Record::Vote { group, vote }));
         if !entries.is_empty() {
@@ -329,12 +335,12 @@ impl Group {
         }
     }
 
-    /// The WAL write that contains the core's write `own`; `None` if it is already durable.
-    fn wal_write_id(&self, own: WriteId) -> Option<WriteId> {
+    /// The WAL write that contains the core's write `raft_write`; `None` if it is already durable.
+    fn wal_write_id(&self, raft_write: WriteId) -> Option<WriteId> {
         self.writes
             .iter()
-            .find(|(write, _)| *write >= own)
-            .map(|(_, common)| *common)
+            .find(|(write, _)| *write >= raft_write)
+            .map(|(_, wal_write)| *wal_write)
     }
 
     fn committed(&mut self, entries: Vec<Entry>, ctx: &mut StepContext<'_>) {
