@@ -128,7 +128,7 @@ impl World {
         let raft = self.raft(leader)?;
         let configuration = raft.configuration().clone();
         let progress = raft.progress();
-        let members: BTreeSet<MemberId> = configuration.contacts.keys().copied().collect();
+        let members: BTreeSet<MemberId> = configuration.addresses.keys().copied().collect();
         let missing: Vec<usize> = self
             .kind
             .admin
@@ -158,7 +158,7 @@ impl World {
         if let Some(slot) = missing.first().filter(|_| add_first || remove.is_empty()) {
             return Some(Change::AddLearner(
                 self.identity(*slot)?,
-                self.contact(*slot),
+                self.member_address(*slot),
             ));
         }
         if promote.is_empty() && remove.is_empty() {

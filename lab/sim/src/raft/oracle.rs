@@ -328,11 +328,11 @@ impl SafetyChecker {
             }
             (true, true) => {}
         }
-        let (learners, members) = (&old.learners, old.contacts.keys());
+        let (learners, members) = (&old.learners, old.addresses.keys());
         if new
             .learners
             .difference(learners)
-            .any(|id| !old.contacts.contains_key(id))
+            .any(|id| !old.addresses.contains_key(id))
         {
             counters.hit(Reached::LearnerAdded);
         }
@@ -342,7 +342,10 @@ impl SafetyChecker {
         {
             counters.hit(Reached::Promoted);
         }
-        if members.into_iter().any(|id| !new.contacts.contains_key(id)) {
+        if members
+            .into_iter()
+            .any(|id| !new.addresses.contains_key(id))
+        {
             counters.hit(Reached::Removed);
         }
     }

@@ -184,7 +184,7 @@ impl Kind for Limiters {
 
     /// The leases and the controller have production timeouts, so the group needs them too.
     fn configure_member(&self, _: usize, config: &mut quorate_group_core::Config) {
-        let production = metadata::config(config.contact.clone(), config.feature_level, 0);
+        let production = metadata::config(config.member_address.clone(), config.feature_level, 0);
         config.election_timeout = production.election_timeout;
         config.heartbeat_interval = production.heartbeat_interval;
         config.request_timeout = production.request_timeout;

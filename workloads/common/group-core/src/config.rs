@@ -10,7 +10,7 @@ use quorate_wire::{Limit, group_limits as limits};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// This member's name and peer address, as other members should know it.
-    pub contact: MemberAddress,
+    pub member_address: MemberAddress,
     /// The highest feature level that this build supports. It cannot run a group at a higher level.
     pub feature_level: u32,
     /// Seeds election timeouts and request ids. Must differ between members and between restarts of a member, so that a
@@ -60,10 +60,10 @@ pub(crate) const MAX_CHUNK_BYTES: usize = 4 << 20;
 
 impl Config {
     /// The defaults.
-    pub fn new(contact: MemberAddress, seed: u64) -> Self {
+    pub fn new(member_address: MemberAddress, seed: u64) -> Self {
         let ms = |limit: Limit| Duration::from_millis(limit.default.unsigned_abs());
         Self {
-            contact,
+            member_address,
             feature_level: 1,
             seed,
             election_timeout: ms(limits::ELECTION_TIMEOUT_MS),

@@ -18,8 +18,8 @@ pub enum Input {
     Peer {
         /// The sender.
         from: MemberId,
-        /// The sender's own contact, so that a member without a configuration can reply.
-        contact: MemberAddress,
+        /// The sender's own address, so that a member without a configuration can reply.
+        member_address: MemberAddress,
         /// The message.
         message: PeerMessage,
     },
@@ -71,8 +71,8 @@ pub enum Effect {
     Send {
         /// The receiver.
         to: MemberId,
-        /// The receiver's contact.
-        contact: MemberAddress,
+        /// The receiver's address.
+        member_address: MemberAddress,
         /// The message.
         message: PeerMessage,
         /// The write that must be durable first.

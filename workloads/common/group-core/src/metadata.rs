@@ -27,12 +27,12 @@ use crate::types::{self, GroupId};
 pub const GROUP: GroupId = 1;
 
 /// The configuration of a metadata group. An election must take less time than the leases that depend on the group.
-pub fn config(contact: MemberAddress, feature_level: u32, seed: u64) -> Config {
+pub fn config(member_address: MemberAddress, feature_level: u32, seed: u64) -> Config {
     Config {
         election_timeout: Duration::from_millis(500),
         heartbeat_interval: Duration::from_millis(50),
         feature_level,
-        ..Config::new(contact, seed)
+        ..Config::new(member_address, seed)
     }
 }
 

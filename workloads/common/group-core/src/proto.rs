@@ -96,7 +96,7 @@ pub(crate) struct Configuration {
     #[prost(fixed64, repeated, tag = "3")]
     pub learners: Vec<u64>,
     #[prost(message, repeated, tag = "4")]
-    pub contacts: Vec<MemberAddress>,
+    pub addresses: Vec<MemberAddress>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -116,13 +116,13 @@ impl From<&raft::Configuration> for Configuration {
             voters: ids(&configuration.voters),
             outgoing: ids(&configuration.outgoing),
             learners: ids(&configuration.learners),
-            contacts: configuration
-                .contacts
+            addresses: configuration
+                .addresses
                 .iter()
-                .map(|(id, contact)| MemberAddress {
+                .map(|(id, member_address)| MemberAddress {
                     id: id.0,
-                    name: contact.name.clone(),
-                    address: contact.address.clone(),
+                    name: member_address.name.clone(),
+                    address: member_address.address.clone(),
                 })
                 .collect(),
         }
@@ -136,15 +136,15 @@ impl From<Configuration> for raft::Configuration {
             voters: ids(configuration.voters),
             outgoing: ids(configuration.outgoing),
             learners: ids(configuration.learners),
-            contacts: configuration
-                .contacts
+            addresses: configuration
+                .addresses
                 .into_iter()
-                .map(|contact| {
+                .map(|member_address| {
                     (
-                        MemberId(contact.id),
+                        MemberId(member_address.id),
                         raft::MemberAddress {
-                            name: contact.name,
-                            address: contact.address,
+                            name: member_address.name,
+                            address: member_address.address,
                         },
                     )
                 })

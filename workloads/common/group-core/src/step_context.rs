@@ -15,8 +15,8 @@ use crate::request::{Refused, Reply};
 use crate::types::GroupId;
 use crate::work::Task;
 
-/// Maximum number of remembered sender contacts.
-const MAX_SENDER_CONTACTS: usize = 1024;
+/// Maximum number of remembered sender addresses.
+const MAX_SENDER_ADDRESSES: usize = 1024;
 
 /// State shared by all groups for the lifetime of the process.
 #[derive(Debug)]
@@ -30,8 +30,8 @@ pub(crate) struct Shared {
     /// The last id given to a request to the Raft core or a peer. It starts at a random value, so that a reply from
     /// before a restart matches nothing.
     last_request_id: u64,
-    /// Contacts that senders report, for replying to members that are not in any local configuration yet.
-    sender_contacts: BTreeMap<MemberId, MemberAddress>,
+    /// Addresses that senders report, for replying to members that are not in any local configuration yet.
+    sender_addresses: BTreeMap<MemberId, MemberAddress>,
     /// The id of this batch's [`Effect::Log`], if the batch writes anything.
     pub write: WriteId,
     pub records: Vec<Record>,
@@ -57,7 +57,7 @@ impl Shared {
             health: HealthMonitor::default(),
             load: Load::default(),
             last_request_id: next_mark,
-            sender_contacts: BTreeMap::new(),
+            sender_addresses: BTreeMap::new(),
             write: 1,
             records: Vec::new(),
             sends: Vec::new(),
@@ -108,20 +108,20 @@ impl Shared {
         self.load.bytes = self.load.bytes.saturating_sub(bytes);
     }
 
-    pub(crate) fn record_contact(&mut self, from: MemberId, contact: MemberAddress) {
-        if self.sender_contacts.get(&from) == Some(&contact) {
+    pub(crate) fn record_address(&mut self, from: MemberId, member_address: MemberAddress) {
+        if self.sender_addresses.get(&from) == Some(&member_address) {
             return;
         }
-        if self.sender_contacts.len() >= MAX_SENDER_CONTACTS
-            && !self.sender_contacts.contains_key(&from)
+        if self.sender_addresses.len() >= MAX_SENDER_ADDRESSES
+            && !self.sender_addresses.contains_key(&from)
         {
-            self.sender_contacts.pop_first();
+            self.sender_addresses.pop_first();
         }
-        self.sender_contacts.insert(from, contact);
+        self.sender_addresses.insert(from, member_address);
     }
 
-    pub(crate) fn sender_contact(&self, id: MemberId) -> Option<&MemberAddress> {
-        self.sender_contacts.get(&id)
+    pub(crate) fn sender_address(&self, id: MemberId) -> Option<&MemberAddress> {
+        self.sender_addresses.get(&id)
     }
 }
 
@@ -152,7 +152,7 @@ impl StepContext<'_> {
     pub(crate) fn send(
         &mut self,
         to: MemberId,
-        contact: MemberAddress,
+        member_address: MemberAddress,
         body: PeerBody,
         after: Option<WriteId>,
     ) {
@@ -164,7 +164,7 @@ impl StepContext<'_> {
         };
         self.shared.sends.push(Effect::Send {
             to,
-            contact,
+            member_address,
             message,
             after,
         });
@@ -189,15 +189,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sender_contacts_are_bounded() {
+    fn sender_addresses_are_bounded() {
         let mut shared = Shared::new(Config::new(MemberAddress::default(), 1), MemberId(0));
-        for id in 1..=MAX_SENDER_CONTACTS as u64 + 1 {
-            shared.record_contact(MemberId(id), MemberAddress::default());
+        for id in 1..=MAX_SENDER_ADDRESSES as u64 + 1 {
+            shared.record_address(MemberId(id), MemberAddress::default());
         }
-        assert_eq!(shared.sender_contacts.len(), MAX_SENDER_CONTACTS);
+        assert_eq!(shared.sender_addresses.len(), MAX_SENDER_ADDRESSES);
         assert!(
             shared
-                .sender_contact(MemberId(MAX_SENDER_CONTACTS as u64 + 1))
+                .sender_address(MemberId(MAX_SENDER_ADDRESSES as u64 + 1))
                 .is_some()
         );
     }

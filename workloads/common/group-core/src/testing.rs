@@ -4,7 +4,7 @@ use quorate_raft::{Configuration, MemberAddress, MemberId};
 
 /// A configuration of voters.
 pub(crate) fn configuration(voters: &[u64]) -> Configuration {
-    let contact = |id: &u64| {
+    let member_address = |id: &u64| {
         (
             MemberId(*id),
             MemberAddress {
@@ -15,7 +15,7 @@ pub(crate) fn configuration(voters: &[u64]) -> Configuration {
     };
     Configuration {
         voters: voters.iter().map(|id| MemberId(*id)).collect(),
-        contacts: voters.iter().map(contact).collect(),
+        addresses: voters.iter().map(member_address).collect(),
         ..Configuration::default()
     }
 }

@@ -183,7 +183,10 @@ impl Driver {
                 response: response_sender,
             } => {
                 self.peers.reconnect_now(from);
-                let known = self.groups.contact(from).map(|contact| &contact.name);
+                let known = self
+                    .groups
+                    .member_address(from)
+                    .map(|member_address| &member_address.name);
                 let _ = response_sender.send(if self.groups.is_removed(from) {
                     Admission::Removed(self.groups.ids().collect())
                 } else if let Some(known) = known.filter(|known| **known != name) {
@@ -208,11 +211,11 @@ impl Driver {
                     .map_or(self.state.durable, |(id, _)| *id);
                 self.state.durable = self.state.durable.max(last);
                 let later = self.state.held.split_off(&(self.state.durable + 1));
-                for (to, contact, message) in std::mem::replace(&mut self.state.held, later)
+                for (to, member_address, message) in std::mem::replace(&mut self.state.held, later)
                     .into_values()
                     .flatten()
                 {
-                    self.send(to, contact, message);
+                    self.send(to, member_address, message);
                 }
             }
             Input::Done { group, result } => {
@@ -234,7 +237,7 @@ impl Driver {
     fn handle_delivery(&mut self, delivery: Delivery, now: Now, effects: &mut Vec<Effect>) {
         let Delivery {
             from,
-            contact,
+            member_address,
             messages,
         } = delivery;
         for (message, trace) in messages {
@@ -244,7 +247,7 @@ impl Driver {
             self.groups.step(
                 Input::Peer {
                     from,
-                    contact: contact.clone(),
+                    member_address: member_address.clone(),
                     message,
                 },
                 now,
@@ -324,18 +327,19 @@ impl Driver {
                 Effect::Log { id, records } => self.log(id, records)?,
                 Effect::Send {
                     to,
-                    contact,
+                    member_address,
                     message,
                     after,
-                } => match after.filter(|id| *id > self.state.durable) {
-                    Some(id) => self
-                        .state
-                        .held
-                        .entry(id)
-                        .or_default()
-                        .push((to, contact, message)),
-                    None => self.send(to, contact, message),
-                },
+                } => {
+                    match after.filter(|id| *id > self.state.durable) {
+                        Some(id) => self.state.held.entry(id).or_default().push((
+                            to,
+                            member_address,
+                            message,
+                        )),
+                        None => self.send(to, member_address, message),
+                    }
+                }
                 Effect::Task { group, task } => self.start(group, task)?,
                 Effect::Reply {
                     correlation_id,
@@ -369,7 +373,7 @@ impl Driver {
             .map_err(|_| Fatal::Ended("the log writer"))
     }
 
-    fn send(&mut self, to: MemberId, contact: MemberAddress, message: PeerMessage) {
+    fn send(&mut self, to: MemberId, member_address: MemberAddress, message: PeerMessage) {
         if let PeerBody::SnapshotChunk {
             snapshot,
             offset,
@@ -381,7 +385,8 @@ impl Driver {
             self.metrics.snapshots_sent.inc();
         }
         let trace = self.state.spans.on_send(to, &message);
-        self.peers.send(to, contact, Outgoing { message, trace });
+        self.peers
+            .send(to, member_address, Outgoing { message, trace });
     }
 
     fn start(&mut self, group: GroupId, task: Task) -> Result<(), Fatal> {
@@ -398,7 +403,10 @@ impl Driver {
     }
 
     fn report_transfer(&self, group: GroupId, to: MemberId, degradation: Degradation) {
-        let name = self.groups.contact(to).map_or("?", |contact| &contact.name);
+        let name = self
+            .groups
+            .member_address(to)
+            .map_or("?", |member_address| &member_address.name);
         let why = describe(degradation);
         tracing::warn!(group, %to, name, why, "leadership is handed over to a healthier member");
         self.metrics
@@ -429,7 +437,7 @@ impl Driver {
     /// Closes unused peer connections and updates the queue depth metrics.
     fn housekeeping(&mut self) {
         let status = self.publisher.latest();
-        self.peers.retain(|id| status.contacts.contains_key(&id));
+        self.peers.retain(|id| status.addresses.contains_key(&id));
         let depth = |queue: &str, value: usize| {
             self.metrics
                 .queue

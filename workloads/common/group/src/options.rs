@@ -14,7 +14,7 @@ use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 pub struct Options {
     /// The cluster that this member belongs to: the UID of its resource. Peers of another are refused.
     pub cluster: String,
-    /// Timeouts and limits of the groups. `core.contact` is how peers find this member.
+    /// Timeouts and limits of the groups. `core.member_address` is how peers find this member.
     pub core: quorate_group_core::Config,
     /// Source address of outgoing connections, so that an address-based firewall rule can isolate the member.
     pub bind_address: IpAddr,

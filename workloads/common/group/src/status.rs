@@ -39,8 +39,8 @@ pub struct GroupsStatus {
     pub restart_blockers: Vec<RestartBlocker>,
     /// The groups, ordered by id.
     pub groups: Vec<GroupStatus>,
-    /// The contacts of all group members.
-    pub contacts: BTreeMap<MemberId, MemberAddress>,
+    /// The addresses of all group members.
+    pub addresses: BTreeMap<MemberId, MemberAddress>,
 }
 
 impl GroupsStatus {
@@ -59,9 +59,9 @@ impl GroupsStatus {
             .flat_map(|group| &group.configuration.members)
             .filter_map(|member| parse_id(&member.id))
             .collect();
-        let contacts = members
+        let addresses = members
             .into_iter()
-            .filter_map(|id| Some((id, groups.contact(id)?.clone())))
+            .filter_map(|id| Some((id, groups.member_address(id)?.clone())))
             .collect();
         Self {
             id: groups.id(),
@@ -73,7 +73,7 @@ impl GroupsStatus {
             ready: groups.ready(),
             restart_blockers: groups.restart_blockers(),
             groups: statuses,
-            contacts,
+            addresses,
         }
     }
 }
@@ -185,8 +185,8 @@ impl Publisher {
                 continue;
             }
             let name = parse_id(leader)
-                .and_then(|id| status.contacts.get(&id))
-                .map_or("?", |contact| &contact.name);
+                .and_then(|id| status.addresses.get(&id))
+                .map_or("?", |member_address| &member_address.name);
             tracing::info!(group = group.group, term = group.term, leader, name, role = ?group.role, "a leader was elected");
             self.metrics.leader_changes.inc();
             self.leaders.insert(group.group, leader.clone());

@@ -118,7 +118,7 @@ mod tests {
             ready: true,
             restart_blockers: vec![],
             groups,
-            contacts: Default::default(),
+            addresses: Default::default(),
         }
     }
 

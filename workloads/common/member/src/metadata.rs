@@ -69,11 +69,11 @@ impl<M: Machine> MetadataGroup<M> {
             )
         });
         let data = data.await??;
-        let contact = MemberAddress {
+        let member_address = MemberAddress {
             name: info.name.clone(),
             address: settings.peer_address.clone(),
         };
-        let core = metadata::config(contact, info.feature_level, fastrand::u64(..));
+        let core = metadata::config(member_address, info.feature_level, fastrand::u64(..));
         let options = Options {
             resolver: Arc::clone(&member.resolver),
             tls: info.tls.clone(),

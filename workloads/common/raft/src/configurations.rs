@@ -120,7 +120,7 @@ mod tests {
             ..Configuration::default()
         };
         for id in configuration.members() {
-            configuration.contacts.insert(id, MemberAddress::default());
+            configuration.addresses.insert(id, MemberAddress::default());
         }
         configuration
     }

@@ -25,9 +25,11 @@ pub(crate) fn entry_size(payload: &Payload) -> u64 {
         Payload::Empty => 0,
         Payload::Command(command) => command.len() as u64,
         Payload::Configuration(configuration) => {
-            let contacts = configuration.contacts.values();
-            contacts
-                .map(|contact| (contact.name.len() + contact.address.len() + 32) as u64)
+            let addresses = configuration.addresses.values();
+            addresses
+                .map(|member_address| {
+                    (member_address.name.len() + member_address.address.len() + 32) as u64
+                })
                 .sum()
         }
     };

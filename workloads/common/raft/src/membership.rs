@@ -11,12 +11,12 @@ use crate::types::*;
 fn apply_change(current: &Configuration, change: &Change) -> Result<Configuration, Refusal> {
     let mut next = current.clone();
     match change {
-        Change::AddLearner(id, contact) => {
+        Change::AddLearner(id, member_address) => {
             if current.contains(*id) {
                 return Err(Refusal::AlreadyMember(*id));
             }
             next.learners.insert(*id);
-            next.contacts.insert(*id, contact.clone());
+            next.addresses.insert(*id, member_address.clone());
         }
         Change::Reconfigure { promote, remove } => {
             if let Some(voter) = promote.iter().find(|id| current.voters.contains(id)) {
@@ -36,7 +36,7 @@ fn apply_change(current: &Configuration, change: &Change) -> Result<Configuratio
             if !planted!(ChangeWithoutJoint) {
                 next.outgoing = current.voters.clone();
             }
-            prune_contacts(&mut next);
+            prune_addresses(&mut next);
         }
     }
     Ok(next)
@@ -46,14 +46,14 @@ fn apply_change(current: &Configuration, change: &Change) -> Result<Configuratio
 fn leave_joint(joint: &Configuration) -> Configuration {
     let mut next = joint.clone();
     next.outgoing.clear();
-    prune_contacts(&mut next);
+    prune_addresses(&mut next);
     next
 }
 
-fn prune_contacts(configuration: &mut Configuration) {
+fn prune_addresses(configuration: &mut Configuration) {
     let members: BTreeSet<MemberId> = configuration.members();
-    let contacts: &mut BTreeMap<MemberId, MemberAddress> = &mut configuration.contacts;
-    contacts.retain(|id, _| members.contains(id));
+    let addresses: &mut BTreeMap<MemberId, MemberAddress> = &mut configuration.addresses;
+    addresses.retain(|id, _| members.contains(id));
 }
 
 impl Raft {
@@ -201,7 +201,7 @@ mod tests {
             ..Configuration::default()
         };
         for id in configuration.members() {
-            configuration.contacts.insert(id, MemberAddress::default());
+            configuration.addresses.insert(id, MemberAddress::default());
         }
         configuration
     }
@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(joint.outgoing, ids(&[1, 2, 3]));
         assert_eq!(joint.learners, ids(&[]));
         assert_eq!(
-            joint.contacts.keys().copied().collect::<BTreeSet<_>>(),
+            joint.addresses.keys().copied().collect::<BTreeSet<_>>(),
             ids(&[1, 2, 3, 4])
         );
         assert_eq!(leave_joint(&joint), configuration(&[2, 3, 4], &[]));

@@ -62,7 +62,7 @@ pub struct Configuration {
     /// Members that replicate the log but do not vote.
     pub learners: BTreeSet<MemberId>,
     /// Name and address of everyone above.
-    pub contacts: BTreeMap<MemberId, MemberAddress>,
+    pub addresses: BTreeMap<MemberId, MemberAddress>,
 }
 
 /// A member's name and address. Raft replicates it but does not interpret it.

@@ -95,7 +95,7 @@ fn options(
     build: Build,
     fd_budget: FdBudget,
 ) -> Options {
-    let contact = MemberAddress {
+    let member_address = MemberAddress {
         name: settings.common.name.clone(),
         address: settings.common.peer_address.clone(),
     };
@@ -111,7 +111,7 @@ fn options(
         compact_after_bytes: settings.compact_after_bytes,
         keep_entries: settings.keep_entries,
         feature_level: build.feature_level,
-        ..Config::new(contact, fastrand::u64(..))
+        ..Config::new(member_address, fastrand::u64(..))
     };
     let mut cluster = settings.common.cluster.clone();
     if build.has_wrong_cluster_id {

@@ -78,7 +78,7 @@ impl<K: Kind> World<K> {
         let identities =
             (0..members).filter_map(|at| Some((self.nodes[at].disk.raft.identity?, at)));
         let wanted: BTreeSet<MemberId> = identities.clone().map(|(id, _)| id).collect();
-        let known = current.contacts.keys().copied();
+        let known = current.addresses.keys().copied();
         let remove: BTreeSet<_> = known.filter(|id| !wanted.contains(id)).collect();
         let progress = raft.progress().into_iter();
         let caught_up = progress
@@ -91,7 +91,7 @@ impl<K: Kind> World<K> {
             return send(Change::Reconfigure { promote, remove });
         }
         if let Some((id, at)) = identities.clone().find(|(id, _)| !current.contains(*id)) {
-            return send(Change::AddLearner(id, self.contact(at)));
+            return send(Change::AddLearner(id, self.member_address(at)));
         }
         let status = self.nodes[leader].member.as_ref()?.groups.status(GROUP)?;
         if status.level < level {

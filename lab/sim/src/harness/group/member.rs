@@ -72,7 +72,7 @@ impl<K: Kind> World<K> {
             compact_after_entries: 20,
             keep_entries: 5,
             segment_bytes: 8 << 10,
-            ..Config::new(self.contact(at), self.rng.u64(..))
+            ..Config::new(self.member_address(at), self.rng.u64(..))
         };
         self.kind.configure_member(at, &mut config);
         let (clock, node) = (self.clock(at), &mut self.nodes[at]);
@@ -244,12 +244,12 @@ impl<K: Kind> World<K> {
             Effect::Task { task, .. } => self.enqueue_task(at, task),
             Effect::Send {
                 to,
-                contact,
+                member_address,
                 message,
                 after,
             } => match after.filter(|after| member.durable < *after) {
-                Some(after) => member.held.push((after, to, contact, message)),
-                None => self.send_to_peer(at, to, &contact, &message),
+                Some(after) => member.held.push((after, to, member_address, message)),
+                None => self.send_to_peer(at, to, &member_address, &message),
             },
             Effect::Reply {
                 correlation_id: id,
@@ -276,8 +276,8 @@ impl<K: Kind> World<K> {
         };
         member.durable = durable;
         let released = member.held.extract_if(.., |held| held.0 <= durable);
-        for (_, to, contact, message) in released.collect::<Vec<_>>() {
-            self.send_to_peer(at, to, &contact, &message);
+        for (_, to, member_address, message) in released.collect::<Vec<_>>() {
+            self.send_to_peer(at, to, &member_address, &message);
         }
     }
 
@@ -285,16 +285,16 @@ impl<K: Kind> World<K> {
         &mut self,
         at: usize,
         to: MemberId,
-        contact: &MemberAddress,
+        member_address: &MemberAddress,
         message: &PeerMessage,
     ) {
         let Some(from) = self.nodes[at].disk.raft.identity else {
             return;
         };
         K::on_group_event(self, at, GroupEvent::Sending(to, message));
-        let host = contact.address.split_once(':');
+        let host = member_address.address.split_once(':');
         let Some(target) = host.and_then(|(host, _)| self.node_named(host)) else {
-            panic!("n-{at} sends to an unknown address {contact:?}")
+            panic!("n-{at} sends to an unknown address {member_address:?}")
         };
         let event = |bytes| {
             ProcessEvent::Member(MemberEvent::Message {
@@ -320,7 +320,7 @@ impl<K: Kind> World<K> {
         });
         let input = Input::Peer {
             from,
-            contact: self.contact(sender),
+            member_address: self.member_address(sender),
             message,
         };
         self.push_input(at, input);

@@ -153,7 +153,7 @@ impl<K: Kind> World<K> {
     }
 
     /// The peer address of a node's member.
-    pub fn contact(&self, at: usize) -> MemberAddress {
+    pub fn member_address(&self, at: usize) -> MemberAddress {
         let name = &self.nodes[at].name;
         MemberAddress {
             name: name.to_string(),

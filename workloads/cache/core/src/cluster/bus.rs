@@ -56,7 +56,7 @@ pub enum ControllerRequest {
         /// The incarnation that currently has the name.
         replaces: Option<u64>,
         /// The address for clients.
-        contact: Endpoint,
+        endpoint: Endpoint,
     },
     /// Heartbeat. For a primary it also renews the lease.
     Renew {
@@ -98,7 +98,7 @@ pub enum ControllerRequest {
     },
 }
 wire!(enum ControllerRequest {
-    1 Register { replaces, contact },
+    1 Register { replaces, endpoint },
     2 Renew { sent, version, position },
     3 UpdateInSync { shard, epoch, revision, in_sync },
     4 Resign { shard, epoch },

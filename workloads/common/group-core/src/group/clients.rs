@@ -257,11 +257,11 @@ impl Group {
         change: Change,
         ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
-        if let Change::AddLearner(id, contact) = &change
+        if let Change::AddLearner(id, member_address) = &change
             && self.removed.contains(id)
         {
             // A member removed before it learned the configuration contacts no peer, so it has not been notified yet.
-            ctx.send(*id, contact.clone(), PeerBody::RemovalNotice, None);
+            ctx.send(*id, member_address.clone(), PeerBody::RemovalNotice, None);
             return Err(Refused::Removed(*id));
         }
         let correlation_id = self.admit(Origin::Client(correlation_id), Kind::Change, 0, ctx)?;

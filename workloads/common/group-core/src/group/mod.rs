@@ -367,19 +367,19 @@ impl Group {
         after: Option<WriteId>,
         ctx: &mut StepContext<'_>,
     ) {
-        if let Some(contact) = self
-            .contact(to)
-            .or_else(|| ctx.shared.sender_contact(to))
+        if let Some(member_address) = self
+            .member_address(to)
+            .or_else(|| ctx.shared.sender_address(to))
             .cloned()
         {
-            ctx.send(to, contact, body, after);
+            ctx.send(to, member_address, body, after);
         }
     }
 
-    /// A member's contact, from the current or the last applied configuration.
-    pub(crate) fn contact(&self, id: MemberId) -> Option<&MemberAddress> {
-        let in_force = self.raft.configuration().contacts.get(&id);
-        in_force.or_else(|| self.configuration.contacts.get(&id))
+    /// A member's address, from the current or the last applied configuration.
+    pub(crate) fn member_address(&self, id: MemberId) -> Option<&MemberAddress> {
+        let in_force = self.raft.configuration().addresses.get(&id);
+        in_force.or_else(|| self.configuration.addresses.get(&id))
     }
 
     fn send_replies(

@@ -94,7 +94,7 @@ impl Group {
             .collect();
         let leads = raft.role() == Role::Leader;
         let member = |id: &MemberId| {
-            let contact = configuration.contacts.get(id).cloned().unwrap_or_default();
+            let member_address = configuration.addresses.get(id).cloned().unwrap_or_default();
             let own = (leads && *id == raft.id()).then(|| (raft.durable(), self.caught_up(config)));
             let (matched, caught_up) = progress
                 .get(id)
@@ -103,8 +103,8 @@ impl Group {
                 .unzip();
             wire::ConfiguredMember {
                 id: id.to_string(),
-                name: contact.name,
-                address: contact.address,
+                name: member_address.name,
+                address: member_address.address,
                 suffrage: part(configuration, *id),
                 match_index: matched,
                 caught_up,

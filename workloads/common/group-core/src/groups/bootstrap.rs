@@ -101,10 +101,10 @@ impl Groups {
     }
 
     fn first_entry(&self) -> Entry {
-        let (id, contact) = (self.shared.id, self.shared.config.contact.clone());
+        let (id, member_address) = (self.shared.id, self.shared.config.member_address.clone());
         let configuration = Configuration {
             voters: [id].into(),
-            contacts: [(id, contact)].into(),
+            addresses: [(id, member_address)].into(),
             ..Configuration::default()
         };
         Entry {

@@ -109,10 +109,10 @@ impl Groups {
             Input::Tick => self.tick(now, out),
             Input::Peer {
                 from,
-                contact,
+                member_address,
                 message,
             } => {
-                self.shared.record_contact(from, contact);
+                self.shared.record_address(from, member_address);
                 self.receive(from, message, now, out);
             }
             Input::Unreachable(member) => {

@@ -71,12 +71,12 @@ impl Groups {
             .collect()
     }
 
-    /// A member's contact, from any group's configuration or from its messages.
-    pub fn contact(&self, id: MemberId) -> Option<&MemberAddress> {
+    /// A member's address, from any group's configuration or from its messages.
+    pub fn member_address(&self, id: MemberId) -> Option<&MemberAddress> {
         self.groups
             .values()
-            .find_map(|group| group.contact(id))
-            .or_else(|| self.shared.sender_contact(id))
+            .find_map(|group| group.member_address(id))
+            .or_else(|| self.shared.sender_address(id))
     }
 
     /// Whether an identity is known to be removed from all the groups here that ever had it.
@@ -86,7 +86,7 @@ impl Groups {
             && !self
                 .groups
                 .values()
-                .any(|group| !removed(group) && group.contact(id).is_some())
+                .any(|group| !removed(group) && group.member_address(id).is_some())
     }
 
     /// This member's degradation, if it is running.

@@ -372,7 +372,7 @@ impl Chaos {
         let (Some(leader), Some(name)) = (self.net.leader(), self.running()) else {
             return;
         };
-        let (id, contact) = (self.net.id(&name), self.net.members[&name].contact());
+        let (id, member_address) = (self.net.id(&name), self.net.members[&name].member_address());
         let raft = self.net.groups(&leader).raft(GROUP).unwrap();
         let (expected, configuration) = (raft.configuration_index(), raft.configuration());
         let change = if configuration.learners.contains(&id) {
@@ -381,7 +381,7 @@ impl Chaos {
                 remove: [].into(),
             }
         } else if !configuration.voters.contains(&id) {
-            Change::AddLearner(id, contact)
+            Change::AddLearner(id, member_address)
         } else if configuration.voters.len() > 3 {
             Change::Reconfigure {
                 promote: [].into(),

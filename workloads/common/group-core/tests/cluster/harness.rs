@@ -165,7 +165,7 @@ impl Net {
         if member.identity.fresh {
             member.store = MapStore::default();
         }
-        let mut config = Config::new(member.contact(), member.starts ^ new_id.0);
+        let mut config = Config::new(member.member_address(), member.starts ^ new_id.0);
         config.segment_bytes = 16 << 10;
         configure(&mut config);
         let feature_level = config.feature_level;
@@ -323,8 +323,11 @@ impl Net {
     }
 
     pub fn add_learner(&mut self, name: &str) {
-        let (id, contact) = (self.id(name), self.members[name].contact());
-        assert_eq!(self.change(Change::AddLearner(id, contact)), Reply::Done);
+        let (id, member_address) = (self.id(name), self.members[name].member_address());
+        assert_eq!(
+            self.change(Change::AddLearner(id, member_address)),
+            Reply::Done
+        );
     }
 
     pub fn join(&mut self, name: &str) {
@@ -566,13 +569,13 @@ impl Net {
         if cut || receiver.running.is_none() {
             return;
         }
-        let (contact, name) = (sender.contact(), receiver.name.clone());
+        let (member_address, name) = (sender.member_address(), receiver.name.clone());
         let message = decode_message(bytes).unwrap();
         self.step(
             &name,
             Input::Peer {
                 from,
-                contact,
+                member_address,
                 message,
             },
         );
@@ -580,7 +583,7 @@ impl Net {
 }
 
 impl Member {
-    pub fn contact(&self) -> MemberAddress {
+    pub fn member_address(&self) -> MemberAddress {
         MemberAddress {
             name: self.name.clone(),
             address: format!("{}:7071", self.name),

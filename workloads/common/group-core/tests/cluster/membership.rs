@@ -63,7 +63,7 @@ fn removed_member_is_quarantined_and_rejoins_with_a_new_identity() {
         Reply::Refused(Refused::OutOfService(_))
     ));
     net.run_for(Duration::from_millis(50));
-    let change = Change::AddLearner(old, net.members[removed].contact());
+    let change = Change::AddLearner(old, net.members[removed].member_address());
     assert_eq!(net.change(change), Reply::Refused(Refused::Removed(old)));
     let new = net.restart(removed);
     assert_ne!(new, old);
@@ -145,7 +145,7 @@ fn leadership_is_transferred() {
 fn change_based_on_an_outdated_configuration_is_refused() {
     let mut net = Net::group_of(1, |_| {});
     let id = net.add("b");
-    let change = Change::AddLearner(id, net.members["b"].contact());
+    let change = Change::AddLearner(id, net.members["b"].member_address());
     let reply = net.call(
         "a",
         Request::Change {

@@ -242,12 +242,12 @@ fn a_forward_of_an_earlier_term_has_no_effect_ever() {
         id: 5,
         command: bytes::Bytes::from_static(b"whatever it is"),
     };
-    let (from, contact) = (net.id(&follower), net.members[&follower].contact());
+    let (from, member_address) = (net.id(&follower), net.members[&follower].member_address());
     net.step(
         &leader,
         Input::Peer {
             from,
-            contact,
+            member_address,
             message: PeerMessage {
                 group: GROUP,
                 body,
@@ -272,12 +272,12 @@ fn leader_refuses_an_undecodable_forward() {
         id: 5,
         command: bytes::Bytes::from_static(b"\xff garbage"),
     };
-    let (from, contact) = (net.id(&follower), net.members[&follower].contact());
+    let (from, member_address) = (net.id(&follower), net.members[&follower].member_address());
     net.step(
         &leader,
         Input::Peer {
             from,
-            contact,
+            member_address,
             message: PeerMessage {
                 group: GROUP,
                 body,

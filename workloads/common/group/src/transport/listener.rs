@@ -39,7 +39,7 @@ const MAX_NAME_BYTES: usize = 253;
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub(crate) from: MemberId,
-    pub(crate) contact: MemberAddress,
+    pub(crate) member_address: MemberAddress,
     pub(crate) messages: Vec<(PeerMessage, Option<TraceContext>)>,
 }
 
@@ -225,7 +225,7 @@ impl PeerListener {
     async fn receive(
         &self,
         from: MemberId,
-        contact: MemberAddress,
+        member_address: MemberAddress,
         mut stream: Streaming<FromSender>,
     ) -> Result<(), Status> {
         while let Some(item) = stream.message().await? {
@@ -236,7 +236,7 @@ impl PeerListener {
             self.metrics.received.inc_by(messages.len() as u64);
             let delivery = Delivery {
                 from,
-                contact: contact.clone(),
+                member_address: member_address.clone(),
                 messages,
             };
             if self.deliveries.send(delivery).await.is_err() {
@@ -336,14 +336,14 @@ impl Peer for PeerService {
             let listener = Arc::clone(&self.listener);
             tokio::spawn(async move {
                 let from = MemberId(hello.sender);
-                let contact = MemberAddress {
+                let member_address = MemberAddress {
                     name: hello.name,
                     address: hello.address,
                 };
-                let name = contact.name.clone();
+                let name = member_address.name.clone();
                 tokio::select! {
                     () = end.cancelled() => tracing::debug!(%from, name, "a newer connection replaced this one"),
-                    received = listener.receive(from, contact, stream) => if let Err(status) = received {
+                    received = listener.receive(from, member_address, stream) => if let Err(status) = received {
                         tracing::info!(%from, name, "a peer's message stream failed: {}", status.message());
                         let _ = response_sender.try_send(Err(status));
                     },

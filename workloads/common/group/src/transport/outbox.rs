@@ -148,20 +148,20 @@ fn payload_size(payload: &Payload) -> usize {
     match payload {
         Payload::Empty => 0,
         Payload::Command(command) => command.len(),
-        Payload::Configuration(configuration) => contacts_size(&configuration.contacts),
+        Payload::Configuration(configuration) => addresses_size(&configuration.addresses),
     }
 }
 
 fn configuration_size(snapshot: &quorate_group_core::SnapshotFile) -> usize {
-    contacts_size(&snapshot.meta.configuration.contacts)
+    addresses_size(&snapshot.meta.configuration.addresses)
 }
 
-fn contacts_size(
-    contacts: &std::collections::BTreeMap<quorate_raft::MemberId, quorate_raft::MemberAddress>,
+fn addresses_size(
+    addresses: &std::collections::BTreeMap<quorate_raft::MemberId, quorate_raft::MemberAddress>,
 ) -> usize {
-    contacts
+    addresses
         .values()
-        .map(|contact| 32 + contact.name.len() + contact.address.len())
+        .map(|member_address| 32 + member_address.name.len() + member_address.address.len())
         .sum()
 }
 
@@ -169,7 +169,7 @@ fn contacts_size(
 /// an unknown outcome.
 pub(crate) fn refuse_unsent(
     to: MemberId,
-    contact: &MemberAddress,
+    member_address: &MemberAddress,
     unsent: Outgoing,
     events: &Events,
 ) {
@@ -181,7 +181,7 @@ pub(crate) fn refuse_unsent(
     let body = PeerBody::ForwardReply { id, reply };
     events.send(Event::Input(Input::Peer {
         from: to,
-        contact: contact.clone(),
+        member_address: member_address.clone(),
         message: PeerMessage {
             group,
             body,

@@ -29,8 +29,8 @@ pub(crate) struct Peers {
 }
 
 struct Peer {
-    contact: MemberAddress,
-    contact_updates: watch::Sender<MemberAddress>,
+    member_address: MemberAddress,
+    address_updates: watch::Sender<MemberAddress>,
     outbox: Arc<Outbox>,
     reconnect: Arc<Notify>,
     sender: tokio::task::AbortHandle,
@@ -58,22 +58,22 @@ impl Peers {
     }
 
     /// Queues a message for the peer, or drops it and notifies the groups. Never blocks.
-    pub(crate) fn send(&mut self, to: MemberId, contact: MemberAddress, message: Outgoing) {
+    pub(crate) fn send(&mut self, to: MemberId, member_address: MemberAddress, message: Outgoing) {
         if !self.known.contains_key(&to) {
-            let peer = self.spawn_sender(to, contact.clone());
+            let peer = self.spawn_sender(to, member_address.clone());
             self.known.insert(to, peer);
         }
         let Some(peer) = self.known.get_mut(&to) else {
             return;
         };
-        if peer.contact != contact {
-            peer.contact = contact.clone();
-            peer.contact_updates.send_replace(contact);
+        if peer.member_address != member_address {
+            peer.member_address = member_address.clone();
+            peer.address_updates.send_replace(member_address);
         }
         peer.used = Instant::now();
         if let Err(unsent) = peer.outbox.push(message) {
             peer.metrics.dropped.inc();
-            refuse_unsent(to, &peer.contact, *unsent, &self.events);
+            refuse_unsent(to, &peer.member_address, *unsent, &self.events);
             // Rate-limited, because a group may react by sending again, which would loop forever.
             if peer
                 .drop_reported
@@ -98,31 +98,31 @@ impl Peers {
             let keep = wanted(*id) || peer.used.elapsed() < IDLE_TIMEOUT;
             if !keep {
                 peer.sender.abort();
-                tracing::info!(peer = %id, name = peer.contact.name, "connection to a former member ended");
+                tracing::info!(peer = %id, name = peer.member_address.name, "connection to a former member ended");
             }
             keep
         });
         while self.senders.try_join_next().is_some() {}
     }
 
-    fn spawn_sender(&mut self, to: MemberId, contact: MemberAddress) -> Peer {
+    fn spawn_sender(&mut self, to: MemberId, member_address: MemberAddress) -> Peer {
         let outbox = Arc::new(Outbox::new(self.options.transport));
         let nudge = Arc::new(Notify::new());
-        let metrics = self.metrics.peer(&contact.name);
-        let (moved, watched) = watch::channel(contact.clone());
+        let metrics = self.metrics.peer(&member_address.name);
+        let (moved, watched) = watch::channel(member_address.clone());
         let sender = PeerSender {
             options: Arc::clone(&self.options),
             me: self.me,
             peer: to,
-            contact: watched,
+            member_address: watched,
             outbox: Arc::clone(&outbox),
             reconnect: Arc::clone(&nudge),
             events: self.events.clone(),
             metrics: metrics.clone(),
         };
         Peer {
-            contact,
-            contact_updates: moved,
+            member_address,
+            address_updates: moved,
             outbox,
             reconnect: nudge,
             sender: self.senders.spawn(sender.run()),

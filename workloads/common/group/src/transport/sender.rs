@@ -52,7 +52,7 @@ pub(crate) struct PeerSender {
     pub(crate) options: Arc<Options>,
     pub(crate) me: MemberId,
     pub(crate) peer: MemberId,
-    pub(crate) contact: watch::Receiver<MemberAddress>,
+    pub(crate) member_address: watch::Receiver<MemberAddress>,
     pub(crate) outbox: Arc<Outbox>,
     /// Signalled when the peer is known to be up, to skip the backoff.
     pub(crate) reconnect: Arc<Notify>,
@@ -110,17 +110,17 @@ impl PeerSender {
             tokio::select! {
                 () = tokio::time::sleep(backoff.pause()) => {}
                 () = self.reconnect.notified() => {}
-                _ = self.contact.changed() => {}
+                _ = self.member_address.changed() => {}
             }
         }
     }
 
     /// Drops the queued messages, which would be stale after a reconnect.
     fn drain_outbox(&self) {
-        let contact = self.contact.borrow().clone();
+        let member_address = self.member_address.borrow().clone();
         for unsent in self.outbox.close() {
             self.metrics.dropped.inc();
-            refuse_unsent(self.peer, &contact, unsent, &self.events);
+            refuse_unsent(self.peer, &member_address, unsent, &self.events);
         }
     }
 
@@ -130,9 +130,9 @@ impl PeerSender {
         number: u64,
         welcomed: &mut bool,
     ) -> Result<std::convert::Infallible, Disconnect> {
-        let contact = self.contact.borrow_and_update().clone();
+        let member_address = self.member_address.borrow_and_update().clone();
         let peer_timeout = self.options.peer_timeout();
-        let conn = self.options.dialler().dial(&contact.address).await?;
+        let conn = self.options.dialler().dial(&member_address.address).await?;
         self.metrics.connections.inc();
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
@@ -143,11 +143,11 @@ impl PeerSender {
             .await?;
         let origin = http::Uri::builder()
             .scheme("http")
-            .authority(contact.address.as_str())
+            .authority(member_address.address.as_str())
             .path_and_query("/")
             .build()
             .map_err(|source| Disconnect::Origin {
-                address: contact.address.clone(),
+                address: member_address.address.clone(),
                 source,
             })?;
         let service = tower::service_fn(move |request| {
@@ -162,7 +162,7 @@ impl PeerSender {
             ended = &mut connection => {
                 Err(Disconnect::Lost(ended.err().map_or_else(|| "closed by the peer".into(), |error| error.to_string())))
             }
-            parting = self.deliver(client, number, &contact, welcomed) => parting,
+            parting = self.deliver(client, number, &member_address, welcomed) => parting,
         }
     }
 
@@ -170,7 +170,7 @@ impl PeerSender {
         &self,
         mut client: PeerClient<S>,
         number: u64,
-        contact: &MemberAddress,
+        member_address: &MemberAddress,
         welcomed: &mut bool,
     ) -> Result<std::convert::Infallible, Disconnect>
     where
@@ -203,19 +203,19 @@ impl PeerSender {
                 .map_err(call)?,
         )?;
         *welcomed = true;
-        tracing::info!(peer = %self.peer, name = contact.name, address = contact.address, "connected to peer");
+        tracing::info!(peer = %self.peer, name = member_address.name, address = member_address.address, "connected to peer");
         let _ = start.send(());
         Err(ended(&mut responses).await)
     }
 
     fn hello(&self) -> proto::Hello {
-        let contact = &self.options.core.contact;
+        let member_address = &self.options.core.member_address;
         proto::Hello {
             protocol: proto::PROTOCOL,
             cluster: self.options.cluster.clone(),
             sender: self.me.0,
-            name: contact.name.clone(),
-            address: contact.address.clone(),
+            name: member_address.name.clone(),
+            address: member_address.address.clone(),
             receiver: self.peer.0,
         }
     }
@@ -247,7 +247,7 @@ impl PeerSender {
         for group in &refusal.groups {
             self.events.send(Event::Input(Input::Peer {
                 from: self.peer,
-                contact: self.contact.borrow().clone(),
+                member_address: self.member_address.borrow().clone(),
                 message: PeerMessage {
                     group: *group,
                     body: PeerBody::RemovalNotice,
@@ -260,11 +260,11 @@ impl PeerSender {
     /// Logs a warning only when the reason changes, so that a long outage does not flood the log.
     fn log_disconnect(&self, disconnect: &Disconnect, last_logged: &mut String) {
         let text = disconnect.to_string();
-        let contact = self.contact.borrow();
+        let member_address = self.member_address.borrow();
         if *last_logged == text {
-            tracing::debug!(peer = %self.peer, name = contact.name, "still no connection to peer: {text}");
+            tracing::debug!(peer = %self.peer, name = member_address.name, "still no connection to peer: {text}");
         } else {
-            tracing::warn!(peer = %self.peer, name = contact.name, address = contact.address, "no connection to peer: {text}");
+            tracing::warn!(peer = %self.peer, name = member_address.name, address = member_address.address, "no connection to peer: {text}");
             *last_logged = text;
         }
     }

@@ -38,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// One member's transport.
 struct Endpoint {
     me: MemberId,
-    contact: MemberAddress,
+    member_address: MemberAddress,
     options: Arc<Options>,
     peers: Peers,
     inputs: mpsc::UnboundedReceiver<Input>,
@@ -80,13 +80,13 @@ impl Endpoint {
         let listener = TcpListener::bind(setup.at.unwrap_or(SocketAddr::new(ip, 0)))
             .await
             .unwrap();
-        let contact = MemberAddress {
+        let member_address = MemberAddress {
             name: format!("m-{id}"),
             address: listener.local_addr().unwrap().to_string(),
         };
         let core = Config {
             election_timeout: Duration::from_millis(600),
-            ..Config::new(contact.clone(), id)
+            ..Config::new(member_address.clone(), id)
         };
         let mut options = Options::new(setup.cluster, core, ip);
         options.tls = setup.tls;
@@ -125,7 +125,7 @@ impl Endpoint {
         let peers = Peers::new(Arc::clone(&options), me, events, metrics);
         Self {
             me,
-            contact,
+            member_address,
             options,
             peers,
             inputs,
@@ -137,13 +137,13 @@ impl Endpoint {
     }
 
     fn send(&mut self, to: &Endpoint, text: &str) {
-        self.send_as(to.me, to.contact.clone(), text, None);
+        self.send_as(to.me, to.member_address.clone(), text, None);
     }
 
     fn send_as(
         &mut self,
         to: MemberId,
-        contact: MemberAddress,
+        member_address: MemberAddress,
         text: &str,
         trace: Option<TraceContext>,
     ) {
@@ -154,7 +154,7 @@ impl Endpoint {
         };
         self.peers.send(
             to,
-            contact,
+            member_address,
             Outgoing {
                 message: PeerMessage {
                     group: 7,
@@ -170,7 +170,7 @@ impl Endpoint {
     async fn send_until(&mut self, to: &mut Endpoint, text: &str) {
         timeout(TIMEOUT, async {
             loop {
-                self.send_as(to.me, to.contact.clone(), text, None);
+                self.send_as(to.me, to.member_address.clone(), text, None);
                 tokio::select! {
                     delivery = to.deliveries.recv() => if delivery.is_some_and(|delivery| delivery.from == self.me) { break },
                     () = sleep(Duration::from_millis(50)) => {}
@@ -241,13 +241,16 @@ async fn messages_come_in_order_over_one_connection_with_sender_and_trace() {
         Endpoint::open(2, Setup::default()).await,
     );
     let trace = TraceContext::root();
-    a.send_as(b.me, b.contact.clone(), "0", Some(trace));
+    a.send_as(b.me, b.member_address.clone(), "0", Some(trace));
     (1..100).for_each(|number| a.send(&b, &number.to_string()));
     let mut got = Vec::new();
     let mut traces = Vec::new();
     while got.len() < 100 {
         let delivery = b.delivery().await;
-        assert_eq!((delivery.from, &delivery.contact), (a.me, &a.contact));
+        assert_eq!(
+            (delivery.from, &delivery.member_address),
+            (a.me, &a.member_address)
+        );
         got.extend(texts(&delivery));
         traces.extend(delivery.messages.iter().filter_map(|(_, trace)| *trace));
     }
@@ -314,7 +317,7 @@ async fn a_peer_that_comes_back_is_found_again() {
         Endpoint::open(2, Setup::default()).await,
     );
     a.send_until(&mut b, "before").await;
-    let at = Some(b.contact.address.parse().unwrap());
+    let at = Some(b.member_address.address.parse().unwrap());
     b.stop.cancel();
     drop(b);
     a.unreachable(MemberId(2)).await;
@@ -334,11 +337,11 @@ async fn a_silent_peer_is_noticed() {
     let mut a = Endpoint::open(1, Setup::default()).await;
     // It accepts, and then says nothing, as a stopped process does.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let contact = MemberAddress {
+    let member_address = MemberAddress {
         name: "m-2".into(),
         address: silent.local_addr().unwrap().to_string(),
     };
-    a.send_as(MemberId(2), contact, "x", None);
+    a.send_as(MemberId(2), member_address, "x", None);
     let begun = std::time::Instant::now();
     a.unreachable(MemberId(2)).await;
     assert!(
@@ -352,7 +355,7 @@ async fn a_silent_peer_is_noticed() {
 async fn a_command_that_never_left_is_refused_and_not_unknown() {
     let mut a = Endpoint::open(1, Setup::default()).await;
     let gone = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let contact = MemberAddress {
+    let member_address = MemberAddress {
         name: "m-2".into(),
         address: gone.local_addr().unwrap().to_string(),
     };
@@ -365,14 +368,14 @@ async fn a_command_that_never_left_is_refused_and_not_unknown() {
         health: None,
     };
     // The first message waits for a connection that fails. The second may find the outbox closed.
-    a.send_as(MemberId(2), contact.clone(), "x", None);
+    a.send_as(MemberId(2), member_address.clone(), "x", None);
     let first = a.input(|_| true).await;
     assert!(
         matches!(&first, Input::Peer { from: MemberId(2), message, .. } if *message == refusal),
         "the refusal must precede the Unreachable input: {first:?}"
     );
     a.unreachable(MemberId(2)).await;
-    a.send_as(MemberId(2), contact, "x", None);
+    a.send_as(MemberId(2), member_address, "x", None);
     a.input(|input| matches!(input, Input::Peer { message, .. } if *message == refusal))
         .await;
 }
@@ -414,7 +417,7 @@ impl Peer for Lenient {
 async fn the_sender_too_refuses_another_cluster_and_another_identity() {
     for (cluster, receiver, right) in [("c-1", 2, true), ("c-2", 2, false), ("c-1", 3, false)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let contact = MemberAddress {
+        let member_address = MemberAddress {
             name: "m-2".into(),
             address: listener.local_addr().unwrap().to_string(),
         };
@@ -434,7 +437,7 @@ async fn the_sender_too_refuses_another_cluster_and_another_identity() {
             }
         });
         let mut a = Endpoint::open(1, Setup::default()).await;
-        a.send_as(MemberId(2), contact, "x", None);
+        a.send_as(MemberId(2), member_address, "x", None);
         if !right {
             a.unreachable(MemberId(2)).await;
         }
@@ -473,7 +476,7 @@ async fn another_identity_at_a_known_address_is_refused() {
         Endpoint::open(3, Setup::default()).await,
     );
     // Member 2 was at this address. Its disk was replaced, and the new identity is 3.
-    a.send_as(MemberId(2), b.contact.clone(), "x", None);
+    a.send_as(MemberId(2), b.member_address.clone(), "x", None);
     a.unreachable(MemberId(2)).await;
     b.assert_nothing_received().await;
     a.send_until(&mut b, "under its new identity it is welcome")
@@ -530,7 +533,7 @@ async fn newer_call_replaces_older_call_of_the_same_sender() {
 async fn non_grpc_clients_are_disconnected() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut b = Endpoint::open(2, Setup::default()).await;
-    let mut unknown_client = tokio::net::TcpStream::connect(&b.contact.address)
+    let mut unknown_client = tokio::net::TcpStream::connect(&b.member_address.address)
         .await
         .unwrap();
     unknown_client
@@ -547,7 +550,7 @@ async fn non_grpc_clients_are_disconnected() {
 #[tokio::test]
 async fn connections_leave_from_the_bind_address() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let contact = MemberAddress {
+    let member_address = MemberAddress {
         name: "m-2".into(),
         address: listener.local_addr().unwrap().to_string(),
     };
@@ -559,7 +562,7 @@ async fn connections_leave_from_the_bind_address() {
         },
     )
     .await;
-    a.send_as(MemberId(2), contact, "x", None);
+    a.send_as(MemberId(2), member_address, "x", None);
     let (_, from) = timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap();
     assert_eq!(from.ip(), "127.7.6.5".parse::<IpAddr>().unwrap());
 }
@@ -586,8 +589,13 @@ async fn a_peer_that_moves_is_found_under_its_name() {
         },
     )
     .await;
-    let port = b.contact.address.parse::<SocketAddr>().unwrap().port();
-    b.contact.address = format!("b.peers.test:{port}");
+    let port = b
+        .member_address
+        .address
+        .parse::<SocketAddr>()
+        .unwrap()
+        .port();
+    b.member_address.address = format!("b.peers.test:{port}");
     a.send_until(&mut b, "here").await;
     drop(b);
     let at = Some(SocketAddr::new("127.3.0.2".parse().unwrap(), port));
@@ -600,7 +608,7 @@ async fn a_peer_that_moves_is_found_under_its_name() {
         },
     )
     .await;
-    b.contact.address = format!("b.peers.test:{port}");
+    b.member_address.address = format!("b.peers.test:{port}");
     std::fs::write(&hosts, "127.3.0.2 b.peers.test # it moved\n").unwrap();
     a.send_until(&mut b, "there").await;
 }

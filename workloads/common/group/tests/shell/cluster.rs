@@ -68,7 +68,7 @@ pub struct Cluster {
 /// A member's disk and address; `live` while it runs.
 pub struct Member {
     pub at: SocketAddr,
-    pub contact: MemberAddress,
+    pub member_address: MemberAddress,
     /// The member name that its identity file records.
     pub owner: String,
     pub dir: PathBuf,
@@ -122,14 +122,14 @@ impl Cluster {
         hosts.push_str(&format!("{ip} {host}\n"));
         std::fs::write(self.hosts(), hosts).unwrap();
         let dir = self.dir.path().join(&name);
-        let contact = MemberAddress {
+        let member_address = MemberAddress {
             name,
             address: format!("{host}:{}", at.port()),
         };
         self.members.push(Member {
             at,
-            owner: contact.name.clone(),
-            contact,
+            owner: member_address.name.clone(),
+            member_address,
             dir,
             store: MapStore::default(),
             machine: Map::default(),
@@ -188,8 +188,8 @@ impl Cluster {
     /// Adds a member as a learner and promotes it.
     pub async fn join(&self, group: GroupId, leader: usize, ordinal: usize) {
         let id = self.live(ordinal).id;
-        let contact = self.members[ordinal].contact.clone();
-        self.change(group, leader, Change::AddLearner(id, contact))
+        let member_address = self.members[ordinal].member_address.clone();
+        self.change(group, leader, Change::AddLearner(id, member_address))
             .await;
         self.change(
             group,
@@ -266,7 +266,7 @@ impl Member {
         let config = Config {
             election_timeout: Duration::from_millis(600),
             heartbeat_interval: Duration::from_millis(60),
-            ..Config::new(self.contact.clone(), fastrand::u64(..))
+            ..Config::new(self.member_address.clone(), fastrand::u64(..))
         };
         let mut options = Options::new(cluster, config, self.at.ip());
         options.resolver = Arc::new(Resolver::new(Some(hosts)));

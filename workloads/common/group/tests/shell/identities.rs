@@ -125,7 +125,10 @@ async fn an_identity_under_another_name_is_refused_by_its_peers() {
     let leader = cluster.leader(GROUP).await;
     let copy = (leader + 1) % 3;
     cluster.stop(copy).await;
-    let name = std::mem::replace(&mut cluster.members[copy].contact.name, "m-copy".into());
+    let name = std::mem::replace(
+        &mut cluster.members[copy].member_address.name,
+        "m-copy".into(),
+    );
     cluster.start_member(copy).await;
     eventually("the leader has found it", || {
         let received = cluster.live(copy).metric("peer_messages_received_total");
@@ -135,7 +138,7 @@ async fn an_identity_under_another_name_is_refused_by_its_peers() {
     cluster.live(leader).put(GROUP, "without it", "1").await;
     assert_eq!(cluster.live(copy).metric("peer_messages_sent_total"), 0.0);
     cluster.stop(copy).await;
-    cluster.members[copy].contact.name = name;
+    cluster.members[copy].member_address.name = name;
     cluster.start_member(copy).await;
     eventually("it is let in under its own name", || {
         let sent = cluster.live(copy).metric("peer_messages_sent_total");

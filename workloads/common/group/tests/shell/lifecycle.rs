@@ -41,7 +41,7 @@ async fn a_group_grows_serves_anywhere_and_survives_a_restart() {
     let other = (leader + 1) % 3;
     cluster.live(other).put(GROUP, "while away", "2").await;
 
-    let id_before = cluster.status(other).contacts.len();
+    let id_before = cluster.status(other).addresses.len();
     cluster.start_member(leader).await;
     assert_eq!(id_before, 3);
     assert_eq!(

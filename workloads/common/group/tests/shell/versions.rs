@@ -28,7 +28,10 @@ async fn mixed_group(old: usize) -> Cluster {
         cluster.handle(0).request(GROUP, bootstrap).await,
         Reply::Done
     );
-    let learner = Change::AddLearner(cluster.live(1).id, cluster.members[1].contact.clone());
+    let learner = Change::AddLearner(
+        cluster.live(1).id,
+        cluster.members[1].member_address.clone(),
+    );
     cluster.change(GROUP, 0, learner).await;
     assert_eq!(cluster.leader(GROUP).await, 0);
     cluster

@@ -182,7 +182,7 @@ impl Member {
     }
 }
 
-/// A configuration of voters and learners, each with a contact.
+/// A configuration of voters and learners, each with an address.
 pub fn configuration(voters: &[u64], learners: &[u64]) -> Configuration {
     let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
     let mut configuration = Configuration {
@@ -191,7 +191,7 @@ pub fn configuration(voters: &[u64], learners: &[u64]) -> Configuration {
         ..Configuration::default()
     };
     for id in configuration.members() {
-        configuration.contacts.insert(id, MemberAddress::default());
+        configuration.addresses.insert(id, MemberAddress::default());
     }
     configuration
 }

@@ -208,12 +208,12 @@ impl Controller {
             _ if request == ControllerRequest::FAILURES => {
                 self.report_failures(&from.name, now, out)
             }
-            ControllerRequest::Register { replaces, contact } => {
+            ControllerRequest::Register { replaces, endpoint } => {
                 let key = (from.name.clone(), 0);
                 let register = Command::Register {
                     id: from,
                     replaces,
-                    contact,
+                    endpoint,
                 };
                 self.pending_commands.insert(key, register);
             }

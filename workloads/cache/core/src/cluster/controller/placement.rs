@@ -124,13 +124,13 @@ mod tests {
 
     fn map(zones: &[&str], shards: u32, shard_size: u32) -> ClusterMap {
         let node = |(number, zone): (usize, &&str)| {
-            let contact = Endpoint {
+            let endpoint = Endpoint {
                 zone: (*zone).into(),
                 ..Endpoint::default()
             };
             let member = Member {
                 incarnation: 1,
-                endpoint: contact,
+                endpoint,
             };
             (format!("n-{number}").into(), member)
         };

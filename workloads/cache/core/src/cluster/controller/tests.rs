@@ -46,7 +46,7 @@ impl Fixture {
         for name in ["a", "b"] {
             let register = ControllerRequest::Register {
                 replaces: None,
-                contact: Endpoint::default(),
+                endpoint: Endpoint::default(),
             };
             fixture.request(name, register);
             fixture.renew(name);
@@ -228,7 +228,7 @@ fn a_silent_surplus_node_is_forgotten() {
     let mut fixture = Fixture::new();
     let register = ControllerRequest::Register {
         replaces: None,
-        contact: Endpoint::default(),
+        endpoint: Endpoint::default(),
     };
     fixture.request("n-2", register);
     fixture.renew("n-2");
@@ -249,7 +249,7 @@ fn a_dead_primarys_in_sync_update_does_not_empty_its_shard() {
     };
     let request = ControllerRequest::Register {
         replaces: Some(1),
-        contact: Endpoint::default(),
+        endpoint: Endpoint::default(),
     };
     fixture.step(Input::Event(Event::Request(from, request)));
     let state = &fixture.map.shards[0];
@@ -275,7 +275,7 @@ fn a_command_above_the_feature_level_is_not_proposed() {
         fixture.step(Input::Level(level));
         let register = ControllerRequest::Register {
             replaces: None,
-            contact: Endpoint::default(),
+            endpoint: Endpoint::default(),
         };
         fixture.request("c", register);
         assert_eq!(fixture.map.nodes.contains_key("c"), is_registered);

@@ -27,7 +27,7 @@ pub enum Command {
         /// The incarnation to replace. It makes a late command of a dead process fail.
         replaces: Option<u64>,
         /// The address for clients.
-        contact: Endpoint,
+        endpoint: Endpoint,
     },
     /// Sets the desired layout.
     SetLayout {
@@ -118,7 +118,7 @@ pub enum Command {
 }
 wire!(enum Command {
     1 Activate { controller, token },
-    2 Register { id, replaces, contact },
+    2 Register { id, replaces, endpoint },
     3 Forget { controller_epoch, name },
     4 CreateShards { controller_epoch, shards },
     5 AssignMembers { controller_epoch, shard, members },
@@ -172,7 +172,7 @@ impl ClusterMap {
             Command::Register {
                 id,
                 replaces,
-                contact,
+                endpoint,
             } => {
                 let present = self.nodes.get(&id.name).map(|member| member.incarnation);
                 if present != replaces || present == Some(id.incarnation) {
@@ -181,7 +181,7 @@ impl ClusterMap {
                 let incarnation = id.incarnation;
                 let member = Member {
                     incarnation,
-                    endpoint: contact,
+                    endpoint,
                 };
                 self.nodes.insert(id.name, member);
             }

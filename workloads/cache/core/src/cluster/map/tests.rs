@@ -14,7 +14,7 @@ fn register(id: ProcessId, replaces: Option<u64>) -> Command {
     Command::Register {
         id,
         replaces,
-        contact: Endpoint::default(),
+        endpoint: Endpoint::default(),
     }
 }
 

@@ -376,7 +376,7 @@ impl Node {
             let present = self.map.nodes.get(&self.id.name);
             let register = ControllerRequest::Register {
                 replaces: present.map(|member| member.incarnation),
-                contact: self.endpoint.clone(),
+                endpoint: self.endpoint.clone(),
             };
             self.controller.send(register, &self.settings, out);
         }
