@@ -82,7 +82,7 @@ impl Raft {
         let last = self.log.last();
         // A real request needs the log and vote to be durable. Otherwise, after a crash, this member could campaign in
         // the same term with a shorter log and win with votes that were granted to the longer one.
-        let gate = if pre {
+        let barrier = if pre {
             SendBarrier::None
         } else {
             SendBarrier::AllWritten
@@ -104,7 +104,7 @@ impl Raft {
                 last_term: last.term,
                 transfer,
             };
-            self.send_message(to, Message { term, body }, gate);
+            self.send_message(to, Message { term, body }, barrier);
         }
     }
 
@@ -227,12 +227,12 @@ impl Raft {
         self.role = RoleState::Follower;
         self.reset_election_timer();
         let durable = self.disk.vote_is_durable() || planted!(VoteBeforeSync);
-        let gate = if durable {
+        let barrier = if durable {
             SendBarrier::None
         } else {
             SendBarrier::AllWritten
         };
-        self.send_message(from, self.vote_reply(term, pre, true), gate);
+        self.send_message(from, self.vote_reply(term, pre, true), barrier);
     }
 
     pub(crate) fn vote_reply(&self, term: Term, pre: bool, granted: bool) -> Message {

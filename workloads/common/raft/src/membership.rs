@@ -154,7 +154,7 @@ impl Raft {
 
     /// Acts on a committed configuration. The leader leaves a joint configuration, even one it inherited, and steps down
     /// if it is no longer a voter (thesis, section 4.2.2).
-    pub(crate) fn settle_configuration(&mut self) {
+    pub(crate) fn advance_configuration_change(&mut self) {
         if !self.is_ready() || !self.configuration_committed() {
             return;
         }

@@ -90,7 +90,7 @@ impl Raft {
             Input::SnapshotDone { to, index } => self.on_snapshot_done(to, index),
             Input::Installed(snapshot) => self.installed(&snapshot),
             Input::Unreachable(member) => self.on_unreachable(member),
-            Input::DeferCampaign(last) => self.defers_campaign = last,
+            Input::DeferCampaign(defer) => self.defers_campaign = defer,
         }
         effects.append(&mut self.out);
     }
@@ -100,7 +100,7 @@ impl Raft {
         self.advance_time(now);
         if matches!(self.role, RoleState::Leader(_)) {
             self.advance_commit();
-            self.settle_configuration();
+            self.advance_configuration_change();
         }
         self.flush_reads();
         self.flush_transfer();
@@ -108,8 +108,8 @@ impl Raft {
         effects.extend(self.disk.take(self.vote, &self.log).map(Effect::Write));
         self.flush_ack();
         let all = self.disk.last_pending_write();
-        effects.extend(self.outbox.drain(..).map(|(to, message, gate)| {
-            let after = if gate == SendBarrier::AllWritten {
+        effects.extend(self.outbox.drain(..).map(|(to, message, barrier)| {
+            let after = if barrier == SendBarrier::AllWritten {
                 all
             } else {
                 None
@@ -337,8 +337,8 @@ impl Raft {
         );
     }
 
-    pub(crate) fn send_message(&mut self, to: MemberId, message: Message, gate: SendBarrier) {
-        self.outbox.push((to, message, gate));
+    pub(crate) fn send_message(&mut self, to: MemberId, message: Message, barrier: SendBarrier) {
+        self.outbox.push((to, message, barrier));
     }
 
     pub(crate) fn ignore(&mut self, why: Ignored) {
