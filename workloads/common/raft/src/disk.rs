@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn two_resets_in_one_round_are_merged() {
+    fn two_resets_in_one_batch_are_merged() {
         let (mut log, mut disk) = (Log::new(Position::default()), Disk::new(0));
         disk.reset(LogStart {
             index: 10,

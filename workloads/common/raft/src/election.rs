@@ -72,7 +72,7 @@ impl Raft {
         self.disk.vote_changed();
         self.role = RoleState::Candidate(Votes::new());
         self.ack = None;
-        self.acked_round = 0;
+        self.acked_read_round = 0;
         self.set_leader(None);
         self.reset_election_timer();
         self.request_votes(self.vote.term, false, transfer);
@@ -176,7 +176,7 @@ impl Raft {
             };
             self.disk.vote_changed();
             self.ack = None;
-            self.acked_round = 0;
+            self.acked_read_round = 0;
         }
         let before = std::mem::replace(&mut self.role, RoleState::Follower);
         if !matches!(before, RoleState::Follower) {

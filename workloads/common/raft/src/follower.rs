@@ -11,7 +11,7 @@ pub(crate) struct Append {
     pub(crate) prev: Position,
     pub(crate) entries: Vec<Entry>,
     pub(crate) commit: Index,
-    pub(crate) round: u64,
+    pub(crate) read_round: u64,
     /// The leader's match index for this member.
     pub(crate) acknowledged: Index,
 }
@@ -47,8 +47,8 @@ impl Raft {
         self.deferred_campaigns = 0;
         self.clock_on_append(from);
         self.reset_election_timer();
-        let (commit, round, is_heartbeat) =
-            (append.commit, append.round, append.entries.is_empty());
+        let (commit, read_round, is_heartbeat) =
+            (append.commit, append.read_round, append.entries.is_empty());
         let acknowledged = append.acknowledged;
         match self.try_append(append) {
             Ok(matched) => {
@@ -60,7 +60,7 @@ impl Raft {
                 } else {
                     matched
                 };
-                self.acknowledge(from, matched, round, is_heartbeat);
+                self.acknowledge(from, matched, read_round, is_heartbeat);
             }
             // Acknowledged entries were durable and cannot change within a term (log matching), so the disk lost them.
             Err(Some(conflict)) if conflict.rejected <= acknowledged => {
@@ -73,7 +73,7 @@ impl Raft {
                     from,
                     Body::AppendReply {
                         result: Err(conflict),
-                        round,
+                        read_round,
                     },
                 );
             }
@@ -156,42 +156,42 @@ impl Raft {
         }
     }
 
-    fn acknowledge(&mut self, to: MemberId, matched: Index, round: u64, prompt: bool) {
+    fn acknowledge(&mut self, to: MemberId, matched: Index, read_round: u64, prompt: bool) {
         match &mut self.ack {
             Some(ack) if ack.to == to => {
                 ack.matched = ack.matched.max(matched);
-                ack.round = ack.round.max(round);
+                ack.read_round = ack.read_round.max(read_round);
                 ack.prompt |= prompt;
             }
             _ => {
                 self.ack = Some(Ack {
                     to,
                     matched,
-                    round,
+                    read_round,
                     prompt,
                 })
             }
         }
     }
 
-    /// Sends the round's acknowledgement. The entries and the term must be durable first. A member that forgot the term
+    /// Sends the batch's acknowledgement. The entries and the term must be durable first. A member that forgot the term
     /// could help elect an older leader, and one that forgot the entries could lose committed data.
     pub(crate) fn flush_ack(&mut self) {
         let Some(Ack {
             to,
             matched,
-            round,
+            read_round,
             prompt,
         }) = self.ack.take()
         else {
             return;
         };
-        let is_new_round = round > self.acked_round;
-        self.acked_round = self.acked_round.max(round);
+        let is_new_read_round = read_round > self.acked_read_round;
+        self.acked_read_round = self.acked_read_round.max(read_round);
         let (durable, vote_is_durable) = (self.disk.durable(), self.disk.vote_is_durable());
         let reply = |matched| Body::AppendReply {
             result: Ok(matched),
-            round,
+            read_round,
         };
         let term = self.vote.term;
         if (matched <= durable && vote_is_durable) || planted!(AckBeforeSync) {
@@ -205,7 +205,7 @@ impl Raft {
             );
         }
         // A slow disk delays only the match index. Heartbeat and ReadIndex responses go out at once.
-        if (prompt || is_new_round) && vote_is_durable {
+        if (prompt || is_new_read_round) && vote_is_durable {
             self.send_message(
                 to,
                 Message {

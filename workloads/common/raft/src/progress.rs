@@ -41,9 +41,9 @@ pub(crate) struct Progress {
     /// When the follower last responded in this term.
     pub(crate) last_heard: Option<Now>,
     /// The latest read round that it acknowledged.
-    pub(crate) acked_round: u64,
+    pub(crate) acked_read_round: u64,
     /// The latest read round sent to it.
-    pub(crate) sent_round: u64,
+    pub(crate) sent_read_round: u64,
     /// The commit index that it knows if nothing was lost.
     pub(crate) sent_commit: Index,
     /// A snapshot was requested and its result is pending.
@@ -63,8 +63,8 @@ impl Progress {
             inflight: VecDeque::new(),
             inflight_bytes: 0,
             last_heard: heard,
-            acked_round: 0,
-            sent_round: 0,
+            acked_read_round: 0,
+            sent_read_round: 0,
             sent_commit: 0,
             snapshot_requested: false,
             snapshot_failed: None,

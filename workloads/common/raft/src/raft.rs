@@ -46,7 +46,7 @@ impl Raft {
             forwarded: ForwardedReads::new(first_request_id),
             transfer: None,
             ack: None,
-            acked_round: 0,
+            acked_read_round: 0,
             outbox: Vec::new(),
             out: Vec::new(),
             ignored: BTreeMap::new(),
@@ -95,7 +95,7 @@ impl Raft {
         effects.append(&mut self.out);
     }
 
-    /// Ends a round: emits at most one write, the messages and the committed entries for all inputs since the last flush.
+    /// Ends an input batch: emits at most one write, the messages and the committed entries for all inputs since the last flush.
     pub fn flush(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.advance_time(now);
         if matches!(self.role, RoleState::Leader(_)) {
@@ -208,7 +208,7 @@ impl Raft {
                 prev_term,
                 entries,
                 commit,
-                round,
+                read_round,
                 acknowledged,
             } => {
                 let prev = Position {
@@ -221,12 +221,14 @@ impl Raft {
                         prev,
                         entries,
                         commit,
-                        round,
+                        read_round,
                         acknowledged,
                     },
                 );
             }
-            Body::AppendReply { result, round } => self.on_append_reply(from, result, round),
+            Body::AppendReply { result, read_round } => {
+                self.on_append_reply(from, result, read_round)
+            }
             Body::TimeoutNow => self.on_timeout_now(from),
             Body::ReadIndex { correlation_id } => self.on_read_index(from, correlation_id),
             Body::ReadIndexReply {
@@ -282,7 +284,7 @@ impl Raft {
                 };
                 Body::AppendReply {
                     result: Err(conflict),
-                    round: 0,
+                    read_round: 0,
                 }
             }
             _ => return self.ignore(Ignored::Stale),

@@ -90,12 +90,14 @@ impl Raft {
         if leader.reads.in_flight.is_empty() {
             return;
         }
-        let (round, progress) = (leader.reads.round, &leader.progress);
+        let (read_round, progress) = (leader.reads.read_round, &leader.progress);
         let echoed = |id| {
             if id == me {
-                round
+                read_round
             } else {
-                progress.get(&id).map_or(0, |progress| progress.acked_round)
+                progress
+                    .get(&id)
+                    .map_or(0, |progress| progress.acked_read_round)
             }
         };
         let confirmed = self
@@ -182,7 +184,7 @@ impl Raft {
         } = reads;
         let readers = under_way
             .into_iter()
-            .flat_map(|round| round.readers)
+            .flat_map(|read_round| read_round.readers)
             .chain(arrived);
         for reader in readers.collect::<Vec<_>>() {
             self.answer_read(reader, None);

@@ -13,8 +13,8 @@ pub(crate) enum Reader {
     Remote(MemberId, CorrelationId),
 }
 
-/// Reads that share one confirmation.
-pub(crate) struct Round {
+/// Reads that share one round of heartbeats, which confirms leadership.
+pub(crate) struct ReadRound {
     pub(crate) number: u64,
     /// The commit index when the round began.
     pub(crate) index: Index,
@@ -24,15 +24,15 @@ pub(crate) struct Round {
 /// A leader's pending reads. One round is in flight at a time and later reads share the next, so batches grow with load.
 #[derive(Default)]
 pub(crate) struct LeaderReads {
-    pub(crate) round: u64,
+    pub(crate) read_round: u64,
     pub(crate) arrived: Vec<Reader>,
-    pub(crate) in_flight: VecDeque<Round>,
+    pub(crate) in_flight: VecDeque<ReadRound>,
 }
 
 impl LeaderReads {
     /// The latest round begun in this term; 0 before the first.
-    pub(crate) fn round(&self) -> u64 {
-        self.round
+    pub(crate) fn read_round(&self) -> u64 {
+        self.read_round
     }
 
     pub(crate) fn waiting(&self) -> usize {
@@ -40,14 +40,14 @@ impl LeaderReads {
             + self
                 .in_flight
                 .iter()
-                .map(|round| round.readers.len())
+                .map(|read_round| read_round.readers.len())
                 .sum::<usize>()
     }
 
     /// Queues a read for the next round. The round in flight only proves leadership from before the read arrived.
     pub(crate) fn add(&mut self, reader: Reader) {
         match self.in_flight.back_mut() {
-            Some(round) if planted!(ReadJoinsOldRound) => round.readers.push(reader),
+            Some(read_round) if planted!(ReadJoinsOldRound) => read_round.readers.push(reader),
             _ => self.arrived.push(reader),
         }
     }
@@ -56,10 +56,10 @@ impl LeaderReads {
         if self.arrived.is_empty() || !self.in_flight.is_empty() {
             return false;
         }
-        self.round += 1;
+        self.read_round += 1;
         let readers = std::mem::take(&mut self.arrived);
-        self.in_flight.push_back(Round {
-            number: self.round,
+        self.in_flight.push_back(ReadRound {
+            number: self.read_round,
             index,
             readers,
         });
@@ -70,14 +70,14 @@ impl LeaderReads {
         let confirmed = self
             .in_flight
             .iter()
-            .take_while(|round| round.number <= number)
+            .take_while(|read_round| read_round.number <= number)
             .count();
-        let rounds: Vec<Round> = self.in_flight.drain(..confirmed).collect();
-        rounds.into_iter().flat_map(|round| {
-            round
+        let rounds: Vec<ReadRound> = self.in_flight.drain(..confirmed).collect();
+        rounds.into_iter().flat_map(|read_round| {
+            read_round
                 .readers
                 .into_iter()
-                .map(move |reader| (reader, round.index))
+                .map(move |reader| (reader, read_round.index))
         })
     }
 }

@@ -9,11 +9,11 @@ use crate::state::{Raft, RoleState, SendBarrier};
 use crate::status::Ignored;
 use crate::types::*;
 
-/// The values shared by all appends of a round.
+/// The values shared by all appends of one flush.
 struct Context<'a> {
     log: &'a Log,
     commit: Index,
-    round: u64,
+    read_round: u64,
     max_append_bytes: usize,
     window: Window,
 }
@@ -46,21 +46,21 @@ impl Raft {
         &mut self,
         from: MemberId,
         result: Result<Index, Conflict>,
-        round: u64,
+        read_round: u64,
     ) {
         let last = self.log.last_index();
         let RoleState::Leader(leader) = &mut self.role else {
             return self.ignore(Ignored::WrongRole);
         };
-        let begun = leader.reads.round();
+        let begun = leader.reads.read_round();
         let Some(progress) = leader.progress.get_mut(&from) else {
             return self.ignore(Ignored::NotMember);
         };
-        if round > begun || result.is_ok_and(|matched| matched > last) {
+        if read_round > begun || result.is_ok_and(|matched| matched > last) {
             return self.ignore(Ignored::Impossible);
         }
         progress.last_heard = Some(self.now);
-        progress.acked_round = progress.acked_round.max(round);
+        progress.acked_read_round = progress.acked_read_round.max(read_round);
         match result {
             Ok(matched) => progress.acknowledged(matched),
             Err(conflict) => {
@@ -144,7 +144,7 @@ impl Raft {
         let context = Context {
             log: &self.log,
             commit: self.commit,
-            round: leader.reads.round(),
+            read_round: leader.reads.read_round(),
             max_append_bytes: self.config.max_append_bytes,
             window: Window {
                 appends: self.config.max_inflight_appends,
@@ -167,7 +167,7 @@ impl Raft {
                 }
             }
             let needs_read_round =
-                configuration.is_voter(*to) && progress.sent_round < context.round;
+                configuration.is_voter(*to) && progress.sent_read_round < context.read_round;
             let mut send = |body| {
                 let message = Message { term, body };
                 self.out.push(Effect::Send {
@@ -274,7 +274,7 @@ impl Context<'_> {
             max => self.log.slice(progress.next, Index::MAX, max),
         };
         let last = prev_index + entries.len() as u64;
-        progress.sent_round = self.round;
+        progress.sent_read_round = self.read_round;
         progress.sent_commit = progress.sent_commit.max(self.commit.min(last));
         if max_bytes > 0 {
             let bytes = self.log.bytes(previous, last);
@@ -285,7 +285,7 @@ impl Context<'_> {
             prev_term,
             entries,
             commit: self.commit,
-            round: self.round,
+            read_round: self.read_round,
             acknowledged: progress.matched,
         });
     }

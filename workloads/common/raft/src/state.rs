@@ -17,9 +17,9 @@ pub(crate) const MAX_INDEX_OR_TERM: u64 = 1 << 62;
 
 /// A Raft node of one group, as a sans-io state machine.
 ///
-/// The caller passes all available inputs to [`Raft::step`] and ends the round with [`Raft::flush`]. `step` emits only
+/// The caller passes all available inputs to [`Raft::step`] and ends the batch with [`Raft::flush`]. `step` emits only
 /// replies to requests, which need no disk or network. `flush` emits at most one [`Effect::Write`], then the messages,
-/// then the committed entries. Proposals in the same round therefore share one write, one append per follower and one
+/// then the committed entries. Proposals in the same batch therefore share one write, one append per follower and one
 /// acknowledgement. Nothing is written, sent or committed without `flush`, which may be delayed until [`Raft::deadline`].
 pub struct Raft {
     pub(crate) config: Config,
@@ -45,11 +45,11 @@ pub struct Raft {
     pub(crate) deferred_campaigns: u32,
     pub(crate) forwarded: ForwardedReads,
     pub(crate) transfer: Option<Transfer>,
-    /// The acknowledgement that this round will send.
+    /// The acknowledgement that this input batch will send.
     pub(crate) ack: Option<Ack>,
     /// The latest read round acknowledged in this term.
-    pub(crate) acked_round: u64,
-    /// Messages that wait for the end of the round.
+    pub(crate) acked_read_round: u64,
+    /// Messages that wait for the end of the input batch.
     pub(crate) outbox: Vec<(MemberId, Message, SendBarrier)>,
     /// Effects not yet handed to the caller.
     pub(crate) out: Vec<Effect>,
@@ -71,7 +71,7 @@ pub(crate) struct LeaderClock {
 pub(crate) enum SendBarrier {
     /// Nothing.
     None,
-    /// All writes so far, including this round's.
+    /// All writes so far, including this input batch's.
     AllWritten,
 }
 
@@ -122,13 +122,13 @@ pub(crate) struct Reported {
     pub(crate) transferee: Option<MemberId>,
 }
 
-/// One acknowledgement for all appends of a round.
+/// One acknowledgement for all appends of an input batch.
 pub(crate) struct Ack {
     pub(crate) to: MemberId,
     /// The log agrees with the leader's up to here.
     pub(crate) matched: Index,
-    pub(crate) round: u64,
-    /// The round included a heartbeat, so a response is sent at once even if the disk is slow.
+    pub(crate) read_round: u64,
+    /// The batch included a heartbeat, so a response is sent at once even if the disk is slow.
     pub(crate) prompt: bool,
 }
 

@@ -150,8 +150,8 @@ pub enum Body {
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
-        /// The latest read round, to be echoed; 0 when none (thesis, section 6.4).
-        round: u64,
+        /// Sequence number of the latest ReadIndex heartbeat round, to be echoed; 0 when none (thesis, section 6.4).
+        read_round: u64,
         /// The receiver's match index in this term. A conflict at or below it means that the receiver's disk lost
         /// acknowledged entries.
         acknowledged: Index,
@@ -160,8 +160,8 @@ pub enum Body {
     AppendReply {
         /// The match index if `prev` matched, and otherwise a conflict hint.
         result: Result<Index, Conflict>,
-        /// The round echoed: the sender still follows this leader.
-        round: u64,
+        /// The read round echoed: the sender still follows this leader.
+        read_round: u64,
     },
     /// Tells the transferee to campaign at once (thesis, section 3.10).
     TimeoutNow,

@@ -49,7 +49,7 @@ fn message(rng: &mut fastrand::Rng, raft: &Raft) -> Message {
         2..5 => append(rng, raft),
         5 => Body::AppendReply {
             result: Ok(number(rng)),
-            round: number(rng),
+            read_round: number(rng),
         },
         6 => {
             let conflict = Conflict {
@@ -59,7 +59,7 @@ fn message(rng: &mut fastrand::Rng, raft: &Raft) -> Message {
             };
             Body::AppendReply {
                 result: Err(conflict),
-                round: number(rng),
+                read_round: number(rng),
             }
         }
         7 => Body::TimeoutNow,
@@ -98,7 +98,7 @@ fn append(rng: &mut fastrand::Rng, raft: &Raft) -> Body {
         prev_term,
         entries: entries.collect(),
         commit: number(rng),
-        round: number(rng),
+        read_round: number(rng),
         acknowledged: number(rng),
     }
 }

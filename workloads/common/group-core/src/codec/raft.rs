@@ -61,7 +61,7 @@ struct Append {
     #[prost(uint64, tag = "4")]
     commit: u64,
     #[prost(uint64, tag = "5")]
-    round: u64,
+    read_round: u64,
     #[prost(uint64, tag = "6")]
     acknowledged: u64,
 }
@@ -69,7 +69,7 @@ struct Append {
 #[derive(Clone, PartialEq, prost::Message)]
 struct AppendReply {
     #[prost(uint64, tag = "1")]
-    round: u64,
+    read_round: u64,
     #[prost(oneof = "AppendResult", tags = "2, 3")]
     result: Option<AppendResult>,
 }
@@ -129,18 +129,18 @@ impl From<&Message> for RaftProto {
                 prev_term,
                 entries,
                 commit,
-                round,
+                read_round,
                 acknowledged,
             } => BodyProto::Append(Append {
                 prev_index: *prev_index,
                 prev_term: *prev_term,
                 entries: proto::entries(entries),
                 commit: *commit,
-                round: *round,
+                read_round: *read_round,
                 acknowledged: *acknowledged,
             }),
-            Body::AppendReply { result, round } => BodyProto::AppendReply(AppendReply {
-                round: *round,
+            Body::AppendReply { result, read_round } => BodyProto::AppendReply(AppendReply {
+                read_round: *read_round,
                 result: Some((*result).into()),
             }),
             Body::TimeoutNow => BodyProto::TimeoutNow(true),
@@ -187,14 +187,14 @@ impl TryFrom<RaftProto> for Message {
                 prev_term: append.prev_term,
                 entries: proto::decode_entries(append.entries)?,
                 commit: append.commit,
-                round: append.round,
+                read_round: append.read_round,
                 acknowledged: append.acknowledged,
             },
-            BodyProto::AppendReply(AppendReply { round, result }) => {
+            BodyProto::AppendReply(AppendReply { read_round, result }) => {
                 let result = result.ok_or(CodecError::Missing("the result of an append"))?;
                 Body::AppendReply {
                     result: result.into(),
-                    round,
+                    read_round,
                 }
             }
             BodyProto::TimeoutNow(_) => Body::TimeoutNow,

@@ -47,16 +47,16 @@ fn bodies() -> Vec<PeerBody> {
             prev_term: 0,
             entries,
             commit: 2,
-            round: 5,
+            read_round: 5,
             acknowledged: 3,
         },
         Body::AppendReply {
             result: Ok(0),
-            round: 0,
+            read_round: 0,
         },
         Body::AppendReply {
             result: Err(conflict),
-            round: 1,
+            read_round: 1,
         },
         Body::TimeoutNow,
         Body::ReadIndex {

@@ -137,7 +137,7 @@ impl World {
         };
         let member = Member::start(config, self.disks.entry(id).or_default().clone(), self.now);
         self.members.insert(id, Some(member));
-        self.round(id, vec![]);
+        self.step_batch(id, vec![]);
     }
 
     fn crash(&mut self, id: MemberId) {
@@ -158,7 +158,7 @@ impl World {
     }
 
     /// Steps the inputs, usually flushes, and checks the effects.
-    fn round(&mut self, id: MemberId, inputs: Vec<Input>) {
+    fn step_batch(&mut self, id: MemberId, inputs: Vec<Input>) {
         let (now, late) = (self.now, self.rng.u8(0..8) == 0);
         let Some(member) = self.member(id) else {
             return;
@@ -249,7 +249,7 @@ impl World {
             if !self.members.contains_key(&to) {
                 self.start(to);
             }
-            self.round(to, vec![Input::Receive { from, message }]);
+            self.step_batch(to, vec![Input::Receive { from, message }]);
         }
     }
 
@@ -259,7 +259,7 @@ impl World {
         };
         self.network
             .extend(messages.into_iter().map(|(to, message)| (id, to, message)));
-        self.round(id, vec![Input::Written(write)]);
+        self.step_batch(id, vec![Input::Written(write)]);
     }
 
     /// Sends the leader's durable state to the followers that need a snapshot.
@@ -285,8 +285,8 @@ impl World {
                 _ => false,
             };
             self.reached.snapshots += u64::from(installed);
-            self.round(to, vec![]);
-            self.round(
+            self.step_batch(to, vec![]);
+            self.step_batch(
                 id,
                 vec![Input::SnapshotDone {
                     to,
@@ -323,7 +323,7 @@ impl World {
             }
         });
         let inputs = inputs.collect();
-        self.round(id, inputs);
+        self.step_batch(id, inputs);
     }
 
     fn read(&mut self, id: MemberId) {
@@ -331,7 +331,7 @@ impl World {
         if self.member(id).is_some() {
             self.reads
                 .insert((id, correlation_id), self.checker.last_committed());
-            self.round(id, vec![Input::Read { correlation_id }]);
+            self.step_batch(id, vec![Input::Read { correlation_id }]);
         }
     }
 
@@ -363,7 +363,7 @@ impl World {
                 .collect();
             Change::Reconfigure { promote, remove }
         };
-        self.round(
+        self.step_batch(
             id,
             vec![Input::Change {
                 correlation_id,
@@ -379,7 +379,7 @@ impl World {
             .member(id)
             .is_some_and(|member| member.raft.deadline() <= now)
         {
-            self.round(id, vec![Input::Tick]);
+            self.step_batch(id, vec![Input::Tick]);
         }
     }
 
@@ -415,7 +415,7 @@ impl World {
             Act::Change => self.change(leader.unwrap_or(id)),
             Act::Transfer => {
                 let correlation_id = self.new_correlation_id();
-                self.round(
+                self.step_batch(
                     leader.unwrap_or(id),
                     vec![Input::Transfer {
                         correlation_id,
@@ -429,9 +429,9 @@ impl World {
             Act::Crash => self.crash(id),
             Act::CrashLeader => leader.into_iter().for_each(|leader| self.crash(leader)),
             Act::Start if self.member(id).is_none() => self.start(id),
-            Act::Start | Act::Flush => self.round(id, vec![]),
+            Act::Start | Act::Flush => self.step_batch(id, vec![]),
             Act::Cut => self.cut = Some(id).filter(|_| self.rng.bool()),
-            Act::Unreachable => self.round(leader.unwrap_or(id), vec![Input::Unreachable(id)]),
+            Act::Unreachable => self.step_batch(leader.unwrap_or(id), vec![Input::Unreachable(id)]),
         }
     }
 
@@ -465,7 +465,7 @@ impl World {
             self.now += Duration::from_millis(20);
             for id in self.members.keys().copied().collect::<Vec<_>>() {
                 self.tick(id);
-                self.round(id, vec![]);
+                self.step_batch(id, vec![]);
                 while self
                     .member(id)
                     .is_some_and(|member| !member.writes.is_empty())

@@ -16,7 +16,7 @@
 //! | `slow 1`, `sync 1`, `fast 1` | holds 1's writes; completes the oldest; completes all at once again |
 //! | `stall 1`, `resume 1` | stalls or resumes 1's state machine |
 //! | `unfit 1` | marks 1 as degraded, so that it defers its campaign |
-//! | `propose 1 a b`, `read 1 7` | proposes in one round; reads with request id 7 |
+//! | `propose 1 a b`, `read 1 7` | proposes in one batch; reads with request id 7 |
 //! | `learner 1 4 [at N]`, `reconfigure 1 +4 -1 [at N]` | a change at 1, based on configuration N (default: current) |
 //! | `transfer 1 2`, `transfer 1 -` | 1 transfers leadership to 2, or to the best voter |
 //! | `crash 1`, `restart 1` | what was not synced is lost |

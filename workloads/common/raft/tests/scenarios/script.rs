@@ -123,17 +123,17 @@ impl Script {
             ["slow", id] => drop(self.slow.insert(member(id))),
             ["fast", id] => {
                 self.slow.remove(&member(id));
-                self.round(member(id), vec![]);
+                self.step_batch(member(id), vec![]);
             }
-            ["unfit", id] => self.round(member(id), vec![Input::DeferCampaign(true)]),
+            ["unfit", id] => self.step_batch(member(id), vec![Input::DeferCampaign(true)]),
             ["stall", id] => drop(self.stalled.insert(member(id))),
             ["resume", id] => {
                 self.stalled.remove(&member(id));
-                self.round(member(id), vec![]);
+                self.step_batch(member(id), vec![]);
             }
             ["sync", id] => self.sync(member(id)),
             ["propose", id, ref commands @ ..] => self.propose(member(id), commands),
-            ["read", id, correlation_id] => self.round(
+            ["read", id, correlation_id] => self.step_batch(
                 member(id),
                 vec![Input::Read {
                     correlation_id: number(correlation_id),
@@ -147,7 +147,7 @@ impl Script {
             ["transfer", id, to] => {
                 let correlation_id = self.new_correlation_id();
                 let to = (to != "-").then(|| member(to));
-                self.round(member(id), vec![Input::Transfer { correlation_id, to }]);
+                self.step_batch(member(id), vec![Input::Transfer { correlation_id, to }]);
             }
             ["crash", id] => self.crash(member(id)),
             ["forget", id, index] => {
@@ -163,7 +163,7 @@ impl Script {
                 .compact(number(index)),
             ["snapshot", from, to] => self.snapshot(member(from), member(to)),
             ["unreachable", id, other] => {
-                self.round(member(id), vec![Input::Unreachable(member(other))])
+                self.step_batch(member(id), vec![Input::Unreachable(member(other))])
             }
             ["logs"] => self.logs(),
             _ => panic!("unknown input: {line}"),
@@ -252,7 +252,7 @@ impl Script {
         let started = Member::start(config, self.disks.entry(id).or_default().clone(), now);
         self.seen.insert(id, view(&started.raft));
         self.members.insert(id, started);
-        self.round(id, vec![]);
+        self.step_batch(id, vec![]);
     }
 
     fn crash(&mut self, id: MemberId) {
@@ -267,14 +267,14 @@ impl Script {
     fn timeout(&mut self, id: MemberId) {
         let member = self.members.get_mut(&id).unwrap();
         member.now = member.now.max(member.raft.deadline());
-        self.round(id, vec![Input::Tick]);
+        self.step_batch(id, vec![Input::Tick]);
     }
 
     fn pass(&mut self, id: MemberId, ms: u64) {
         let member = self.members.get_mut(&id).unwrap();
         member.now += Duration::from_millis(ms);
         if member.raft.deadline() <= member.now {
-            self.round(id, vec![Input::Tick]);
+            self.step_batch(id, vec![Input::Tick]);
         }
     }
 
@@ -291,7 +291,7 @@ impl Script {
                 command: Bytes::from(command.to_string()),
             })
             .collect();
-        self.round(id, inputs);
+        self.step_batch(id, inputs);
     }
 
     fn reconfigure(&mut self, id: MemberId, rest: &[&str]) {
@@ -321,7 +321,7 @@ impl Script {
             in_force
         };
         let correlation_id = self.new_correlation_id();
-        self.round(
+        self.step_batch(
             id,
             vec![Input::Change {
                 correlation_id,
@@ -331,8 +331,8 @@ impl Script {
         );
     }
 
-    /// Steps the inputs and ends the round. A fast disk completes its writes at once.
-    fn round(&mut self, id: MemberId, inputs: Vec<Input>) {
+    /// Steps the inputs and ends the batch. A fast disk completes its writes at once.
+    fn step_batch(&mut self, id: MemberId, inputs: Vec<Input>) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
         };
@@ -362,7 +362,7 @@ impl Script {
         for (to, message) in messages {
             self.post(id, to, message);
         }
-        self.round(id, vec![Input::Written(write)]);
+        self.step_batch(id, vec![Input::Written(write)]);
     }
 
     fn trace_effects(&mut self, id: MemberId, effects: Vec<Effect>) {
@@ -484,7 +484,7 @@ impl Script {
                 " (down)"
             };
             self.print_line(&format!("{} -> {}{fate}: {}", from.0, to.0, show(&message)));
-            self.round(to, vec![Input::Receive { from, message }]);
+            self.step_batch(to, vec![Input::Receive { from, message }]);
         }
         assert!(most < 10_000, "the group never falls silent");
     }
@@ -527,9 +527,9 @@ impl Script {
                 "does not install"
             }
         ));
-        self.round(to, vec![]);
+        self.step_batch(to, vec![]);
         let index = taken.then_some(index);
-        self.round(from, vec![Input::SnapshotDone { to, index }]);
+        self.step_batch(from, vec![Input::SnapshotDone { to, index }]);
     }
 
     fn logs(&mut self) {

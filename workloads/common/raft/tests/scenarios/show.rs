@@ -91,7 +91,7 @@ pub fn show(message: &Message) -> String {
             prev_term,
             entries,
             commit,
-            round,
+            read_round,
             acknowledged: _,
         } => {
             let what = if entries.is_empty() {
@@ -101,22 +101,22 @@ pub fn show(message: &Message) -> String {
             };
             format!(
                 "after {prev_index}@{prev_term}: {what}; commit {commit}{}",
-                show_round(*round)
+                show_read_round(*read_round)
             )
         }
         Body::AppendReply {
             result: Ok(matched),
-            round,
-        } => format!("has {matched}{}", show_round(*round)),
+            read_round,
+        } => format!("has {matched}{}", show_read_round(*read_round)),
         Body::AppendReply {
             result: Err(conflict),
-            round,
+            read_round,
         } => format!(
             "not after {}; perhaps after {}@{}{}",
             conflict.rejected,
             conflict.hint_index,
             conflict.hint_term,
-            show_round(*round)
+            show_read_round(*read_round)
         ),
         Body::TimeoutNow => "TimeoutNow".to_string(),
         Body::ReadIndex { .. } => "read index?".to_string(),
@@ -128,10 +128,10 @@ pub fn show(message: &Message) -> String {
     format!("t{} {body}", message.term)
 }
 
-fn show_round(round: u64) -> String {
-    if round == 0 {
+fn show_read_round(read_round: u64) -> String {
+    if read_round == 0 {
         String::new()
     } else {
-        format!("; round {round}")
+        format!("; round {read_round}")
     }
 }

@@ -118,7 +118,7 @@ impl Member {
         effects
     }
 
-    /// Ends a round and returns its effects. Messages that depend on a write are held until `sync`.
+    /// Ends an input batch and returns its effects. Messages that depend on a write are held until `sync`.
     pub fn flush(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         self.raft.flush(self.now, &mut effects);
