@@ -5,7 +5,8 @@
 //! followers and recovery.
 //!
 //! A replica that was offline while a tombstone expired would keep the deleted key. The log therefore records a tombstone
-//! horizon, and a follower behind it truncates fully (see `partition::divergence`).
+//! horizon: the offset below which tombstones may have been removed. A follower behind it truncates fully (see
+//! `partition::divergence`). Kafka's delete horizon is different: it is the time at which a batch's tombstones expire.
 
 mod segment_writer;
 #[cfg(test)]
@@ -84,7 +85,7 @@ pub struct CleanJob {
     /// The offset map, and the offset where it ends.
     offset_map: Option<(OffsetMap, Offset)>,
     now: Millis,
-    /// The delete horizon for tombstones that are seen for the first time.
+    /// The time at which tombstones expire that are seen for the first time.
     delete_horizon: Millis,
     written: Option<CleanedSegment>,
 }
@@ -92,7 +93,7 @@ pub struct CleanJob {
 /// The cleaned segment that replaces a group.
 struct CleanedSegment {
     segment: Segment,
-    /// Its summary, which speeds up recovery.
+    /// A snapshot of the index, leader epochs and producer state at the segment's end. It saves recovery a scan.
     summary: Option<Summary>,
     /// The offset after the last tombstone that was removed.
     tombstone_horizon: Offset,
@@ -239,9 +240,9 @@ impl Log {
         self.raise_tombstone_horizon(written.tombstone_horizon)?;
         let base = group[0].base;
         // The old segment's summary must not be applied to the new file.
-        let tombstone_horizon = tail::remove_summary(&*self.disk, &self.dir, base);
+        let summary_removed = tail::remove_summary(&*self.disk, &self.dir, base);
         let path = segment::path(&self.dir, base);
-        let renamed = tombstone_horizon.and_then(|()| {
+        let renamed = summary_removed.and_then(|()| {
             self.disk
                 .rename(&self.dir.join(segment::CLEANED_FILE), &path)
         });
@@ -327,7 +328,7 @@ impl CleanJob {
         let mut writer = SegmentWriter::new(self.disk.create(&path).map_err(io)?);
         let last = group[group.len() - 1];
         let summary = Summary::read(&*self.disk, &self.dir, last.base, last.bytes);
-        let remembered = summary.as_ref().map(Summary::producer_batch_offsets);
+        let producer_batch_offsets = summary.as_ref().map(Summary::producer_batch_offsets);
         let (mut tombstone_horizon, mut is_changed) = (0, group.len() > 1);
         for part in group {
             self.scan(part, &mut |batch| {
@@ -356,7 +357,7 @@ impl CleanJob {
                 proceed(match pruned {
                     Filtered::Unchanged => writer.put(header, batch.bytes),
                     Filtered::Rewritten(bytes) => writer.put(header, &bytes),
-                    Filtered::Empty => writer.skip(header, remembered.as_ref()),
+                    Filtered::Empty => writer.skip(header, producer_batch_offsets.as_ref()),
                 })
             })?;
         }

@@ -58,10 +58,10 @@ impl SegmentWriter {
     pub fn skip(
         &mut self,
         header: &BatchHeader,
-        remembered: Option<&BTreeSet<Offset>>,
+        producer_batch_offsets: Option<&BTreeSet<Offset>>,
     ) -> io::Result<()> {
         let last = header.last_offset();
-        let is_known = remembered.is_none_or(|known| known.contains(&last));
+        let is_known = producer_batch_offsets.is_none_or(|known| known.contains(&last));
         if header.producer_id != NO_PRODUCER && is_known {
             return self.put(header, &header.empty_batch());
         }
