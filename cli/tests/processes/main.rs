@@ -10,7 +10,6 @@ mod demonstrations;
 mod install;
 mod known;
 mod observed;
-mod paste;
 mod quick_starts;
 mod raft_cluster;
 mod rate_limiter;

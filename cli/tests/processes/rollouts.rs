@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::paste::paste;
 use crate::raft_cluster::variant;
+use crate::shell::run_shell;
 use crate::turn::{lock_machine, quorate};
 
 const NAME: &str = "demo";
@@ -89,7 +89,7 @@ fn a_commit_log_canary_receives_traffic() -> Result<()> {
     // After these eight partitions, the last broker is next in turn to lead the load's partition.
     let broker = fixture.up.members()?.first().context("no broker")?.address;
     let others = format!("for topic in a b; do echo x | kcat -b {broker} -P -t $topic; done");
-    paste(fixture.folder.path(), &[&others])?;
+    run_shell(fixture.folder.path(), &[&others])?;
     promote_then_roll_back(
         fixture,
         commit_log::Numbers {
@@ -202,7 +202,7 @@ impl RolloutFixture {
     fn is_feature_level_raised(&self) -> Result<bool> {
         let address = self.up.members()?.first().context("no member")?.address;
         let command = format!("curl -fsS http://{address}:7073/status");
-        let status: Value = serde_json::from_str(&paste(self.folder.path(), &[&command])?)?;
+        let status: Value = serde_json::from_str(&run_shell(self.folder.path(), &[&command])?)?;
         Ok(status["groups"][0]["featureLevel"].as_u64() > Some(1))
     }
 }

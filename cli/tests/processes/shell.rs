@@ -1,9 +1,27 @@
-//! Helpers that fetch and run third-party tools.
+//! Runs shell commands, and fetches third-party tools.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+
+use crate::turn::quorate;
+
+/// Runs these lines in `folder`, whose `state` subfolder belongs to an `up`. Returns their standard output.
+pub fn run_shell(folder: &Path, lines: &[&str]) -> Result<String> {
+    let program = quorate();
+    let bin_dir = program.parent().context("no parent folder")?.display();
+    let path = format!("{bin_dir}:{}", std::env::var("PATH")?);
+    let output = Command::new("sh")
+        .args(["-c", &format!("set -e\n{}", lines.join("\n"))])
+        .current_dir(folder)
+        .env("PATH", path)
+        .env("QUORATE_STATE_DIR", folder.join("state"))
+        .output()?;
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{lines:?}: {printed}");
+    Ok(String::from_utf8(output.stdout)?)
+}
 
 /// Runs a bash command, and returns its standard output.
 pub fn run(folder: &Path, command: &str, environment: &[(&str, &str)]) -> Result<String> {

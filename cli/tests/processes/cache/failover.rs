@@ -32,14 +32,14 @@ fn killed_primaries_fail_over_without_losing_acknowledged_writes() -> Result<()>
 fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
     let all = format!("redis-cli -c -u {endpoint} | grep -v '^-> Redirected'");
     let written = format!("seq {KEYS} | sed 's/.*/set key-& &/' | {all} | sort | uniq -c");
-    let written = cache.paste(&[&written])?;
+    let written = cache.run_shell(&[&written])?;
     ensure!(written.trim() == format!("{KEYS} OK"), "{written}");
     let read = format!("seq {KEYS} | sed 's/.*/get key-&/' | {all} | cksum; seq {KEYS} | cksum");
-    let read = cache.paste(&[&read])?;
+    let read = cache.run_shell(&[&read])?;
     let sums: Vec<&str> = read.lines().collect();
     ensure!(sums.len() == 2 && sums[0] == sums[1], "{read}");
     let address = endpoint.trim_start_matches("redis://");
-    let checked = cache.paste(&[&format!("redis-cli --cluster check {address}")])?;
+    let checked = cache.run_shell(&[&format!("redis-cli --cluster check {address}")])?;
     for fragment in [
         "[OK] All nodes agree about slots configuration.",
         "[OK] All 16384 slots covered.",

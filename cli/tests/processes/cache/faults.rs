@@ -130,5 +130,5 @@ fn upgrade(cache: &Cache, load: &Load, mut spec: Value) -> Result<()> {
 /// Sends these commands to the primary, and returns the replies.
 fn redis_cli(cache: &Cache, lines: &str) -> Result<String> {
     let host = primary(cache, 0)?.address;
-    cache.paste(&[&format!("echo '{lines}' | timeout 60 redis-cli -h {host}")])
+    cache.run_shell(&[&format!("echo '{lines}' | timeout 60 redis-cli -h {host}")])
 }

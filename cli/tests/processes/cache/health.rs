@@ -10,7 +10,7 @@ use super::{Cache, DEADLINE, KIND, manifest};
 use crate::turn::lock_machine;
 
 fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
-    cache.paste(&[&format!("redis-cli -h {} {command}", member.address)])
+    cache.run_shell(&[&format!("redis-cli -h {} {command}", member.address)])
 }
 
 #[test]

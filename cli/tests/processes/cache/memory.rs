@@ -206,7 +206,7 @@ fn the_replication_backlog_counts_against_the_memory_budget() -> Result<()> {
     for load in ["-d 4000 -n 150000 -P 1000", "-d 1000000 -n 600"] {
         let load =
             format!("timeout 120 redis-benchmark -h {host} -t set -r 10000000 -c 20 --csv {load}");
-        let printed = cache.paste(&[&load])?;
+        let printed = cache.run_shell(&[&load])?;
         ensure!(printed.contains("\"SET\""), "{printed}");
     }
     let mut client = Client::open(&format!("{host}:6379"))?;

@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::paste::paste;
+use crate::shell::run_shell;
 use crate::turn::{lock_machine, quorate};
 
 const KIND: &str = "caches";
@@ -65,8 +65,8 @@ impl Cache {
     }
 
     /// Runs these lines in a shell, and returns their output.
-    fn paste(&self, lines: &[&str]) -> Result<String> {
-        paste(self.folder.path(), lines)
+    fn run_shell(&self, lines: &[&str]) -> Result<String> {
+        run_shell(self.folder.path(), lines)
     }
 
     /// Runs the client commands that `up` suggested, except those that inspect the resource.
@@ -76,7 +76,7 @@ impl Cache {
             let begins = ["redis-cli ", "export REDISCLI_AUTH", "quorate get secret "];
             begins.iter().any(|begin| line.starts_with(begin))
         });
-        self.paste(&suggested.collect::<Vec<_>>())
+        self.run_shell(&suggested.collect::<Vec<_>>())
     }
 
     fn wait_suggested_commands_work(&self) -> Result<()> {
@@ -99,7 +99,7 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
         .context("not a Redis URL")?;
     let (host, port) = address.split_once(':').context("no port")?;
     let load = format!("redis-benchmark -h {host} -p {port} -t set,get -n 20000 -P 16 -q --csv");
-    println!("{}", cache.paste(&[&load])?);
+    println!("{}", cache.run_shell(&[&load])?);
 
     cache.up.run(&["scale", "cache/demo", "--replicas", "2"])?;
     cache.up.wait_ready(KIND, "demo", DEADLINE)?;
@@ -155,7 +155,7 @@ fn check_authentication(mode: &str, shards: u32) -> Result<()> {
     cache.wait_suggested_commands_work()?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     let without = format!("redis-cli -u {endpoint} --cacert ca.crt get greeting");
-    let printed = cache.paste(&[&without])?;
+    let printed = cache.run_shell(&[&without])?;
     ensure!(printed.contains("NOAUTH"), "{printed}");
     Ok(())
 }

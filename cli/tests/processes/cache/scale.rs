@@ -21,7 +21,7 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
         .replace("redis://", "http://")
         .replace(":6379", ":7070");
     let keys = format!("'{http}/cache/key-[1-{KEYS}]'");
-    cache.paste(&[&format!("curl -sSL --retry 5 -X PUT -d x {keys}")])?;
+    cache.run_shell(&[&format!("curl -sSL --retry 5 -X PUT -d x {keys}")])?;
     let load = cache.load()?;
     let mut before = slots(&cache, &http)?;
     for shards in [4, 3] {
@@ -54,14 +54,14 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
         println!("cache: {shards} shards: {moved} slots moved");
         before = now;
     }
-    let read = cache.paste(&[&format!("curl -sSL --retry 5 {keys}")])?;
+    let read = cache.run_shell(&[&format!("curl -sSL --retry 5 {keys}")])?;
     ensure!(read == "x".repeat(KEYS), "{read}");
     cache.verify(load)
 }
 
 /// The slots of each shard.
 fn slots(cache: &Cache, http: &str) -> Result<Vec<BTreeSet<u64>>> {
-    let topology = cache.paste(&[&format!("curl -s {http}/cluster")])?;
+    let topology = cache.run_shell(&[&format!("curl -s {http}/cluster")])?;
     let topology: Value = serde_json::from_str(&topology).context(topology)?;
     let shards = topology["shards"].as_array().context("no shards")?;
     let ranges = shards.iter().map(|shard| {

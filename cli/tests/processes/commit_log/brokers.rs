@@ -35,7 +35,7 @@ impl Log {
 
     /// The leader and ISR size of the load's partition.
     pub(super) fn partition(&self, addresses: &str) -> Result<(i64, usize)> {
-        let printed = self.paste(&[&format!("kcat -b {addresses} -L -J -t {TOPIC}")])?;
+        let printed = self.run_shell(&[&format!("kcat -b {addresses} -L -J -t {TOPIC}")])?;
         let printed: Value = serde_json::from_str(&printed)?;
         let partition = &printed["topics"][0]["partitions"][0];
         let leader = partition["leader"].as_i64().context(printed.to_string())?;
@@ -125,7 +125,7 @@ fn add_and_remove_a_broker(log: &Log, addresses: &str) -> Result<()> {
     ensure!(now.len() == BROKERS + 1, "{now:?}");
     ensure!(before.iter().all(|old| now.contains(old)), "{now:?}");
     let client = format!("kcat -b {addresses} -t later -p 0");
-    log.paste(&[&format!("echo hello | {client} -P")])?;
+    log.run_shell(&[&format!("echo hello | {client} -P")])?;
     let started = Instant::now();
     log.scale(BROKERS)?;
     log.up
@@ -135,7 +135,7 @@ fn add_and_remove_a_broker(log: &Log, addresses: &str) -> Result<()> {
     println!(
         "commit log: {BROKERS} brokers have taken over, and the fourth is gone, in {seconds:.1} s"
     );
-    let read = log.paste(&[&format!("{client} -C -e -q")])?;
+    let read = log.run_shell(&[&format!("{client} -C -e -q")])?;
     ensure!(read == "hello\n", "{read:?}");
     let refused = log
         .scale(1)

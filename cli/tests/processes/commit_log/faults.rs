@@ -87,15 +87,15 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
     }
     let kcat = format!("kcat -b {addresses} -p 0");
     let write = format!("seq 9999 | {kcat} -P -t other -X retries=0");
-    log.paste(&[&write])?;
+    log.run_shell(&[&write])?;
     load.measure_fault("no space on any disk", Expect::Outage, || {
         disk.set_capacity(0);
         let refused = log
-            .paste(&[&write])
+            .run_shell(&[&write])
             .err()
             .context("the write succeeded on a full disk")?;
         ensure!(refused.to_string().contains("Broker: "), "{refused}");
-        let read = log.paste(&[&format!("{kcat} -C -t {TOPIC} -c 9 -q")])?;
+        let read = log.run_shell(&[&format!("{kcat} -C -t {TOPIC} -c 9 -q")])?;
         ensure!(read == numbers(0..9), "{read:?}");
         disk.set_capacity(CAPACITY_BYTES);
         log.wait_healthy(&addresses)
@@ -115,7 +115,7 @@ fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
             let broker = log.broker((leader + after_leader) % BROKERS as i64)?;
             let find_segments =
                 format!("find state/volumes -path '*{}*/topics/*.log'", broker.name);
-            let largest = log.paste(&[&format!("ls -S $({find_segments}) | head -1")])?;
+            let largest = log.run_shell(&[&format!("ls -S $({find_segments}) | head -1")])?;
             let segment = log.folder.path().join(largest.trim());
             let whole = std::fs::read(&segment)?;
             let whole = whole
@@ -150,10 +150,10 @@ fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<(
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let log = Log::start(EXAMPLE, folder)?;
     let kcat = format!("kcat -b {} -p 0", log.addresses()?);
-    log.paste(&[&format!("seq 0 8 | {kcat} -P -t harmed")])?;
-    let segment = log.paste(&["find state/volumes -path '*/topics/*.log' -size +0"])?;
+    log.run_shell(&[&format!("seq 0 8 | {kcat} -P -t harmed")])?;
+    let segment = log.run_shell(&["find state/volumes -path '*/topics/*.log' -size +0"])?;
     let segment = log.folder.path().join(segment.trim());
-    log.paste(&[&format!("seq 0 8 | {kcat} -P -t whole")])?;
+    log.run_shell(&[&format!("seq 0 8 | {kcat} -P -t whole")])?;
     let mut damaged = std::fs::read(&segment)?;
     *damaged.last_mut().context("the segment is empty")? ^= 4;
     {
@@ -163,7 +163,7 @@ fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<(
     }
     log.up.lose_power(&disk, Crash::Lose, DEADLINE)?;
     log.up.wait("another topic is served", DEADLINE, || {
-        Ok(log.paste(&[&format!("{kcat} -C -t whole -e -q")])? == numbers(0..9))
+        Ok(log.run_shell(&[&format!("{kcat} -C -t whole -e -q")])? == numbers(0..9))
     })?;
     ensure!(std::fs::read(&segment)? == damaged, "the log was cut");
     log.up.wait("the status locates the damage", DEADLINE, || {

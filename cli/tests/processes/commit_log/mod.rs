@@ -16,7 +16,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::paste::paste;
+use crate::shell::run_shell;
 use crate::turn::{lock_machine, quorate};
 
 const KIND: &str = "commitlogs";
@@ -53,14 +53,14 @@ impl Log {
                 let begins = ["echo hello | kcat ", "kcat ", "quorate get secret "];
                 begins.iter().any(|begin| line.starts_with(begin))
             });
-            let printed = self.paste(&suggested.collect::<Vec<_>>())?;
+            let printed = self.run_shell(&suggested.collect::<Vec<_>>())?;
             ensure!(printed.starts_with("hello\n"), "{printed:?}");
             Ok(true)
         })
     }
 
-    fn paste(&self, lines: &[&str]) -> Result<String> {
-        paste(self.folder.path(), lines)
+    fn run_shell(&self, lines: &[&str]) -> Result<String> {
+        run_shell(self.folder.path(), lines)
     }
 
     /// The bootstrap servers.
@@ -89,7 +89,7 @@ impl Log {
     /// Consumes from the group's committed offset.
     fn consume_next(&self, address: &str) -> Result<String> {
         let options = "-q -X auto.offset.reset=earliest";
-        self.paste(&[&format!(
+        self.run_shell(&[&format!(
             "kcat -b {address} -G readers {options} -c {READ} {TOPIC}"
         )])
     }
@@ -142,7 +142,7 @@ fn with_certificates_clients_speak_tls() -> Result<()> {
     std::fs::write(&file, format!("{secret}\n---\n{resource}\n"))?;
     let log = Log::start(path(&file)?, folder)?;
     log.wait_suggested_commands_work()?;
-    let read = log.paste(&[
+    let read = log.run_shell(&[
         "seq 0 8 | quorate kafka produce lines",
         "quorate kafka tail lines --all | sort -n",
     ])?;

@@ -37,7 +37,7 @@ fn ten_thousand_unfinished_requests_do_not_block_producers() -> Result<()> {
         load.wait_acknowledged(RECORDS)
     })?;
     let pid = log.broker(0)?.pid;
-    let peak = log.paste(&[&format!("awk '/VmHWM/ {{ print $2 }}' /proc/{pid}/status")])?;
+    let peak = log.run_shell(&[&format!("awk '/VmHWM/ {{ print $2 }}' /proc/{pid}/status")])?;
     let peak: u64 = peak.trim().parse()?;
     println!("commit log: it took {} MiB at most", peak >> 10);
     ensure!(peak < 128 << 10, "memory exceeds the connection budget");
@@ -61,7 +61,7 @@ fn a_thousand_partitions_survive_a_broker_failure() -> Result<()> {
     // The leader and ISR size of each partition.
     let partitions = || -> Result<Vec<(i64, usize)>> {
         let command = format!("kcat -b {address} -L -J -t many -X allow.auto.create.topics=true");
-        let printed: Value = serde_json::from_str(&log.paste(&[&command])?)?;
+        let printed: Value = serde_json::from_str(&log.run_shell(&[&command])?)?;
         let all = printed["topics"][0]["partitions"]
             .as_array()
             .context("no partitions")?;
@@ -79,7 +79,7 @@ fn a_thousand_partitions_survive_a_broker_failure() -> Result<()> {
     };
     after("the last of 1,000 partitions has taken a record", &|| {
         let write = format!("echo a | kcat -b {address} -P -t many -p 999");
-        Ok(partitions()?.len() == 1000 && log.paste(&[&write]).is_ok())
+        Ok(partitions()?.len() == 1000 && log.run_shell(&[&write]).is_ok())
     })?;
     let all = partitions()?;
     ensure!(all.iter().all(|one| one.1 == BROKERS), "{all:?}");

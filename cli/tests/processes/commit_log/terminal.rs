@@ -9,7 +9,7 @@ const LINES: &str = "lines";
 
 /// Produces, consumes and inspects with `quorate kafka` and curl. The consumer group has read `reads` times before.
 pub fn check_commands(log: &Log, reads: u64) -> Result<()> {
-    let read = log.paste(&[
+    let read = log.run_shell(&[
         &format!("seq 5000 | quorate kafka produce {LINES}"),
         &format!("seq 5001 9999 | sed 's/^/key:/' | quorate kafka produce {LINES} --keys :"),
         &format!("quorate kafka tail {LINES} --all | sort -n"),
@@ -35,7 +35,7 @@ pub fn check_commands(log: &Log, reads: u64) -> Result<()> {
     let first = addresses.split(',').next().context("no address")?;
     let site = first.replace(":9092", ":7070");
     let see = |path: &str| -> Result<Value> {
-        let printed = log.paste(&[&format!("curl -sfL 'http://{site}/{path}'")])?;
+        let printed = log.run_shell(&[&format!("curl -sfL 'http://{site}/{path}'")])?;
         Ok(serde_json::from_str(&printed)?)
     };
     let group = see("groups/readers")?;
