@@ -10,7 +10,7 @@ use quorate_testkit::{Up, condition};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const DEADLINE: Duration = Duration::from_secs(180);
 

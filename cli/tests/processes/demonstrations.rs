@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 /// Runs a demo. Its narration becomes the test's output.
 fn run_demo(arguments: &[&str]) -> Result<()> {

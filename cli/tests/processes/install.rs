@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 
 use crate::quick_starts::{self, user_path};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 #[test]
 #[ignore = "needs a release build: make soak PART=install"]

@@ -16,4 +16,4 @@ mod rate_limiter;
 mod releases;
 mod rollouts;
 mod shell;
-mod turn;
+mod test_lock;

@@ -14,7 +14,7 @@ use quorate_testkit::{CrashFs, Fault, Prometheus, Up, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 /// The address of the Prometheus that `up` starts.
 const OBSERVER: &str = "127.0.0.1:19095";

@@ -14,7 +14,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const EXPECTED_OUTPUT: &str = "# prints: ";

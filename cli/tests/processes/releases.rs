@@ -10,7 +10,7 @@ use quorate_testkit::{Expect, Load, Up, Workload, cache, commit_log, rate_limite
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const NAME: &str = "demo";
 const DEADLINE: Duration = Duration::from_secs(180);

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::raft_cluster::variant;
 use crate::shell::run_shell;
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const NAME: &str = "demo";
 const DEADLINE: Duration = Duration::from_secs(180);

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::turn::quorate;
+use crate::test_lock::quorate;
 
 /// Runs these lines in `folder`, whose `state` subfolder belongs to an `up`. Returns their standard output.
 pub fn run_shell(folder: &Path, lines: &[&str]) -> Result<String> {

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::{Cache, DEADLINE, KIND};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 fn connect() -> Result<(Cache, TcpStream)> {
     let cache = Cache::of(&json!({ "memory": "128Mi" }), tempfile::tempdir()?)?;
@@ -37,7 +37,7 @@ fn pipeline(mut stream: &TcpStream, requests: &str, expected: &str) -> Result<()
 
 #[test]
 fn a_pipeline_that_writes_everything_before_it_reads_is_answered() -> Result<()> {
-    let _turn = lock_machine();
+    let _lock = lock_machine();
     let (_cache, stream) = connect()?;
     let (key, small, large) = ("k".repeat(100), "s".repeat(200), "l".repeat(7_000_000));
     let requests = set(&key, &small) + &set("a", &large);
@@ -60,7 +60,7 @@ fn a_pipeline_that_writes_everything_before_it_reads_is_answered() -> Result<()>
 
 #[test]
 fn an_idle_client_is_disconnected_after_the_configured_timeout() -> Result<()> {
-    let _turn = lock_machine();
+    let _lock = lock_machine();
     let (_cache, mut stream) = connect()?;
     let requests = "CONFIG SET timeout 1\r\nWAIT 1 1500\r\n";
     pipeline(&stream, requests, "+OK\r\n:0\r\n")?;

@@ -5,7 +5,7 @@ use quorate_testkit::{Expect, Member, signal};
 use rustix::process::Signal;
 
 use super::{Cache, DEADLINE, KIND};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// The number of keys that redis-cli writes and reads.
 const KEYS: u32 = 3000;

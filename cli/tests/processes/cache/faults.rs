@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::failover::{primary, wait_failover};
 use super::{Cache, DEADLINE, KIND, manifest};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 

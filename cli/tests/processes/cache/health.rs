@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::failover::primary;
 use super::{Cache, DEADLINE, KIND, manifest};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
     cache.run_shell(&[&format!("redis-cli -h {} {command}", member.address)])

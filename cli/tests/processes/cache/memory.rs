@@ -10,7 +10,7 @@ use quorate_testkit::is_soak;
 use serde_json::json;
 
 use super::{Cache, KIND};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// A small budget is the hard case: the program is a large part of it, and the 10 % margin is small.
 const MEGABYTES: u64 = 64;

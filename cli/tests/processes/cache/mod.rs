@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::shell::run_shell;
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "caches";
 const DEADLINE: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use quorate_testkit::Expect;
 use serde_json::Value;
 
 use super::{Cache, DEADLINE, KIND};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// Keys written over HTTP, with redirects, before resharding and read afterwards.
 const KEYS: usize = 1000;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{DEADLINE, KIND, Log, READ, RECORDS, numbers, path};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 pub const BROKERS: usize = 3;
 

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 use super::brokers::BROKERS;
 use super::{DEADLINE, EXAMPLE, KIND, Log, READ, numbers};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 /// The byte at which a segment is damaged. All records around it were acknowledged before the first fault.

@@ -17,7 +17,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::shell::run_shell;
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "commitlogs";
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -97,7 +97,7 @@ impl Log {
 
 #[test]
 fn a_killed_broker_keeps_acknowledged_records_and_group_offsets() -> Result<()> {
-    let _turn = lock_machine();
+    let _lock = lock_machine();
     let mut log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
     log.wait_suggested_commands_work()?;
     let load = log.load()?;
@@ -130,7 +130,7 @@ fn numbers(range: std::ops::Range<u64>) -> String {
 
 #[test]
 fn with_certificates_clients_speak_tls() -> Result<()> {
-    let _turn = lock_machine();
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::brokers::BROKERS;
 use super::{DEADLINE, EXAMPLE, Log, READ, RECORDS, numbers, path};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// Together with the load's connections this stays within `maxClients`.
 const CONNECTIONS: usize = 9_980;

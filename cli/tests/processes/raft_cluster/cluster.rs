@@ -12,7 +12,7 @@ use quorate_testkit::raft_cluster::{self, ClientOptions};
 use quorate_testkit::{CrashFs, Expect, Load, Member, Up};
 use tempfile::TempDir;
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 /// How long anything may take before it counts as hanging.
 pub const DEADLINE: Duration = Duration::from_secs(60);

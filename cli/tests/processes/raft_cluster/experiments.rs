@@ -8,7 +8,7 @@ use quorate_testkit::{Member, condition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
-use crate::turn::quorate;
+use crate::test_lock::quorate;
 
 /// Relative to the package folder, where cargo runs tests.
 const CUT_OFF: &str = "../chaos-mesh/raft-cluster/member-cut-off.yaml";

@@ -10,7 +10,7 @@ use quorate_testkit::Up;
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, manifest};
-use crate::turn::quorate;
+use crate::test_lock::quorate;
 
 /// One of the ports that every member binds.
 const PEER_PORT: u16 = 7071;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::cluster::{DEADLINE, KIND};
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 /// A Secret with a new certificate.
 fn secret() -> Result<Value> {

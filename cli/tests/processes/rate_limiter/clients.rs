@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{DEADLINE, sh, start};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const GHZ: &str = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GRPCURL: &str = "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4";

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::{DEADLINE, remaining, sh};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const CONFIGURATION: &str = include_str!("testdata/envoy.yaml");
 const SHOP: &str = "http://127.78.4.1:10000/shop.txt";
@@ -110,7 +110,7 @@ fn start_with(folder: &Path, configuration: &str) -> Result<(String, [Running; 2
 
 #[test]
 fn envoy_enforces_the_rules() -> Result<()> {
-    let _turn = lock_machine();
+    let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let rule =
         json!({ "name": "user", "domain": "shop", "by": ["user"], "limit": 3, "unit": "Hour" });
@@ -160,7 +160,7 @@ fn envoy_enforces_the_rules() -> Result<()> {
 
 #[test]
 fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result<()> {
-    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let subnet = json!({ "key": "masked_remote_address", "network": "127.0.0.0/8" });
     let rules = json!([
         { "name": "tokens", "by": ["tokens"], "limit": 1000, "unit": "Hour", "overdraft": true },

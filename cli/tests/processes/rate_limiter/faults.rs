@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{DEADLINE, KIND, sh, start, write_manifest};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// Key, sharing mode and unit. All deny while the owner is unreachable, so that their bounds hold on a slow machine too.
 const RULES: [(&str, &str, &str); 4] = [
@@ -173,7 +173,7 @@ fn wait_written(up: &Up, disk: &CrashFs) -> Result<()> {
 #[test]
 #[ignore = "takes minutes: make soak PART=processes"]
 fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
-    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), 4 << 30)?;
     let limiter = Limiter::start(&folder, 5)?;
     let (up, members) = (&limiter.up, limiter.up.members()?);
@@ -226,7 +226,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
 #[test]
 #[ignore = "takes a minute: make soak PART=processes"]
 fn scaling_and_upgrades_do_not_reset_counters() -> Result<()> {
-    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
     let (up, mut spec) = (&limiter.up, strict());
     // Add and then remove four members, of which two are non-voters that join and leave together.
@@ -253,7 +253,7 @@ fn scaling_and_upgrades_do_not_reset_counters() -> Result<()> {
 #[test]
 #[ignore = "takes half a minute: make soak PART=processes"]
 fn without_a_majority_a_member_serves_its_share() -> Result<()> {
-    let (_turn, folder) = (lock_machine(), tempfile::tempdir()?);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let up = start(folder.path(), &spec())?;
     let members = up.members()?;
     let [a, b, c] = [0, 1, 2].map(|at| members[at].address);
@@ -282,7 +282,7 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
 #[test]
 #[ignore = "takes half a minute: make soak PART=processes"]
 fn non_voters_own_counters_and_their_failure_is_detected() -> Result<()> {
-    let (_turn, folder, mut spec) = (lock_machine(), tempfile::tempdir()?, strict());
+    let (_lock, folder, mut spec) = (lock_machine(), tempfile::tempdir()?, strict());
     spec["replicas"] = 7.into();
     let up = start(folder.path(), &spec)?;
     let members = up.members()?;

@@ -15,7 +15,7 @@ use quorate_testkit::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "ratelimiters";
 const DEADLINE: Duration = Duration::from_secs(60);

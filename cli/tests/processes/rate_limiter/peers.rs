@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{DEADLINE, KIND, sh, write_manifest};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// Adds a rule without restarting the members, and checks that the existing rule keeps its counts.
 fn rules_change(up: &Up, file: &str, endpoints: &[String]) -> Result<()> {

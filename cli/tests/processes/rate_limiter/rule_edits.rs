@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{DEADLINE, KIND, remaining, sh, start, write_manifest};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 /// Each is also the name of a rule and of its key.
 const SHARINGS: [&str; 3] = ["Owner", "Lease", "Gossip"];

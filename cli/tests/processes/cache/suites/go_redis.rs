@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Mode, compare};
 use crate::known::SuiteResult;
 use crate::shell::{go_module, run};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const MODULE: &str = "github.com/redis/go-redis/v9@v9.23.0";
 const KNOWN: &str = include_str!("go_redis.txt");

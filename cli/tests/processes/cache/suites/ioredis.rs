@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use super::{Mode, compare};
 use crate::known::SuiteResult;
 use crate::shell::run;
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const PACKAGE: &str = "ioredis@6.0.0";
 const SCRIPT: &str = concat!(

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use super::{Mode, compare, start_cache};
 use crate::known::{Server, SuiteResult, check_failures, known_failures};
 use crate::shell::{cached, run};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const KNOWN: &str = include_str!("redis.txt");
 

@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::{Mode, compare};
 use crate::known::SuiteResult;
 use crate::shell::run;
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const PACKAGE: &str = "redis==8.1.0";
 const KNOWN: &str = include_str!("redis_py.txt");

@@ -5,7 +5,7 @@ use anyhow::Result;
 use super::compare;
 use crate::known::SuiteResult;
 use crate::shell::{cached, run};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const GET: &str = "python3 -m pip install -q --target . confluent-kafka==2.16.2";
 const SCRIPT: &str = include_str!("confluent.py");

@@ -5,7 +5,7 @@ use anyhow::Result;
 use super::compare;
 use crate::known::{Server, SuiteResult, known_failures};
 use crate::shell::{go_module, run};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const MODULE: &str = "github.com/twmb/franz-go@v1.22.3";
 const KNOWN: &str = include_str!("franz_go.txt");

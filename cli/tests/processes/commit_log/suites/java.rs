@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::super::{DEADLINE, Log, TOPIC, numbers};
 use crate::shell::run;
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const RECORDS: usize = 20_000;
 

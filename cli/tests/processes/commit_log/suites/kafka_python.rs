@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use super::compare;
 use crate::known::SuiteResult;
 use crate::shell::{cached, run};
-use crate::turn::lock_machine;
+use crate::test_lock::lock_machine;
 
 const KNOWN: &str = include_str!("kafka_python.txt");
 /// The Kafka version that the client assumes. Given an older one, it uses that one's API versions without negotiating.

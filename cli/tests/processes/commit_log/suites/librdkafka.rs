@@ -14,7 +14,7 @@ use super::super::{DEADLINE, KIND, path};
 use super::on_kafka;
 use crate::known::{Server, SuiteResult, check_both, known_failures, reasons};
 use crate::shell::{cached, run};
-use crate::turn::{lock_machine, quorate};
+use crate::test_lock::{lock_machine, quorate};
 
 const TESTS: &str = include_str!("librdkafka.txt");
 /// One broker per concurrent test. The tests mostly wait.
