@@ -3,9 +3,9 @@
 
 mod cluster;
 
+mod disk_full;
 mod experiments;
-mod full;
-mod grey;
+mod gray_failure;
 mod http2;
 mod kills;
 mod power;

@@ -1,4 +1,4 @@
-//! Tests grey failures: a leader that is reachable but cannot work. Another member must soon take over, and clients must be
+//! Tests gray failures: a leader that is reachable but cannot work. Another member must soon take over, and clients must be
 //! served while the failure lasts.
 
 use std::path::PathBuf;
@@ -59,7 +59,7 @@ fn degrade_leader_disk(
 #[test]
 fn a_leader_with_a_frozen_or_full_disk_steps_down() -> Result<()> {
     let spec = Spec::default();
-    let (mut cluster, disk) = Cluster::start_on_disk("grey", &spec, &[], CAPACITY_BYTES)?;
+    let (mut cluster, disk) = Cluster::start_on_disk("gray", &spec, &[], CAPACITY_BYTES)?;
     let result = degrade_leader_disk(&mut cluster, &disk, Fault::Frozen, &["DiskStalled"])
         .and_then(|()| degrade_leader_disk(&mut cluster, &disk, LOW_SPACE, &["DiskFull"]));
     disk.heal();
