@@ -48,7 +48,7 @@ fn main() -> anyhow::Result<()> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.enable_all().build()?.block_on(async {
         match command {
-            Command::Empty { address } => serve::run(address, serve::Yes).await,
+            Command::Empty { address } => serve::run(address, serve::AllowAll).await,
             Command::Limitador {
                 address,
                 rules,

@@ -24,7 +24,7 @@ pub async fn run(address: SocketAddr, limiter: impl RateLimitService) -> Result<
 }
 
 /// Allows every request.
-pub struct Yes;
+pub struct AllowAll;
 
 fn answer(code: Code, count: usize) -> Response<RateLimitResponse> {
     let status = DescriptorStatus {
@@ -39,7 +39,7 @@ fn answer(code: Code, count: usize) -> Response<RateLimitResponse> {
 }
 
 #[tonic::async_trait]
-impl RateLimitService for Yes {
+impl RateLimitService for AllowAll {
     async fn should_rate_limit(
         &self,
         request: Request<RateLimitRequest>,
