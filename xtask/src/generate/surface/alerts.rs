@@ -1,4 +1,4 @@
-//! Entries for alerts and recording rules.
+//! Lists the alerts and recording rules, for the record of public names.
 
 use serde_json::Value;
 use syn::LitStr;

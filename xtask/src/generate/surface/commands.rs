@@ -1,4 +1,6 @@
-//! Entries for commands, flags, environment variables and configuration keys, from the `-h` output of the shipped binaries.
+//! Lists the commands, flags, environment variables and configuration keys in the `-h` output of the shipped binaries.
+//!
+//! Each becomes an entry: one line in the record of public names that a later release must keep (docs/compatibility.md).
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -19,7 +21,7 @@ pub fn entries(workspace: &Metadata) -> Result<Vec<String>> {
     Ok(entries)
 }
 
-/// `words` are the binary's name and the subcommands that follow it.
+/// The entries of a command and its subcommands. `command_path` is the binary's name and the subcommands that follow it.
 fn of_command(binary: &Path, command_path: &[&str]) -> Result<Vec<String>> {
     let name = command_path.join(" ");
     let output = run(binary, &[&command_path[1..], &["-h"]].concat())?;

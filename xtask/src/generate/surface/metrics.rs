@@ -1,5 +1,5 @@
-//! Entries for metrics and their labels, from the calls that construct them. A running member would not show a labelled metric
-//! before its first event.
+//! Lists the metrics and their labels, for the record of public names. They are read from the calls that construct them,
+//! because a running member would not show a labelled metric before its first event.
 
 use anyhow::{Context, Result, ensure};
 use syn::Expr;

@@ -1,4 +1,4 @@
-//! Entries for condition types and for the reasons of conditions and events, from the operator's code.
+//! Lists the condition types and the condition and event reasons in the operator's code, for the record of public names.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The file that records the surface. Entries are only added.
+//! The record of public names: a file with one entry per line. Entries are only added.
 
 use std::collections::BTreeSet;
 use std::fs;

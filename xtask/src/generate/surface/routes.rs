@@ -1,4 +1,4 @@
-//! Entries for HTTP and gRPC routes, from the calls that build axum routers.
+//! Lists the HTTP and gRPC routes in the calls that build axum routers, for the record of public names.
 
 use anyhow::{Context, Result, bail, ensure};
 use syn::Expr;

@@ -1,4 +1,4 @@
-//! Entries from JSON schemas: CRDs and chart values.
+//! Lists the fields in the JSON schemas of the CRDs and chart values, for the record of public names.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Entries for the members' `/status` document, from the serde types of the wire crate.
+//! Lists the fields of the members' `/status` document from the wire crate's serde types, for the record of public names.
 
 use anyhow::{Context, Result, bail, ensure};
 use syn::ext::IdentExt;
