@@ -1,4 +1,4 @@
-//! HTTP clients for the members' admin and health listeners and for Prometheus, used by both hosts.
+//! HTTP clients for the members' admin and health listeners and for Prometheus, used on Kubernetes and under `quorate up`.
 //!
 //! A [`Client`] addresses a member by the DNS name that its peers use. The host supplies the [`Resolver`]: DNS on Kubernetes, a
 //! table of loopback addresses on one machine.

@@ -297,7 +297,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "upgrades",
-        about: "from each release to the working tree under load, and back, on both hosts",
+        about: "from each release to the working tree under load, and back, on Kubernetes and under `quorate up`",
         steps: &[
             BINARIES,
             VARIANTS,

@@ -1,4 +1,5 @@
-//! Canary rollout scenario for both hosts: bad builds are rolled back and a good one is promoted, while the operator is killed.
+//! Canary rollout scenario, on Kubernetes and under `quorate up`: bad builds are rolled back and a good one is promoted,
+//! while the operator is killed.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

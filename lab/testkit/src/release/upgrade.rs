@@ -1,4 +1,4 @@
-//! An upgrade from a release to the working tree, the same on both hosts.
+//! An upgrade from a release to the working tree, the same on Kubernetes and under `quorate up`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
