@@ -217,19 +217,19 @@ mod tests {
 
         #[test]
         fn exhausted_log_budget_never_admits_more(
-            quota in quotas(Algorithm::SlidingLog), steps in steps(), most in 0_usize..4,
+            quota in quotas(Algorithm::SlidingLog), steps in steps(), capacity in 0_usize..4,
         ) {
-            let (mut log, mut room, mut now) = (SlidingLog::default(), LogBudget::new(most), NOW);
+            let (mut log, mut budget, mut now) = (SlidingLog::default(), LogBudget::new(capacity), NOW);
             let mut all = FullHistory::new(quota);
             for step in steps {
                 now += step.after;
-                log.advance(&quota, now, &mut room);
+                log.advance(&quota, now, &mut budget);
                 if step.cost <= log.remaining(&quota, now) {
                     prop_assert!(all.admits(now, step.cost));
-                    log.consume(&quota, now, step.cost, &mut room);
+                    log.consume(&quota, now, step.cost, &mut budget);
                 }
-                prop_assert_eq!(room.used, log.entries.len());
-                prop_assert!(room.used <= most.max(1));
+                prop_assert_eq!(budget.used, log.entries.len());
+                prop_assert!(budget.used <= capacity.max(1));
             }
         }
     }
