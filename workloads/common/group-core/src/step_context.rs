@@ -1,4 +1,5 @@
-//! State that all Raft groups share while they handle a batch of inputs: admission limits, request ids, WAL records and outgoing messages.
+//! State that all Raft groups share while they handle a batch of inputs: admission limits, request ids, WAL records and
+//! outgoing messages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,14 +50,14 @@ pub(crate) struct Load {
 
 impl Shared {
     pub(crate) fn new(config: Config, id: MemberId) -> Self {
-        let next_mark = fastrand::Rng::with_seed(config.seed ^ id.0).u64(..) >> 1;
+        let last_request_id = fastrand::Rng::with_seed(config.seed ^ id.0).u64(..) >> 1;
         Self {
             config,
             machine: None,
             id,
             health: HealthMonitor::default(),
             load: Load::default(),
-            last_request_id: next_mark,
+            last_request_id,
             sender_addresses: BTreeMap::new(),
             write: 1,
             records: Vec::new(),

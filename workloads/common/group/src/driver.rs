@@ -186,7 +186,7 @@ impl Driver {
                 let known = self
                     .groups
                     .member_address(from)
-                    .map(|member_address| &member_address.name);
+                    .map(|address| &address.name);
                 let _ = response_sender.send(if self.groups.is_removed(from) {
                     Admission::Removed(self.groups.ids().collect())
                 } else if let Some(known) = known.filter(|known| **known != name) {
@@ -406,7 +406,7 @@ impl Driver {
         let name = self
             .groups
             .member_address(to)
-            .map_or("?", |member_address| &member_address.name);
+            .map_or("?", |address| &address.name);
         let why = describe(degradation);
         tracing::warn!(group, %to, name, why, "leadership is handed over to a healthier member");
         self.metrics

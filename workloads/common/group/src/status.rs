@@ -186,7 +186,7 @@ impl Publisher {
             }
             let name = parse_id(leader)
                 .and_then(|id| status.addresses.get(&id))
-                .map_or("?", |member_address| &member_address.name);
+                .map_or("?", |address| &address.name);
             tracing::info!(group = group.group, term = group.term, leader, name, role = ?group.role, "a leader was elected");
             self.metrics.leader_changes.inc();
             self.leaders.insert(group.group, leader.clone());

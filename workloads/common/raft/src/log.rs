@@ -27,9 +27,7 @@ pub(crate) fn entry_size(payload: &Payload) -> u64 {
         Payload::Configuration(configuration) => {
             let addresses = configuration.addresses.values();
             addresses
-                .map(|member_address| {
-                    (member_address.name.len() + member_address.address.len() + 32) as u64
-                })
+                .map(|member| (member.name.len() + member.address.len() + 32) as u64)
                 .sum()
         }
     };

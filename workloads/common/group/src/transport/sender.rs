@@ -264,7 +264,12 @@ impl PeerSender {
         if *last_logged == text {
             tracing::debug!(peer = %self.peer, name = member_address.name, "still no connection to peer: {text}");
         } else {
-            tracing::warn!(peer = %self.peer, name = member_address.name, address = member_address.address, "no connection to peer: {text}");
+            tracing::warn!(
+                peer = %self.peer,
+                name = member_address.name,
+                address = member_address.address,
+                "no connection to peer: {text}"
+            );
             *last_logged = text;
         }
     }
