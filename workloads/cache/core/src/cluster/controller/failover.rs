@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Controller, Effect, LastHeartbeat, Tenure, send_response};
+use super::{ActiveEpoch, Controller, Effect, LastHeartbeat, send_response};
 use crate::cluster::bus::{ControllerResponse, Position};
 use crate::cluster::map::{ClusterMap, Command, ProcessId, Shard, ordinal};
 use crate::planted::planted;
@@ -66,7 +66,7 @@ impl Failover {
 impl Controller {
     pub(super) fn fail_over(
         &mut self,
-        tenure: Tenure,
+        active_epoch: ActiveEpoch,
         now: Duration,
         commands: &mut Vec<Command>,
         out: &mut Vec<Effect>,
@@ -88,7 +88,7 @@ impl Controller {
             if let Some(to) = self.best_candidate(number, since, now) {
                 self.failover.promoting.insert(number);
                 commands.push(Command::Promote {
-                    controller_epoch: tenure.epoch,
+                    controller_epoch: active_epoch.epoch,
                     shard: number,
                     epoch: state.epoch,
                     to,

@@ -57,7 +57,7 @@ struct Renewal {
 
 /// The period in which this controller is the active one.
 #[derive(Clone, Copy, Debug)]
-struct Tenure {
+struct ActiveEpoch {
     epoch: u64,
     since: Duration,
 }
@@ -73,7 +73,7 @@ pub struct Controller {
     map: Arc<ClusterMap>,
     /// Identifies the latest attempt to become active. Earlier attempts count as another controller's.
     token: u64,
-    tenure: Option<Tenure>,
+    active_epoch: Option<ActiveEpoch>,
     heartbeats: BTreeMap<Name, LastHeartbeat>,
     /// Map changes requested by nodes: the latest per node and request type.
     pending_commands: BTreeMap<(Name, u8), Command>,
@@ -130,7 +130,7 @@ impl Controller {
             level: FIRST_LEVEL,
             map: Arc::default(),
             token: 0,
-            tenure: None,
+            active_epoch: None,
             heartbeats: BTreeMap::new(),
             pending_commands: BTreeMap::new(),
             layout: None,
@@ -146,7 +146,7 @@ impl Controller {
 
     /// Whether this is the active controller, as far as it knows.
     pub fn is_active(&self) -> bool {
-        self.is_leader() && self.tenure.is_some()
+        self.is_leader() && self.active_epoch.is_some()
     }
 
     fn is_leader(&self) -> bool {
@@ -168,9 +168,12 @@ impl Controller {
             active.is_some_and(|active| active.id == self.id && active.token == self.token);
         let number = self.map.controller_epoch;
         if !is_active {
-            self.tenure = None;
-        } else if self.tenure.is_none_or(|tenure| tenure.epoch != number) {
-            self.tenure = Some(Tenure {
+            self.active_epoch = None;
+        } else if self
+            .active_epoch
+            .is_none_or(|active_epoch| active_epoch.epoch != number)
+        {
+            self.active_epoch = Some(ActiveEpoch {
                 epoch: number,
                 since: now,
             });
@@ -263,8 +266,8 @@ impl Controller {
     fn report_failures(&self, to: &Name, now: Duration, out: &mut Vec<Effect>) {
         let timeout = self.settings.failure_timeout();
         if self
-            .tenure
-            .is_none_or(|tenure| now < tenure.since + timeout)
+            .active_epoch
+            .is_none_or(|active_epoch| now < active_epoch.since + timeout)
         {
             return;
         }
@@ -312,7 +315,8 @@ impl Controller {
     /// Starts one linearizable read for all pending lease renewals, to confirm that this controller is still active. Later
     /// renewals wait for the next read.
     fn start_lease_read(&mut self, out: &mut Vec<Effect>) {
-        if self.tenure.is_none() || self.reading.is_some() || self.pending_renewals.is_empty() {
+        if self.active_epoch.is_none() || self.reading.is_some() || self.pending_renewals.is_empty()
+        {
             return;
         }
         let renewals = std::mem::take(&mut self.pending_renewals)
@@ -344,7 +348,7 @@ impl Controller {
 
     /// Grants leases from a map that was read after the renewals arrived. [`crate::cluster`] has the safety argument.
     fn grant(&mut self, renewals: Vec<Renewal>, out: &mut Vec<Effect>) {
-        if self.tenure.is_none() || self.map.version < self.applied_version {
+        if self.active_epoch.is_none() || self.map.version < self.applied_version {
             return;
         }
         for renewal in renewals {
@@ -379,7 +383,7 @@ impl Controller {
             Outcome::Refused => self.failover.on_proposal_done(),
             // The proposal may still be applied at any time. Only a new controller epoch fences it.
             Outcome::Unknown => {
-                self.tenure = None;
+                self.active_epoch = None;
                 self.token += 1;
             }
         }
@@ -390,7 +394,7 @@ impl Controller {
             return;
         }
         let mut commands = Vec::new();
-        match self.tenure {
+        match self.active_epoch {
             None => {
                 self.token += 1;
                 commands.push(Command::Activate {
@@ -398,7 +402,7 @@ impl Controller {
                     token: self.token,
                 });
             }
-            Some(tenure) => {
+            Some(active_epoch) => {
                 let mut wanted = std::mem::take(&mut self.pending_commands);
                 if !wanted.is_empty() {
                     // Drop the commands that the map would reject anyway.
@@ -410,13 +414,13 @@ impl Controller {
                 commands.extend(wanted.into_values());
                 let layout = self.layout.take();
                 commands.extend(layout.map(|layout| Command::SetLayout {
-                    controller_epoch: tenure.epoch,
+                    controller_epoch: active_epoch.epoch,
                     layout,
                 }));
-                self.forget_unused_nodes(tenure, now, &mut commands);
-                self.fail_over(tenure, now, &mut commands, out);
-                self.assign_nodes(tenure, now, &mut commands);
-                self.rebalance(tenure, &mut commands);
+                self.forget_unused_nodes(active_epoch, now, &mut commands);
+                self.fail_over(active_epoch, now, &mut commands, out);
+                self.assign_nodes(active_epoch, now, &mut commands);
+                self.rebalance(active_epoch, &mut commands);
             }
         }
         // The group would refuse the whole batch for one command above its level.
@@ -430,7 +434,12 @@ impl Controller {
     }
 
     /// Forgets nodes that the layout does not need, that hold no data, and that have long been silent.
-    fn forget_unused_nodes(&self, tenure: Tenure, now: Duration, commands: &mut Vec<Command>) {
+    fn forget_unused_nodes(
+        &self,
+        active_epoch: ActiveEpoch,
+        now: Duration,
+        commands: &mut Vec<Command>,
+    ) {
         let (map, timeout) = (
             &self.map,
             self.settings.replication_timeout * FORGET_AFTER_TIMEOUTS,
@@ -440,16 +449,16 @@ impl Controller {
             let since = self
                 .heartbeats
                 .get(*name)
-                .map_or(tenure.since, |heartbeat| heartbeat.at);
+                .map_or(active_epoch.since, |heartbeat| heartbeat.at);
             let is_needed = map.layout.keeps(name) || map.role(&id) != Role::Idle;
-            !is_needed && now >= since.max(tenure.since) + timeout
+            !is_needed && now >= since.max(active_epoch.since) + timeout
         };
         commands.extend(
             map.nodes
                 .iter()
                 .filter(gone)
                 .map(|(name, _)| Command::Forget {
-                    controller_epoch: tenure.epoch,
+                    controller_epoch: active_epoch.epoch,
                     name: name.clone(),
                 }),
         );

@@ -4,16 +4,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Controller, Tenure};
+use super::{ActiveEpoch, Controller};
 use crate::cluster::map::{ClusterMap, Command, Name, Shard};
 use crate::slot::{SLOTS, Slots};
 
 impl Controller {
-    pub(super) fn assign_nodes(&self, tenure: Tenure, now: Duration, commands: &mut Vec<Command>) {
+    pub(super) fn assign_nodes(
+        &self,
+        active_epoch: ActiveEpoch,
+        now: Duration,
+        commands: &mut Vec<Command>,
+    ) {
         let (map, layout) = (&self.map, &self.map.layout);
-        let controller_epoch = tenure.epoch;
+        let controller_epoch = active_epoch.epoch;
         if map.shards.is_empty() {
-            let late = now >= tenure.since + self.settings.bootstrap_wait;
+            let late = now >= active_epoch.since + self.settings.bootstrap_wait;
             let complete = map.nodes.len() >= layout.nodes() as usize;
             if layout.shards > 0 && !map.nodes.is_empty() && (complete || late) {
                 commands.push(Command::CreateShards {

@@ -1,13 +1,13 @@
 //! Resharding: adds and removes shards, and starts slot migrations until each shard has an equal share. Only surplus slots
 //! move. A shard is removed after all its slots have migrated.
 
-use super::{Controller, Tenure};
+use super::{ActiveEpoch, Controller};
 use crate::cluster::Acknowledge;
 use crate::cluster::map::{ClusterMap, Command};
 use crate::slot::Slots;
 
 impl Controller {
-    pub(super) fn rebalance(&self, controller_epoch: Tenure, commands: &mut Vec<Command>) {
+    pub(super) fn rebalance(&self, controller_epoch: ActiveEpoch, commands: &mut Vec<Command>) {
         let (map, controller_epoch) = (&self.map, controller_epoch.epoch);
         let (shards, wanted) = (map.layout.shards, map.layout.shards as usize);
         if map.shards.is_empty() {
