@@ -60,7 +60,7 @@ pub(crate) struct KubeHost {
     resource: ApiResource,
     resources: Store<DynamicObject>,
     /// Kept only during a reconcile.
-    seen: Option<Seen>,
+    seen: Option<LastObservation>,
     inputs: Option<Inputs>,
     drift_tracker: DriftTracker,
     pod_failures: PodCreateFailures,
@@ -83,7 +83,7 @@ struct SecretCheck {
 
 /// The last observation.
 #[derive(Clone, Debug)]
-struct Seen {
+struct LastObservation {
     key: Key,
     resource: Value,
     /// The Secret with the members' certificates.
@@ -93,7 +93,7 @@ struct Seen {
     claims: BTreeMap<String, PersistentVolumeClaim>,
 }
 
-impl Seen {
+impl LastObservation {
     fn uid(&self) -> &str {
         self.resource["metadata"]["uid"]
             .as_str()
@@ -182,7 +182,7 @@ impl KubeHost {
         !is_same
     }
 
-    fn seen(&self) -> Result<&Seen, HostError> {
+    fn seen(&self) -> Result<&LastObservation, HostError> {
         let unseen = || HostError::Unavailable("nothing was observed yet".to_owned());
         self.seen.as_ref().ok_or_else(unseen)
     }
@@ -456,7 +456,7 @@ impl Host for KubeHost {
             .of(&self.shared.client, key, &stateful_sets, &pods)
             .await;
 
-        self.seen = Some(Seen {
+        self.seen = Some(LastObservation {
             key: key.clone(),
             resource: resource.clone(),
             certificates,

@@ -68,12 +68,12 @@ pub(crate) enum Step {
 #[derive(Clone, Debug)]
 pub(crate) struct LeaseObserver {
     term: LeaseTiming,
-    seen: Option<Seen>,
+    seen: Option<ObservedLease>,
 }
 
 /// The lease as it was seen last.
 #[derive(Clone, Debug)]
-struct Seen {
+struct ObservedLease {
     version: String,
     holder: String,
     /// When this version was seen first.
@@ -81,7 +81,7 @@ struct Seen {
     duration: Duration,
 }
 
-impl Seen {
+impl ObservedLease {
     /// Whether its holder may still be leading.
     fn is_unexpired(&self, now: Timestamp) -> bool {
         let unchanged = now.duration_since(self.since);
@@ -119,7 +119,7 @@ impl LeaseObserver {
         let held = lease.spec.clone().unwrap_or_default();
         let same = self.seen.as_ref().filter(|seen| seen.version == version);
         let seconds = held.lease_duration_seconds.unwrap_or(0);
-        let seen = Seen {
+        let seen = ObservedLease {
             since: same.map_or(now, |seen| seen.since),
             version,
             holder: held.holder_identity.unwrap_or_default(),

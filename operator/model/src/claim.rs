@@ -24,7 +24,7 @@ pub(crate) fn of_pod(set: &StatefulSet, pod: &str) -> Vec<PersistentVolumeClaim>
                 .labels
                 .get_or_insert_default()
                 .extend(matching.clone());
-            if deletes(set, When::Deleted) {
+            if deletes(set, RetentionTrigger::Deleted) {
                 claim.metadata.owner_references = Some(vec![owner(set)]);
             }
             claim
@@ -38,7 +38,7 @@ pub(crate) fn of_condemned(
     pod: &Pod,
     claims: &BTreeMap<String, PersistentVolumeClaim>,
 ) -> Vec<PersistentVolumeClaim> {
-    if !deletes(set, When::Scaled) {
+    if !deletes(set, RetentionTrigger::Scaled) {
         return Vec::new();
     }
     let owner = OwnerReference {
@@ -66,19 +66,19 @@ pub(crate) fn of_condemned(
         .collect()
 }
 
-enum When {
+enum RetentionTrigger {
     Deleted,
     Scaled,
 }
 
-fn deletes(set: &StatefulSet, when: When) -> bool {
+fn deletes(set: &StatefulSet, when: RetentionTrigger) -> bool {
     let policy = set
         .spec
         .as_ref()
         .and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
     let policy = policy.and_then(|policy| match when {
-        When::Deleted => policy.when_deleted.as_deref(),
-        When::Scaled => policy.when_scaled.as_deref(),
+        RetentionTrigger::Deleted => policy.when_deleted.as_deref(),
+        RetentionTrigger::Scaled => policy.when_scaled.as_deref(),
     });
     policy == Some("Delete")
 }

@@ -81,7 +81,7 @@ pub fn sync(
             .any(|revision| revision::name(revision) == name)
     });
     let current = known.unwrap_or_else(|| update.clone());
-    let round = Round {
+    let sync_context = SyncContext {
         rules,
         set,
         spec,
@@ -95,9 +95,9 @@ pub fn sync(
     let changes = if is_deleted(set) {
         Vec::new()
     } else {
-        round.changes()
+        sync_context.changes()
     };
-    let status = round.status();
+    let status = sync_context.status();
     let live: Vec<&str> = [
         status.current_revision.as_deref(),
         status.update_revision.as_deref(),
@@ -150,7 +150,7 @@ fn supported(set: &StatefulSet) -> Result<&StatefulSetSpec, Unsupported> {
     Ok(spec)
 }
 
-struct Round<'a> {
+struct SyncContext<'a> {
     rules: FeatureGates,
     set: &'a StatefulSet,
     spec: &'a StatefulSetSpec,
@@ -162,7 +162,7 @@ struct Round<'a> {
     now: Timestamp,
 }
 
-impl Round<'_> {
+impl SyncContext<'_> {
     fn replicas(&self) -> i32 {
         self.spec.replicas.unwrap_or(1)
     }

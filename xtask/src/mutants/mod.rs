@@ -14,29 +14,29 @@ use anyhow::{Context, Result, bail, ensure};
 use sha2::{Digest, Sha256};
 
 use crate::say::say;
-use crate::soak::bounded::{self, Ended};
+use crate::soak::bounded::{self, Termination};
 use crate::tool;
 use sites::Site;
 
 /// The mutated crates and folders, and the worlds that must detect the mutants. Tests and object builders are excluded; golden
 /// files cover the builders.
-static SUBJECTS: [Subject; 4] = [
-    Subject {
+static SUBJECTS: [MutationTarget; 4] = [
+    MutationTarget {
         package: "workloads/common/raft",
         sources: &["src"],
         worlds: &["raft"],
     },
-    Subject {
+    MutationTarget {
         package: "workloads/common/group-core",
         sources: &["src"],
         worlds: &["raft"],
     },
-    Subject {
+    MutationTarget {
         package: "workloads/common/store",
         sources: &["src/log"],
         worlds: &["raft"],
     },
-    Subject {
+    MutationTarget {
         package: "operator/plan",
         sources: &["src/pool", "src/group"],
         worlds: &["operator", "pools"],
@@ -58,7 +58,7 @@ const MUTANTS_PER_ALLOWED_MISS: usize = 10;
 /// A simulation's memory limit in bytes. Some mutants make queues grow without bound.
 const MEMORY_LIMIT: &str = "4294967296";
 
-struct Subject {
+struct MutationTarget {
     package: &'static str,
     sources: &'static [&'static str],
     worlds: &'static [&'static str],
@@ -90,7 +90,7 @@ pub struct Mutants {
 struct Mutant {
     number: usize,
     name: String,
-    subject: &'static Subject,
+    subject: &'static MutationTarget,
 }
 
 impl Mutants {
@@ -126,7 +126,7 @@ impl Mutants {
                 .simulate(&simulator, simulation, usize::MAX, MAX_SIMULATION_TIME)
                 .with_context(|| format!("the world {simulation} fails without a mutant"))?;
             ensure!(
-                ended == Ended::Exited,
+                ended == Termination::Exited,
                 "the world {simulation} hangs without a mutant"
             );
             let elapsed = started.elapsed();
@@ -137,7 +137,7 @@ impl Mutants {
             build_tests(&tree, subject)?;
             let ended = test(&tree, subject, usize::MAX)
                 .with_context(|| format!("{} fails without a mutant", subject.package))?;
-            ensure!(ended == Ended::Exited, "{} hangs", subject.package);
+            ensure!(ended == Termination::Exited, "{} hangs", subject.package);
         }
         let started = Instant::now();
         let (mut tried, mut seen, mut tested, mut timed_out, mut listed) = (0, 0, 0, 0, 0);
@@ -151,7 +151,7 @@ impl Mutants {
             let mut simulations = mutant.subject.worlds.iter().map(|simulation| {
                 self.simulate(&simulator, simulation, mutant.number, baseline[simulation])
             });
-            let detected = simulations.find(|ended| !matches!(ended, Ok(Ended::Exited)));
+            let detected = simulations.find(|ended| !matches!(ended, Ok(Termination::Exited)));
             match detected {
                 Some(Err(_)) => seen += 1,
                 Some(Ok(_)) => {
@@ -161,7 +161,7 @@ impl Mutants {
                 None if known.contains(name) => listed += 1,
                 None if !matches!(
                     test(&tree, mutant.subject, mutant.number),
-                    Ok(Ended::Exited)
+                    Ok(Termination::Exited)
                 ) =>
                 {
                     tested += 1;
@@ -193,7 +193,7 @@ impl Mutants {
         simulation: &str,
         number: usize,
         baseline: Duration,
-    ) -> Result<Ended> {
+    ) -> Result<Termination> {
         let seconds = MAX_SIMULATION_TIME
             .min(2 * baseline + MIN_SEED_TIMEOUT)
             .as_secs();
@@ -303,7 +303,7 @@ fn built(tree: &Path) -> PathBuf {
 }
 
 /// cargo, to test a changed crate by itself.
-fn tests(tree: &Path, subject: &Subject) -> Command {
+fn tests(tree: &Path, subject: &MutationTarget) -> Command {
     let mut cargo = cargo(tree);
     cargo
         .args(["test", "--profile=fast", "--locked", "--quiet"])
@@ -312,7 +312,7 @@ fn tests(tree: &Path, subject: &Subject) -> Command {
     cargo
 }
 
-fn build_tests(tree: &Path, subject: &Subject) -> Result<()> {
+fn build_tests(tree: &Path, subject: &MutationTarget) -> Result<()> {
     let built = tests(tree, subject).arg("--no-run").status()?;
     ensure!(
         built.success(),
@@ -323,7 +323,7 @@ fn build_tests(tree: &Path, subject: &Subject) -> Result<()> {
 }
 
 /// Runs the tests of a changed crate: an error when one fails.
-fn test(tree: &Path, subject: &Subject, number: usize) -> Result<Ended> {
+fn test(tree: &Path, subject: &MutationTarget, number: usize) -> Result<Termination> {
     let mut cargo = tests(tree, subject);
     cargo
         .env(weave::CHOSEN, number.to_string())

@@ -9,7 +9,7 @@ use crate::cluster::process;
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum Termination {
     /// It exited successfully.
     Exited,
     /// It timed out.
@@ -17,7 +17,7 @@ pub enum Ended {
 }
 
 /// Runs a command until it exits or times out. It stays in the terminal's process group, so Ctrl-C reaches it.
-pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Ended> {
+pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Termination> {
     // Descendants are identified by this folder in their environment. Members do not inherit the environment, but theirs has
     // paths into the folder.
     let folder = tempfile::Builder::new().prefix("soak-").tempdir()?;
@@ -29,12 +29,12 @@ pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Ended> {
     loop {
         if let Some(ended) = child.try_wait()? {
             ensure!(ended.success(), "{command:?}: {ended}");
-            return Ok(Ended::Exited);
+            return Ok(Termination::Exited);
         }
         if is_over() {
             process::kill_all(|| process::with_folder_in_env(&path))?;
             child.wait()?;
-            return Ok(Ended::Killed);
+            return Ok(Termination::Killed);
         }
         std::thread::sleep(Duration::from_millis(200));
     }
@@ -53,7 +53,7 @@ mod tests {
         command.args(["-c", orphan]).arg(file.path());
         assert_eq!(
             run(command, || !read_output().is_empty()).unwrap(),
-            Ended::Killed
+            Termination::Killed
         );
         assert!(
             process::with_folder_in_env(read_output().trim())
@@ -61,7 +61,10 @@ mod tests {
                 .is_empty()
         );
         let never = || false;
-        assert_eq!(run(Command::new("true"), never).unwrap(), Ended::Exited);
+        assert_eq!(
+            run(Command::new("true"), never).unwrap(),
+            Termination::Exited
+        );
         assert!(run(Command::new("false"), never).is_err());
     }
 }

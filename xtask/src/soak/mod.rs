@@ -16,7 +16,7 @@ use clap::builder::PossibleValuesParser;
 use crate::cluster::Cluster;
 use crate::say::say;
 use crate::tool;
-use bounded::Ended;
+use bounded::Termination;
 use parts::{PARTS, Part, Step};
 use passed::Passed;
 
@@ -101,7 +101,7 @@ fn soak(root: &Path, part: &Part) -> Result<()> {
                 .env("QUORATE_SOAK", "1")
                 .env("PROPTEST_CASES", CASES);
             let command_line = format!("{command:?}");
-            if bounded::run(command, || Instant::now() > end)? == Ended::Killed {
+            if bounded::run(command, || Instant::now() > end)? == Termination::Killed {
                 // A killed test leaves its cluster running, which would block the next one.
                 if step.is_on_kubernetes() {
                     Cluster::Down.run(|| Ok(root.into()))?;

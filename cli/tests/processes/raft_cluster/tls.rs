@@ -15,12 +15,12 @@ fn secret() -> Result<Value> {
     certificates("certificates", "secure-rcl")
 }
 
-struct Secured {
+struct TlsCluster {
     up: Up,
     folder: TempDir,
 }
 
-impl Secured {
+impl TlsCluster {
     fn apply(&self, document: &Value) -> Result<()> {
         let file = self.folder.path().join("applied.yaml");
         std::fs::write(&file, document.to_string())?;
@@ -81,7 +81,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     std::fs::write(&file, format!("{}\n---\n{resource}\n", secret()?))?;
     let file = file.to_str().context("non-UTF-8 path")?;
     let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
-    let secured = Secured { up, folder };
+    let secured = TlsCluster { up, folder };
     secured.up.wait_ready(KIND, "secure", DEADLINE)?;
     ensure!(secured.resource()?["status"]["insecure"] == false);
     // A leader may change at any time on a busy machine.

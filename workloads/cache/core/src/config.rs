@@ -14,14 +14,14 @@ pub(crate) const HASH_MAX_VALUE: &str = "hash-max-listpack-value";
 
 /// The values that CONFIG SET accepts for a parameter.
 #[derive(Clone, Copy, Debug)]
-enum Accepts {
+enum AllowedValues {
     /// An integer in this inclusive range.
     Integer(i64, i64),
     /// Only the default: the parameter belongs to a Redis feature that this cache does not have.
     Default,
 }
 
-const NATURAL: Accepts = Accepts::Integer(0, i64::MAX);
+const NATURAL: AllowedValues = AllowedValues::Integer(0, i64::MAX);
 
 /// Why CONFIG SET refuses a parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,9 +31,9 @@ pub(crate) enum ConfigError {
 }
 
 /// Name, default and accepted values.
-const PARAMETERS: [(&str, &str, Accepts); 26] = [
-    ("appendonly", "no", Accepts::Default),
-    ("databases", "16", Accepts::Default),
+const PARAMETERS: [(&str, &str, AllowedValues); 26] = [
+    ("appendonly", "no", AllowedValues::Default),
+    ("databases", "16", AllowedValues::Default),
     (HASH_MAX_ENTRIES, "512", NATURAL),
     (HASH_MAX_VALUE, "64", NATURAL),
     ("hash-max-ziplist-entries", "512", NATURAL),
@@ -41,31 +41,31 @@ const PARAMETERS: [(&str, &str, Accepts); 26] = [
     (
         HOT_KEY_REQUESTS,
         "1000",
-        Accepts::Integer(0, u32::MAX as i64),
+        AllowedValues::Integer(0, u32::MAX as i64),
     ),
-    ("hz", "10", Accepts::Default),
-    ("latency-tracking", "no", Accepts::Default),
-    ("lazyfree-lazy-expire", "no", Accepts::Default),
-    ("lazyfree-lazy-server-del", "no", Accepts::Default),
-    ("lazyfree-lazy-user-del", "no", Accepts::Default),
-    ("lazyfree-lazy-user-flush", "no", Accepts::Default),
-    ("list-max-listpack-size", "-2", Accepts::Default),
-    ("lua-time-limit", "5000", Accepts::Default),
-    (MAX_CLIENTS, "10000", Accepts::Default),
-    ("maxmemory-samples", "5", Accepts::Default),
-    ("notify-keyspace-events", "", Accepts::Default),
-    ("proto-max-bulk-len", "536870912", Accepts::Default),
-    ("save", "", Accepts::Default),
-    ("set-max-intset-entries", "512", Accepts::Default),
+    ("hz", "10", AllowedValues::Default),
+    ("latency-tracking", "no", AllowedValues::Default),
+    ("lazyfree-lazy-expire", "no", AllowedValues::Default),
+    ("lazyfree-lazy-server-del", "no", AllowedValues::Default),
+    ("lazyfree-lazy-user-del", "no", AllowedValues::Default),
+    ("lazyfree-lazy-user-flush", "no", AllowedValues::Default),
+    ("list-max-listpack-size", "-2", AllowedValues::Default),
+    ("lua-time-limit", "5000", AllowedValues::Default),
+    (MAX_CLIENTS, "10000", AllowedValues::Default),
+    ("maxmemory-samples", "5", AllowedValues::Default),
+    ("notify-keyspace-events", "", AllowedValues::Default),
+    ("proto-max-bulk-len", "536870912", AllowedValues::Default),
+    ("save", "", AllowedValues::Default),
+    ("set-max-intset-entries", "512", AllowedValues::Default),
     (
         "slowlog-log-slower-than",
         "10000",
-        Accepts::Integer(-1, i64::MAX),
+        AllowedValues::Integer(-1, i64::MAX),
     ),
     ("slowlog-max-len", "128", NATURAL),
-    (TIMEOUT, "0", Accepts::Integer(0, i32::MAX as i64)),
-    ("zset-max-listpack-entries", "128", Accepts::Default),
-    ("zset-max-listpack-value", "64", Accepts::Default),
+    (TIMEOUT, "0", AllowedValues::Integer(0, i32::MAX as i64)),
+    ("zset-max-listpack-entries", "128", AllowedValues::Default),
+    ("zset-max-listpack-value", "64", AllowedValues::Default),
 ];
 
 /// The current parameter values.
@@ -107,16 +107,20 @@ impl Config {
         let found = PARAMETERS.iter().find(|(known, ..)| *known == name);
         let (_, default, accepts) = found.ok_or(ConfigError::Unknown)?;
         let reason = match (*accepts, value.parse::<i64>()) {
-            (Accepts::Default, _) if value.eq_ignore_ascii_case(default) => return Ok(()),
-            (Accepts::Default, _) => format!("this cache supports only the value '{default}'"),
-            (Accepts::Integer(min, max), Ok(number)) if (min..=max).contains(&number) => {
+            (AllowedValues::Default, _) if value.eq_ignore_ascii_case(default) => return Ok(()),
+            (AllowedValues::Default, _) => {
+                format!("this cache supports only the value '{default}'")
+            }
+            (AllowedValues::Integer(min, max), Ok(number)) if (min..=max).contains(&number) => {
                 self.set(name, &number.to_string());
                 return Ok(());
             }
-            (Accepts::Integer(min, max), Ok(_)) => {
+            (AllowedValues::Integer(min, max), Ok(_)) => {
                 format!("argument must be between {min} and {max} inclusive")
             }
-            (Accepts::Integer(..), Err(_)) => "argument couldn't be parsed into an integer".into(),
+            (AllowedValues::Integer(..), Err(_)) => {
+                "argument couldn't be parsed into an integer".into()
+            }
         };
         Err(ConfigError::Invalid(reason))
     }

@@ -21,8 +21,8 @@ struct Load {
     address: SocketAddr,
     #[arg(long, value_enum, default_value_t = Protocol::Redis)]
     protocol: Protocol,
-    #[arg(long, value_enum, default_value_t = What::Get)]
-    what: What,
+    #[arg(long, value_enum, default_value_t = LoadKind::Get)]
+    what: LoadKind,
     /// Number of connections, each with --pipeline requests in flight
     #[arg(long, default_value_t = 50)]
     clients: usize,
@@ -53,7 +53,7 @@ enum Protocol {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum What {
+enum LoadKind {
     /// Set every key once, ignoring --seconds.
     Fill,
     Set,
@@ -186,20 +186,20 @@ impl Client {
                     yield_now().await;
                 }
             }
-            if from >= end && load.what != What::Fill {
+            if from >= end && load.what != LoadKind::Fill {
                 break;
             }
             request.clear();
             sent.clear();
             for _ in 0..load.pipeline {
                 let (key, is_get) = match load.what {
-                    What::Fill => match own.next() {
+                    LoadKind::Fill => match own.next() {
                         Some(key) => (key, false),
                         None => break,
                     },
-                    What::Set => (self.keys.next(&mut self.rng), false),
-                    What::Get => (self.keys.next(&mut self.rng), true),
-                    What::Aside => match self.missed.pop_front() {
+                    LoadKind::Set => (self.keys.next(&mut self.rng), false),
+                    LoadKind::Get => (self.keys.next(&mut self.rng), true),
+                    LoadKind::Aside => match self.missed.pop_front() {
                         Some(key) => (key, false),
                         None => (self.keys.next(&mut self.rng), true),
                     },
@@ -241,7 +241,7 @@ impl Client {
             self.counts.requests += 1;
             self.counts.gets += u64::from(*is_get);
             self.counts.hits += u64::from(*is_get && found);
-            if *is_get && !found && self.load.what == What::Aside {
+            if *is_get && !found && self.load.what == LoadKind::Aside {
                 self.missed.push_back(*key);
             }
         }

@@ -341,11 +341,11 @@ pub(crate) struct ForwardDedup {
     /// The term at startup. Before the restart, this member may have led this or any earlier term.
     start_term: Term,
     term: Term,
-    by_sender: BTreeMap<MemberId, Recent>,
+    by_sender: BTreeMap<MemberId, RecentIds>,
 }
 
 #[derive(Debug, Default)]
-struct Recent {
+struct RecentIds {
     ids: BTreeSet<u64>,
     order: std::collections::VecDeque<u64>,
 }

@@ -58,7 +58,7 @@ pub struct Tls {
     /// The names that the certificate must cover.
     names: Vec<String>,
     current: RwLock<Configs>,
-    seen: Mutex<Stamps>,
+    seen: Mutex<FileStamps>,
     reload_error: Mutex<Option<String>>,
 }
 
@@ -72,7 +72,7 @@ struct Configs {
 }
 
 /// Length and time of change of each file; `None` where there is no file.
-type Stamps = [Option<(u64, SystemTime)>; 3];
+type FileStamps = [Option<(u64, SystemTime)>; 3];
 
 /// Loads the certificates in `dir`, if given, and keeps reloading them. They must cover `names`. Requires a tokio runtime.
 pub fn open(dir: Option<&Path>, names: &[&str]) -> Result<Option<Arc<Tls>>, TlsError> {
@@ -208,7 +208,7 @@ impl Tls {
     }
 }
 
-fn stamps(dir: &Path) -> Stamps {
+fn stamps(dir: &Path) -> FileStamps {
     [CERTIFICATE, KEY, AUTHORITY].map(|name| {
         let meta = fs::metadata(dir.join(name)).ok()?;
         Some((meta.len(), meta.modified().ok()?))

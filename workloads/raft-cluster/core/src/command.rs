@@ -191,8 +191,8 @@ impl TryFrom<wire::Condition> for Condition {
 impl From<&Operation> for wire::Operation {
     fn from(operation: &Operation) -> Self {
         let write = match operation.clone() {
-            Operation::Put { key, value } => wire::Operate::Put(wire::Put { key, value }),
-            Operation::Delete { key } => wire::Operate::Delete(wire::Delete { key }),
+            Operation::Put { key, value } => wire::OperationKind::Put(wire::Put { key, value }),
+            Operation::Delete { key } => wire::OperationKind::Delete(wire::Delete { key }),
         };
         Self {
             operate: Some(write),
@@ -205,11 +205,11 @@ impl TryFrom<wire::Operation> for Operation {
 
     fn try_from(operation: wire::Operation) -> Result<Self, InvalidCommand> {
         match operation.operate {
-            Some(wire::Operate::Put(put)) => Ok(Self::Put {
+            Some(wire::OperationKind::Put(put)) => Ok(Self::Put {
                 key: put.key,
                 value: put.value,
             }),
-            Some(wire::Operate::Delete(delete)) => Ok(Self::Delete { key: delete.key }),
+            Some(wire::OperationKind::Delete(delete)) => Ok(Self::Delete { key: delete.key }),
             None => Err(InvalidCommand::Undecodable(
                 "an operation is not known".into(),
             )),
@@ -261,12 +261,12 @@ mod wire {
 
     #[derive(Clone, PartialEq, prost::Message)]
     pub struct Operation {
-        #[prost(oneof = "Operate", tags = "1, 2")]
-        pub operate: Option<Operate>,
+        #[prost(oneof = "OperationKind", tags = "1, 2")]
+        pub operate: Option<OperationKind>,
     }
 
     #[derive(Clone, PartialEq, prost::Oneof)]
-    pub enum Operate {
+    pub enum OperationKind {
         #[prost(message, tag = "1")]
         Put(Put),
         #[prost(message, tag = "2")]

@@ -183,7 +183,7 @@ impl PeerSender {
         let handshake_timeout = self.options.peer_timeout() * 2;
         let (start, started) = oneshot::channel();
         let frames = Frames {
-            opening: Opening::Hello(self.hello()),
+            handshake: HandshakeState::Hello(self.hello()),
             started,
             outbox: Arc::clone(&self.outbox),
             number,
@@ -289,7 +289,7 @@ async fn ended(responses: &mut Streaming<FromReceiver>) -> Disconnect {
 
 /// The request stream: a hello, then frames once the receiver has sent its welcome.
 struct Frames {
-    opening: Opening,
+    handshake: HandshakeState,
     started: oneshot::Receiver<()>,
     outbox: Arc<Outbox>,
     number: u64,
@@ -297,7 +297,7 @@ struct Frames {
     metrics: PeerMetrics,
 }
 
-enum Opening {
+enum HandshakeState {
     Hello(proto::Hello),
     Waiting,
     Started,
@@ -308,18 +308,18 @@ impl Stream for Frames {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<FromSender>> {
         let this = self.get_mut();
-        if let Opening::Hello(hello) = &mut this.opening {
+        if let HandshakeState::Hello(hello) = &mut this.handshake {
             let hello = std::mem::take(hello);
-            this.opening = Opening::Waiting;
+            this.handshake = HandshakeState::Waiting;
             return Poll::Ready(Some(FromSender {
                 kind: Some(from_sender::Kind::Hello(hello)),
             }));
         }
-        if matches!(this.opening, Opening::Waiting) {
+        if matches!(this.handshake, HandshakeState::Waiting) {
             if ready!(Pin::new(&mut this.started).poll(cx)).is_err() {
                 return Poll::Ready(None);
             }
-            this.opening = Opening::Started;
+            this.handshake = HandshakeState::Started;
         }
         if !ready!(this.outbox.poll_take(this.number, cx, &mut this.batch)) {
             return Poll::Ready(None);

@@ -89,7 +89,7 @@ impl SafetyChecker {
 
 /// Coverage counters of a run.
 #[derive(Default, Debug, Clone, Copy)]
-pub struct Reached {
+pub struct Coverage {
     pub leaders: u64,
     pub commits: u64,
     pub truncations: u64,

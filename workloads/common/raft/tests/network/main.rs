@@ -10,12 +10,12 @@ mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use checker::Reached;
+use checker::Coverage;
 #[cfg(feature = "planted-bugs")]
 use quorate_raft::{Bug, plant};
 use world::World;
 
-fn run(seed: u64) -> Reached {
+fn run(seed: u64) -> Coverage {
     let mut world = World::new(seed);
     for _ in 0..1200 {
         world.fault_or_work();
@@ -38,7 +38,7 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 fn safe_at_every_step_and_live_when_healed() {
-    let mut all = Reached::default();
+    let mut all = Coverage::default();
     for seed in seeds() {
         let reached = catch_unwind(AssertUnwindSafe(|| run(seed)))
             .unwrap_or_else(|_| panic!("SEED={seed} failed"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_raft::*;
 
-use crate::checker::{Reached, SafetyChecker};
+use crate::checker::{Coverage, SafetyChecker};
 use crate::support::*;
 
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ pub struct World {
     /// The highest index committed anywhere when each read began.
     reads: BTreeMap<(MemberId, CorrelationId), Index>,
     checker: SafetyChecker,
-    pub reached: Reached,
+    pub reached: Coverage,
     last_correlation_id: CorrelationId,
     /// From one entry per append to all there are.
     max_append_bytes: usize,
@@ -113,7 +113,7 @@ impl World {
             cut: None,
             reads: BTreeMap::new(),
             checker: SafetyChecker::default(),
-            reached: Reached::default(),
+            reached: Coverage::default(),
             last_correlation_id: 0,
             max_append_bytes,
             pass_ms,

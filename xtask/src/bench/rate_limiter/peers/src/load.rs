@@ -48,7 +48,7 @@ pub struct Load {
 }
 
 /// The results of one client.
-struct Found {
+struct ClientResults {
     latency_us: Histogram<u64>,
     checks: u64,
 }
@@ -89,7 +89,7 @@ impl Load {
             ))
         });
         let clients: Vec<_> = clients.collect();
-        let mut all = Found {
+        let mut all = ClientResults {
             latency_us: Histogram::new(3)?,
             checks: 0,
         };
@@ -114,7 +114,7 @@ impl Load {
         channel: Channel,
         start: Instant,
         turn: Arc<Semaphore>,
-    ) -> Result<Found> {
+    ) -> Result<ClientResults> {
         let mut one = RateLimitServiceClient::new(channel.clone());
         let mut many = RateLimitBatchServiceClient::new(channel);
         let (mut latency_us, mut checks) = (Histogram::new(3)?, 0);
@@ -152,7 +152,7 @@ impl Load {
             latency_us.record(from.elapsed().as_micros() as u64)?;
             checks += answers.len() as u64;
         }
-        Ok(Found { latency_us, checks })
+        Ok(ClientResults { latency_us, checks })
     }
 
     fn request(&self, number: u64) -> RateLimitRequest {
