@@ -1,6 +1,8 @@
 //! The operator's own alerts and dashboard.
 
-use quorate_plan::slo::{AlertSpec, Dashboard, Panel, Section, Series, Severity, Slo, When};
+use quorate_plan::slo::{
+    AlertCondition, AlertSpec, Dashboard, Panel, Section, Series, Severity, Slo,
+};
 
 use crate::manifests::{NAME, NAMESPACE};
 
@@ -22,14 +24,14 @@ pub fn slo() -> Slo {
             "QuorateOperatorGone",
             // The older name of `quorate_operator_is_leader`: operators of every version export it.
             Series::of("quorate_operator_leads"),
-            When::NoneAbove(0),
+            AlertCondition::NoneAbove(0),
             5,
             "no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded",
         ),
         alert_spec(
             "QuorateOperatorFails",
             rounds.with("result", &["denied", "foreign", "refused", "unavailable"]),
-            When::Increases,
+            AlertCondition::Increases,
             15,
             "reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions",
         ),
@@ -38,7 +40,7 @@ pub fn slo() -> Slo {
             ..alert_spec(
                 "QuorateRolloutAsks",
                 Series::of("quorate_operator_rollout_asks"),
-                When::Above(0),
+                AlertCondition::Above(0),
                 1,
                 "a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it",
             )

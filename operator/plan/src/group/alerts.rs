@@ -1,6 +1,6 @@
 //! Prometheus alerts for Raft groups.
 
-use crate::slo::{AlertSpec, Series, Severity, When};
+use crate::slo::{AlertCondition, AlertSpec, Series, Severity};
 
 /// Fires when the group has no leader. `impact` describes the effect on clients.
 pub(crate) fn no_leader(impact: &str) -> AlertSpec {
@@ -9,7 +9,7 @@ pub(crate) fn no_leader(impact: &str) -> AlertSpec {
         severity: Severity::Page,
         series: Series::of("quorate_group_groups_led"),
         by: &[],
-        when: When::Below(1),
+        when: AlertCondition::Below(1),
         minutes: 1,
         summary: format!("the Raft group has no leader. {impact}"),
     }
@@ -22,7 +22,7 @@ pub(crate) fn disk_fills(free: Series, min_free_bytes: i64) -> AlertSpec {
         severity: Severity::Ticket,
         series: free,
         by: &["pod"],
-        when: When::WillBeBelow(min_free_bytes),
+        when: AlertCondition::WillBeBelow(min_free_bytes),
         minutes: 60,
         summary: "the volume of {{ $labels.pod }} is predicted to fill up within four days".into(),
     }
@@ -38,7 +38,7 @@ pub(crate) fn alerts(lag_bound: i64, free_space_reserve: i64) -> Vec<AlertSpec> 
             severity: Severity::Ticket,
             series: Series::of("quorate_group_peer_lag_entries"),
             by: &["peer"],
-            when: When::Above(lag_bound),
+            when: AlertCondition::Above(lag_bound),
             minutes: 10,
             summary: format!("{{{{ $labels.peer }}}} has been more than {lag_bound} entries behind the leader for 10 minutes"),
         },
@@ -47,7 +47,7 @@ pub(crate) fn alerts(lag_bound: i64, free_space_reserve: i64) -> Vec<AlertSpec> 
             severity: Severity::Page,
             series: free(),
             by: &["pod"],
-            when: When::Below(free_space_reserve),
+            when: AlertCondition::Below(free_space_reserve),
             minutes: 1,
             summary: format!(
                 "{{{{ $labels.pod }}}} has less than {free_space_reserve} bytes of free disk space. Writes are rejected \
@@ -60,7 +60,7 @@ pub(crate) fn alerts(lag_bound: i64, free_space_reserve: i64) -> Vec<AlertSpec> 
             severity: Severity::Ticket,
             series: Series::of("quorate_group_ailing").with("ailment", &["slow", "still"]),
             by: &["pod", "ailment"],
-            when: When::Above(0),
+            when: AlertCondition::Above(0),
             minutes: 5,
             summary: "the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one".into(),
         },

@@ -6,7 +6,7 @@ use super::series::{MetricTarget, Series};
 
 const DAY: u32 = 24 * 60 * 60;
 
-/// How far ahead [`When::WillBeBelow`] predicts.
+/// How far ahead [`AlertCondition::WillBeBelow`] predicts.
 pub(super) const PREDICTION_SECONDS: u32 = 4 * DAY;
 
 /// The specification of a threshold alert on a member metric.
@@ -21,7 +21,7 @@ pub struct AlertSpec {
     /// The labels to group by. Without any, the sum is evaluated.
     pub by: &'static [&'static str],
     /// The firing condition.
-    pub when: When,
+    pub when: AlertCondition,
     /// The rule's `for` duration.
     pub minutes: u32,
     /// The summary annotation, which may contain `{{ $labels.LABEL }}`.
@@ -30,7 +30,7 @@ pub struct AlertSpec {
 
 /// The condition under which an alert fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
+pub enum AlertCondition {
     /// The series is absent.
     Absent,
     /// No series is above this value, or none exists.
@@ -59,7 +59,7 @@ impl AlertSpec {
                 severity: Severity::Page,
                 series: build_info(),
                 by: &[],
-                when: When::Absent,
+                when: AlertCondition::Absent,
                 minutes: 5,
                 summary: "Prometheus scrapes none of its members, so its other alerts cannot fire"
                     .into(),
@@ -69,7 +69,7 @@ impl AlertSpec {
                 severity: Severity::Ticket,
                 series: build_info(),
                 by: &[],
-                when: When::Below(members.into()),
+                when: AlertCondition::Below(members.into()),
                 minutes: 15,
                 summary: format!("fewer than {members} members are up"),
             },
@@ -78,7 +78,7 @@ impl AlertSpec {
                 severity: Severity::Ticket,
                 series: build_info(),
                 by: &[],
-                when: When::MultipleValues("version"),
+                when: AlertCondition::MultipleValues("version"),
                 minutes: 6 * 60,
                 summary: "members have run different versions for 6 hours. The rollout is stuck or awaits approval"
                     .into(),
@@ -90,7 +90,7 @@ impl AlertSpec {
                 severity: Severity::Ticket,
                 series: Series::of("quorate_certificate_remaining_seconds"),
                 by: &["pod"],
-                when: When::BelowQuarterOfPeak,
+                when: AlertCondition::BelowQuarterOfPeak,
                 minutes: 15,
                 summary:
                     "the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
@@ -108,21 +108,25 @@ impl AlertSpec {
             by => format!("{function} by ({}) ({of})", by.join(", ")),
         };
         let expr = match self.when {
-            When::Absent => format!("absent({series})"),
-            When::NoneAbove(max) => format!("absent({series} > {max})"),
-            When::Below(min) => format!("{} < {min}", each("min", &series)),
-            When::Above(max) => format!("{} > {max}", each("max", &series)),
-            When::WillBeBelow(min) => {
+            AlertCondition::Absent => format!("absent({series})"),
+            AlertCondition::NoneAbove(max) => format!("absent({series} > {max})"),
+            AlertCondition::Below(min) => format!("{} < {min}", each("min", &series)),
+            AlertCondition::Above(max) => format!("{} > {max}", each("max", &series)),
+            AlertCondition::WillBeBelow(min) => {
                 let then = format!("predict_linear({series}[6h], {PREDICTION_SECONDS})");
                 format!("{} < {min}", each("min", &then))
             }
-            When::BelowQuarterOfPeak => {
+            AlertCondition::BelowQuarterOfPeak => {
                 let before = format!("max_over_time({series}[{}])", prom_duration(14 * DAY));
                 let (now, before) = (each("min", &series), each("max", &before));
                 format!("{now} < 0.25 * {before}")
             }
-            When::Increases => format!("{} > 0", each("max", &format!("increase({series}[5m])"))),
-            When::MultipleValues(label) => format!("count(count by ({label}) ({series})) > 1"),
+            AlertCondition::Increases => {
+                format!("{} > 0", each("max", &format!("increase({series}[5m])")))
+            }
+            AlertCondition::MultipleValues(label) => {
+                format!("count(count by ({label}) ({series})) > 1")
+            }
         };
         let mut labels = target.labels();
         labels.extend([self.severity.label()]);

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api as api;
 
-pub use alert_spec::{AlertSpec, When};
+pub use alert_spec::{AlertCondition, AlertSpec};
 pub use budget::{BUDGETS, budget};
 pub use class::{Histogram, RequestClass};
 pub use dashboard::{Dashboard, Panel, Section};

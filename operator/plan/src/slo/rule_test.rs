@@ -4,7 +4,7 @@
 use quorate_api as api;
 use serde::Serialize;
 
-use super::alert_spec::{AlertSpec, PREDICTION_SECONDS, When};
+use super::alert_spec::{AlertCondition, AlertSpec, PREDICTION_SECONDS};
 use super::burn_rate::{BURN_RATES, BurnRate, SHORTEST_WINDOW, decimal, prom_duration};
 use super::objective::{BUDGET, Failures, Objective, ratio};
 use super::rules::{Alert, Labels};
@@ -306,31 +306,31 @@ fn of_alert(spec: &AlertSpec, target: &MetricTarget) -> RuleTest {
     let lasting = spec.minutes.next_multiple_of(STEP) + 3 * STEP;
     let times = [2 * STEP, lasting, 2 * STEP];
     let track = match spec.when {
-        When::Absent => Track::from(1)
+        AlertCondition::Absent => Track::from(1)
             .stays(1, times[0])
             .absent(times[1])
             .stays(1, times[2]),
-        When::NoneAbove(threshold) => Track::from(threshold + 1)
+        AlertCondition::NoneAbove(threshold) => Track::from(threshold + 1)
             .stays(threshold + 1, times[0])
             .stays(threshold, STEP)
             .absent(times[1] - STEP)
             .stays(threshold + 1, times[2]),
-        When::Below(min_failures) => {
+        AlertCondition::Below(min_failures) => {
             Track::from(min_failures).through([min_failures, min_failures - 1, min_failures], times)
         }
-        When::Above(threshold) => {
+        AlertCondition::Above(threshold) => {
             Track::from(threshold).through([threshold, threshold + 1, threshold], times)
         }
-        When::MultipleValues(_) => Track::never()
+        AlertCondition::MultipleValues(_) => Track::never()
             .absent(times[0])
             .stays(1, times[1])
             .absent(times[2]),
-        When::BelowQuarterOfPeak => Track::from(1000).through([250, 249, 1000], times),
-        When::Increases => Track::from(0)
+        AlertCondition::BelowQuarterOfPeak => Track::from(1000).through([250, 249, 1000], times),
+        AlertCondition::Increases => Track::from(0)
             .changes(0, times[0])
             .changes(1, times[1])
             .changes(0, times[2]),
-        When::WillBeBelow(min_failures) => {
+        AlertCondition::WillBeBelow(min_failures) => {
             let enough = min_failures + i64::from(PREDICTION_SECONDS / 60 + 2 * times[0]);
             Track::from(enough)
                 .changes(-1, times[0])
@@ -342,7 +342,7 @@ fn of_alert(spec: &AlertSpec, target: &MetricTarget) -> RuleTest {
     let (series, labels) = spec.series.example(target, spec.by);
     let input_series = match spec.when {
         // One series has a second label value for a while.
-        When::MultipleValues(label) => {
+        AlertCondition::MultipleValues(label) => {
             let with = |value| {
                 spec.series
                     .clone()

@@ -19,7 +19,9 @@ use serde_json::Value;
 use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
-use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
+use crate::slo::{
+    AlertCondition, AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity,
+};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 pub use constants::{Caches, POOL};
@@ -106,7 +108,7 @@ impl Kind for Caches {
             severity: Severity::Page,
             series: Series::of("quorate_cache_refused_connections_total"),
             by: &["pod"],
-            when: When::Increases,
+            when: AlertCondition::Increases,
             minutes: 5,
             summary: format!(
                 "{{{{ $labels.pod }}}} is rejecting connections because it has reached limits.maxClients ({})",

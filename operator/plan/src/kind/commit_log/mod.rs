@@ -16,7 +16,9 @@ use serde_json::Value;
 
 use crate::group::{self, GroupSpec, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, saturating};
-use crate::slo::{AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity, When};
+use crate::slo::{
+    AlertCondition, AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity,
+};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 pub use constants::{CommitLogs, POOL};
@@ -142,14 +144,14 @@ impl Kind for CommitLogs {
             alert(
                 "QuorateDataOffline",
                 "quorate_commit_log_offline_partitions",
-                When::Above(0),
+                AlertCondition::Above(0),
                 "has offline partitions. They are damaged, unwritable or without a leader"
                     .to_owned(),
             ),
             alert(
                 "QuorateClientsRefused",
                 "quorate_commit_log_refused_connections_total",
-                When::Increases,
+                AlertCondition::Increases,
                 format!("is rejecting connections because it has reached limits.maxClients ({max_clients})"),
             ),
             AlertSpec {
@@ -157,7 +159,7 @@ impl Kind for CommitLogs {
                 ..alert(
                     "QuoratePartitionsUnread",
                     "quorate_commit_log_unread_partitions",
-                    When::Above(0),
+                    AlertCondition::Above(0),
                     "coordinates a consumer group with subscribed partitions that no consumer is assigned to"
                         .to_owned(),
                 )
