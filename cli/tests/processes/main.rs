@@ -8,7 +8,7 @@ mod cache;
 mod commit_log;
 mod demonstrations;
 mod install;
-mod known;
+mod known_failures;
 mod observed;
 mod quick_starts;
 mod raft_cluster;

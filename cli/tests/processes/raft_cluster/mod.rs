@@ -8,7 +8,7 @@ mod experiments;
 mod gray_failure;
 mod http2;
 mod kills;
-mod power;
+mod power_loss;
 mod scale;
 mod supervision;
 mod tls;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::{Mode, compare};
-use crate::known::SuiteResult;
+use crate::known_failures::SuiteResult;
 use crate::shell::{go_module, run};
 use crate::test_lock::lock_machine;
 

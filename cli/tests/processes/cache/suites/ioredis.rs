@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use super::{Mode, compare};
-use crate::known::SuiteResult;
+use crate::known_failures::SuiteResult;
 use crate::shell::run;
 use crate::test_lock::lock_machine;
 

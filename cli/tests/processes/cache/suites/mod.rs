@@ -10,7 +10,7 @@ mod reference;
 use anyhow::Result;
 
 use super::{Cache, EXAMPLE, KIND};
-use crate::known::{SuiteResult, check_both};
+use crate::known_failures::{SuiteResult, check_both};
 use reference::Redis;
 
 /// The server topology.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 
 use super::{Mode, compare, start_cache};
-use crate::known::{Server, SuiteResult, check_failures, known_failures};
+use crate::known_failures::{Server, SuiteResult, check_failures, known_failures};
 use crate::shell::{cached, run};
 use crate::test_lock::lock_machine;
 

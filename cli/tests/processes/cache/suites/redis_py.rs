@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::{Mode, compare};
-use crate::known::SuiteResult;
+use crate::known_failures::SuiteResult;
 use crate::shell::run;
 use crate::test_lock::lock_machine;
 

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::compare;
-use crate::known::SuiteResult;
+use crate::known_failures::SuiteResult;
 use crate::shell::{cached, run};
 use crate::test_lock::lock_machine;
 

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::compare;
-use crate::known::{Server, SuiteResult, known_failures};
+use crate::known_failures::{Server, SuiteResult, known_failures};
 use crate::shell::{go_module, run};
 use crate::test_lock::lock_machine;
 

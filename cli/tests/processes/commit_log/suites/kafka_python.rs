@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 
 use super::compare;
-use crate::known::SuiteResult;
+use crate::known_failures::SuiteResult;
 use crate::shell::{cached, run};
 use crate::test_lock::lock_machine;
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::super::{DEADLINE, KIND, path};
 use super::on_kafka;
-use crate::known::{Server, SuiteResult, check_both, known_failures, reasons};
+use crate::known_failures::{Server, SuiteResult, check_both, known_failures, reasons};
 use crate::shell::{cached, run};
 use crate::test_lock::{lock_machine, quorate};
 

@@ -12,7 +12,7 @@ use quorate_testkit::commit_log::Kafka;
 use rustix::process::Signal;
 
 use super::{DEADLINE, EXAMPLE, Log};
-use crate::known::{SuiteResult, check_both};
+use crate::known_failures::{SuiteResult, check_both};
 
 /// Runs a suite on both servers, and compares the failures with its list. `run` receives the broker's address.
 fn compare(suite: &str, list: &str, run: impl Fn(&str) -> Result<SuiteResult>) -> Result<()> {
