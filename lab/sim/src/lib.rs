@@ -14,8 +14,8 @@ mod seeds;
 mod trace;
 
 pub use cache::Cache;
-pub use commit_log::Logs;
+pub use commit_log::CommitLog;
 pub use counters::Counters;
-pub use rate_limiter::Limiters;
+pub use rate_limiter::RateLimiter;
 pub use runs::{Count, Outcome, Report, Simulation, run_seed, run_seeds};
 pub use seeds::{Bug, Failure, for_each_seed};

@@ -5,7 +5,7 @@
 mod cli;
 
 use clap::{Parser, Subcommand};
-use quorate_sim::{Cache, Limiters, Logs, operator, raft};
+use quorate_sim::{Cache, CommitLog, RateLimiter, operator, raft};
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
@@ -45,7 +45,7 @@ enum Command {
     #[command(
         after_help = "Examples:\n  quorate-sim logs --seeds 10000\n  quorate-sim logs --seed 4711 --trace"
     )]
-    Logs(cli::Arguments),
+    CommitLog(cli::Arguments),
     /// Simulate a RateLimiter cluster: counter ownership, quota loans, gossip and handover.
     #[command(
         after_help = "Examples:\n  quorate-sim limits --seeds 10000\n  quorate-sim limits --seed 4711 --trace"
@@ -59,7 +59,7 @@ fn main() -> anyhow::Result<()> {
         Command::Operator(arguments) => cli::run::<operator::Operator>(&arguments),
         Command::Pools(arguments) => cli::run::<operator::Pools>(&arguments),
         Command::Cache(arguments) => cli::run::<Cache>(&arguments),
-        Command::Logs(arguments) => cli::run::<Logs>(&arguments),
-        Command::Limits(arguments) => cli::run::<Limiters>(&arguments),
+        Command::CommitLog(arguments) => cli::run::<CommitLog>(&arguments),
+        Command::Limits(arguments) => cli::run::<RateLimiter>(&arguments),
     }
 }

@@ -7,10 +7,10 @@ use quorate_commit_log_core::cluster::{ClusterMetadata, Message, MetadataMachine
 use quorate_group_core::metadata::Driver;
 
 use super::process::Process;
-use super::{Logs, World};
+use super::{CommitLog, World};
 use crate::harness::{Applied, MetadataKind};
 
-impl MetadataKind for Logs {
+impl MetadataKind for CommitLog {
     type Controller = Controller;
 
     fn driver(process: &mut Process) -> Option<&mut Driver<Controller>> {

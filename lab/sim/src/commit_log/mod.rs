@@ -42,10 +42,10 @@ use swarm::Swarm;
 /// The largest difference between two wall clocks: two hours.
 const MAX_CLOCK_SKEW: Time = ms(7_200_000);
 
-type World = harness::World<Logs>;
+type World = harness::World<CommitLog>;
 
 /// The CommitLog [`Simulation`](crate::Simulation).
-pub struct Logs {
+pub struct CommitLog {
     swarm: Swarm,
     clients: Vec<Client>,
     oracle: Oracle,
@@ -90,7 +90,7 @@ pub(crate) enum Event {
     Restore(Damaged),
 }
 
-impl Kind for Logs {
+impl Kind for CommitLog {
     const NAME: &str = "logs";
     const COVERAGE: &[&str] = &[
         "batches acknowledged",
@@ -166,7 +166,7 @@ impl Kind for Logs {
             description: format!("{swarm:?}"),
             ..Config::default()
         };
-        let logs = Logs {
+        let logs = CommitLog {
             clients: Client::all(&swarm),
             oracle: Oracle::new(swarm.compacts),
             metadata: Arc::default(),

@@ -7,11 +7,11 @@ use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{Command, Machine};
 
 use super::swarm::Swarm;
-use super::world::{BEGIN, Event, Limiters, World};
+use super::world::{BEGIN, Event, RateLimiter, World};
 use crate::harness::{Nemesis, Phase};
 use crate::queue::ms;
 
-pub(super) fn nemesis(swarm: &Swarm) -> Nemesis<Limiters> {
+pub(super) fn nemesis(swarm: &Swarm) -> Nemesis<RateLimiter> {
     Nemesis {
         faults: vec![
             (1, swarm.crashes, |world, at| world.lossy(World::crash, at)),

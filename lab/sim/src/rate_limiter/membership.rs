@@ -11,14 +11,14 @@ use quorate_rate_limiter_core::ring::{
 
 use super::oracle::UsageInFlight;
 use super::process::{Process, ReplyTo};
-use super::world::{Event, Frame, Limiters, World};
+use super::world::{Event, Frame, RateLimiter, World};
 use crate::harness::MetadataKind;
 use crate::queue::{Time, ms};
 
 /// Request ids from this one on do not belong to a controller.
 const FIRST_OPERATOR_REQUEST: u64 = 1 << 62;
 
-impl MetadataKind for Limiters {
+impl MetadataKind for RateLimiter {
     type Controller = Controller<ReplyTo>;
 
     fn driver(process: &mut Process) -> Option<&mut Driver<Self::Controller>> {

@@ -27,4 +27,4 @@ mod tests;
 mod two_phase;
 mod world;
 
-pub use world::Limiters;
+pub use world::RateLimiter;

@@ -28,10 +28,10 @@ const RECOVERY_TIMEOUT: Time = ms(15_000);
 /// The cluster has recovered once no member has used local fallback for this long.
 const QUIET_PERIOD: Time = ms(1000);
 
-pub(super) type World = harness::World<Limiters>;
+pub(super) type World = harness::World<RateLimiter>;
 
 /// The RateLimiter [`crate::Simulation`].
-pub struct Limiters {
+pub struct RateLimiter {
     pub(super) swarm: Swarm,
     rules: Rules,
     /// The committed ring.
@@ -112,7 +112,7 @@ pub(crate) enum Frame {
     ForwardedResponse(u64, Option<ForwardedResponse>),
 }
 
-impl Kind for Limiters {
+impl Kind for RateLimiter {
     const NAME: &str = "limits";
     const COVERAGE: &[&str] = &[
         "allowed by the owner",

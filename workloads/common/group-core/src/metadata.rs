@@ -208,11 +208,6 @@ impl<C: Controller> Driver<C> {
         }
     }
 
-    /// The controller.
-    pub fn controller(&self) -> &C {
-        &self.controller
-    }
-
     /// When [`Self::tick`] is due.
     pub fn deadline(&self) -> Duration {
         self.controller.deadline()
