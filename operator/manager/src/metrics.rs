@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use prometheus::core::Collector;
 use prometheus::{
     Gauge, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
@@ -34,70 +33,88 @@ impl Metrics {
     pub fn new() -> Result<Self, prometheus::Error> {
         let registry = Registry::new();
         let counter = |name: &str, help: &str, labels: &[&str]| {
-            register(
-                &registry,
-                IntCounterVec::new(Opts::new(name, help), labels)?,
+            let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
+            registry.register(Box::new(counter.clone()))?;
+            Ok::<_, prometheus::Error>(counter)
+        };
+        let refusals = counter(
+            "quorate_operator_refusals_total",
+            "Disruptive actions that a safety check blocked, by reason.",
+            &["kind", "refusal"],
+        )?;
+        let actions = counter(
+            "quorate_operator_actions_total",
+            "Actions that the operator carried out.",
+            &["kind", "action"],
+        )?;
+        let skipped = counter(
+            "quorate_operator_reconciles_skipped_total",
+            "Polls that found a settled resource unchanged.",
+            &["kind"],
+        )?;
+        let drift = counter(
+            "quorate_operator_drift_total",
+            "Owned objects that were restored after an external edit or deletion.",
+            &["object", "drift"],
+        )?;
+        let requests = counter(
+            "quorate_operator_api_requests_total",
+            "Requests to the API server.",
+            &["verb", "resource", "code"],
+        )?;
+        let reconcile = HistogramVec::new(
+            HistogramOpts::new(
+                "quorate_operator_reconcile_duration_seconds",
+                "Duration of one reconcile.",
             )
-        };
-        let gauges = |name: &str, help: &str, labels: &[&str]| {
-            register(&registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
-        };
-        let gauge = |name: &str, help: &str| register(&registry, IntGauge::new(name, help)?);
-        let reconcile = HistogramOpts::new(
-            "quorate_operator_reconcile_duration_seconds",
-            "Duration of one reconcile.",
-        )
-        .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?);
-        let reconcile = HistogramVec::new(reconcile, &["kind", "result"])?;
-        let build = Opts::new("quorate_operator_build_info", "Always 1.")
-            .const_label("version", env!("CARGO_PKG_VERSION"));
-        register(&registry, Gauge::with_opts(build)?)?.set(1.0);
-        Ok(Self {
-            reconcile: register(&registry, reconcile)?,
-            refusals: counter(
-                "quorate_operator_refusals_total",
-                "Disruptive actions that a safety check blocked, by reason.",
-                &["kind", "refusal"],
-            )?,
-            actions: counter(
-                "quorate_operator_actions_total",
-                "Actions that the operator carried out.",
-                &["kind", "action"],
-            )?,
-            skipped: counter(
-                "quorate_operator_reconciles_skipped_total",
-                "Polls that found a settled resource unchanged.",
-                &["kind"],
-            )?,
-            drift: counter(
-                "quorate_operator_drift_total",
-                "Owned objects that were restored after an external edit or deletion.",
-                &["object", "drift"],
-            )?,
-            requests: counter(
-                "quorate_operator_api_requests_total",
-                "Requests to the API server.",
-                &["verb", "resource", "code"],
-            )?,
-            is_leader: gauge(
-                "quorate_operator_is_leader",
-                "1 while this operator holds the leader election lease.",
-            )?,
-            leads: gauge(
-                "quorate_operator_leads",
-                "Older name of quorate_operator_is_leader.",
-            )?,
-            rollouts: gauges(
+            .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?),
+            &["kind", "result"],
+        )?;
+        registry.register(Box::new(reconcile.clone()))?;
+        let is_leader = IntGauge::new(
+            "quorate_operator_is_leader",
+            "1 while this operator holds the leader election lease.",
+        )?;
+        registry.register(Box::new(is_leader.clone()))?;
+        let leads = IntGauge::new(
+            "quorate_operator_leads",
+            "Older name of quorate_operator_is_leader.",
+        )?;
+        registry.register(Box::new(leads.clone()))?;
+        let rollouts = IntGaugeVec::new(
+            Opts::new(
                 "quorate_operator_rollout_asks",
                 "1 for a resource whose rollout awaits a decision.",
-                &["resource"],
-            )?,
-            chaos: gauges(
+            ),
+            &["resource"],
+        )?;
+        registry.register(Box::new(rollouts.clone()))?;
+        let chaos = IntGaugeVec::new(
+            Opts::new(
                 "quorate_operator_chaos_refused",
                 "1 for a resource whose scheduled chaos experiments are blocked, by reason.",
-                &["resource", "refusal"],
-            )?,
+            ),
+            &["resource", "refusal"],
+        )?;
+        registry.register(Box::new(chaos.clone()))?;
+        let build = Gauge::with_opts(
+            Opts::new("quorate_operator_build_info", "Always 1.")
+                .const_label("version", env!("CARGO_PKG_VERSION")),
+        )?;
+        build.set(1.0);
+        registry.register(Box::new(build))?;
+        Ok(Self {
             registry,
+            reconcile,
+            refusals,
+            actions,
+            skipped,
+            drift,
+            requests,
+            is_leader,
+            leads,
+            rollouts,
+            chaos,
         })
     }
 
@@ -169,14 +186,6 @@ impl Metrics {
     pub fn text(&self) -> Result<String, prometheus::Error> {
         TextEncoder::new().encode_to_string(&self.registry.gather())
     }
-}
-
-fn register<C: Collector + Clone + 'static>(
-    registry: &Registry,
-    metric: C,
-) -> prometheus::Result<C> {
-    registry.register(Box::new(metric.clone()))?;
-    Ok(metric)
 }
 
 /// One label, since Prometheus gives the operator's series its own `namespace`.
