@@ -15,7 +15,8 @@ const SHARED: [&str; 5] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 6] = [
+const REGISTRIES: [&str; 7] = [
+    "lab/sim/src/main.rs",
     "lab/testkit/src/release/cases.rs",
     "operator/api/src/lib.rs",
     "cli/src/demo/mod.rs",
