@@ -12,11 +12,16 @@ use crate::harness::{Nemesis, Phase};
 use crate::queue::ms;
 
 pub(super) fn nemesis(swarm: &Swarm) -> Nemesis<RateLimiter> {
+    // A small table overflows only in a handover.
+    let shutdown_weight = if swarm.has_room() { 2 } else { 8 };
     Nemesis {
         faults: vec![
             (1, swarm.crashes, |world, at| world.lossy(World::crash, at)),
             (1, swarm.crashes, |world, at| {
                 world.lossy(World::power_loss, at)
+            }),
+            (2, swarm.crashes, |world, at| {
+                world.lossy(World::crash_then_leave, at)
             }),
             (4, swarm.partitions, |world, at| {
                 world.lossy(World::partition, at)
@@ -27,7 +32,7 @@ pub(super) fn nemesis(swarm: &Swarm) -> Nemesis<RateLimiter> {
             (2, swarm.pauses, |world, at| {
                 world.lossy(World::pause_once, at)
             }),
-            (2, swarm.restarts, World::shut_down),
+            (shutdown_weight, swarm.restarts, World::shut_down),
             (2, swarm.false_evictions, |world, at| {
                 let isolates = world.kind.swarm.partitions && world.rng.bool();
                 world.evict(at, isolates);
@@ -64,6 +69,24 @@ impl World {
 
     fn shut_down(&mut self, at: usize) {
         self.after_on(0, at, Event::Leave { at });
+    }
+
+    /// Crashes a member and shuts its next process down, which then hands over counters that are still in doubt.
+    fn crash_then_leave(&mut self, at: usize) {
+        self.counters.add("crashes");
+        self.kill(at);
+        let downtime = ms(self.rng.u64(1..100));
+        self.start_after(downtime, at);
+        self.kind.leave_after_join = Some(at);
+    }
+
+    /// Schedules the shutdown of [`Self::crash_then_leave`], once the member has seen itself in the ring.
+    pub(super) fn leave_if_chosen(&mut self, at: usize) {
+        if self.phase == Phase::Faults && self.kind.leave_after_join == Some(at) {
+            self.kind.leave_after_join = None;
+            let delay = self.rng.u64(..ms(500));
+            self.after_on(delay, at, Event::Leave { at });
+        }
     }
 
     /// Handles the stop signal.

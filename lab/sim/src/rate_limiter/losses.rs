@@ -1,11 +1,12 @@
-//! Checks the limit across all successive owners of a counter, including crashed ones. Also checks that no counter is in doubt
-//! unless usage can have been lost.
+//! Checks the limit across all successive owners of a counter, including crashed ones. Also checks that a counter is in doubt
+//! if its owner lacks some usage, and never unless usage can have been lost.
 
 use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::ring::{Ring, is_replicated_key};
 use quorate_rate_limiter_core::{Debit, DebitResult, OnPartition, Source};
 
+use super::oracle::sum;
 use crate::queue::{Time, ms};
 
 /// Time after a ring change by which all members have read it and handed over.
@@ -31,7 +32,7 @@ impl LossChecker {
     }
 
     /// Records a ring change. Counters that are still in flight from the previous change may be lost. `was_known`: every
-    /// process has seen the previous ring.
+    /// member of the previous ring has seen it. A member that skips a ring neither sends nor accepts its handover receipts.
     pub fn changed(&mut self, ring: &Ring, was_known: bool, now: Time) {
         let has_settled = was_known && self.settled_at <= now;
         self.is_loss_possible |= !ring.has_only_grown() && !has_settled;
@@ -48,6 +49,15 @@ impl LossChecker {
         assert!(
             self.is_loss_possible || !matches!(result.source, Source::InDoubt(_)),
             "doubt: a counter is in doubt although nothing can have been lost"
+        );
+    }
+
+    /// Checks a counter that is not in doubt: its owner must know of all usage in the last `length`.
+    pub fn check_complete(&self, key: u128, known: u32, length: Time, now: Time) {
+        let count = sum(self.taken.get(&key).into_iter().flatten(), now, length);
+        assert!(
+            count <= known,
+            "doubt: an owner knows of {known} of {count} hits, but the counter is not in doubt"
         );
     }
 

@@ -359,7 +359,7 @@ impl World {
         bytes: &[u8],
         carried: UsageInFlight,
     ) {
-        let (clock, time) = (self.clock(at), self.time(at));
+        let (now, clock, time) = (self.now(), self.clock(at), self.time(at));
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
@@ -409,9 +409,12 @@ impl World {
                 if let Some(leased) = process.counters.grant_lease(number, &wanted, members, time) {
                     self.counters.add("leases granted");
                     let key = wanted.key;
-                    self.kind
-                        .oracle
-                        .on_lease_granted(process.ownership().id(), number, &wanted);
+                    self.kind.oracle.on_lease_granted(
+                        process.ownership().id(),
+                        number,
+                        &wanted,
+                        now,
+                    );
                     self.send_lossy(
                         at,
                         &from,

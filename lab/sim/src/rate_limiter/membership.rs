@@ -123,6 +123,9 @@ impl World {
         }
         let delay = self.rng.u64(..ms(4));
         self.after_on(delay, at, Event::HandOver { at });
+        if ring.has(&id) {
+            self.leave_if_chosen(at);
+        }
     }
 
     /// Follows the committed ring, for the oracle.
@@ -133,6 +136,7 @@ impl World {
         let mut processes = self.nodes.iter().flat_map(|node| &node.process);
         let is_known = processes
             .clone()
+            .filter(|it| self.kind.ring.has(it.id()))
             .all(|it| it.membership.version() == version);
         let process = processes.find(|it| command == Command::Leave(it.id().clone()));
         let is_eviction =

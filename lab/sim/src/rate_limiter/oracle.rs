@@ -9,7 +9,7 @@ use quorate_rate_limiter_core::ring::{
     ProcessId, Ring, RingChange, is_gossip_key, is_replicated_key,
 };
 use quorate_rate_limiter_core::{
-    Debit, Decision, DecisionMode, Micros, OnPartition, Source, Usage,
+    Debit, Decision, DecisionMode, LEASE_DURATION, Micros, OnPartition, Sharing, Source, Usage,
 };
 
 use super::losses::LossChecker;
@@ -49,6 +49,8 @@ pub struct Oracle {
     number: u64,
     /// By process and counter.
     known: BTreeMap<(u64, u128), KnownUsage>,
+    /// When each lease was first granted.
+    granted_at: BTreeMap<u64, Time>,
     /// The hits spent from each lease.
     spent: BTreeMap<u64, Vec<(Time, u32)>>,
     /// The ring version under which a process handed a counter over.
@@ -70,7 +72,12 @@ fn windows(debit: &Debit) -> (Micros, Micros) {
     (length - drift, length + drift)
 }
 
-fn sum<'t>(taken: impl Iterator<Item = &'t (Time, u32)>, now: Time, length: Micros) -> u32 {
+/// The hits in the last `length`.
+pub(super) fn sum<'t>(
+    taken: impl Iterator<Item = &'t (Time, u32)>,
+    now: Time,
+    length: Micros,
+) -> u32 {
     let within = taken.filter(|(at, _)| at + length > now);
     within.map(|(_, cost)| cost).sum()
 }
@@ -129,6 +136,11 @@ impl Oracle {
             let known = &self.known[&usage_key];
             self.losses.check_doubt(result);
             let is_in_doubt = matches!(result.source, Source::InDoubt(_));
+            // The oracle tracks an owner's usage exactly only without leases and overflow.
+            if !is_in_doubt && self.has_room && debit.sharing == Sharing::Owner {
+                let count = self.count(known, now, shortest);
+                self.losses.check_complete(debit.key, count, shortest, now);
+            }
             if debit.is_shadow {
                 counters.add_if("over limit in shadow mode", !result.is_within_limit);
                 continue;
@@ -190,7 +202,8 @@ impl Oracle {
     }
 
     /// An owner granted a lease.
-    pub fn on_lease_granted(&mut self, id: &ProcessId, number: u64, wanted: &Usage) {
+    pub fn on_lease_granted(&mut self, id: &ProcessId, number: u64, wanted: &Usage, now: Time) {
+        self.granted_at.entry(number).or_insert(now);
         let known = self.known.entry((id.incarnation, wanted.key)).or_default();
         known.shard_key = wanted.shard_key;
         known.leases.insert(number);
@@ -198,6 +211,12 @@ impl Oracle {
 
     /// A holder spent from a lease. The hits count for every process that knows of the lease.
     pub fn on_lease_spent(&mut self, number: u64, debit: &Debit, now: Time) {
+        let age = now - self.granted_at[&number];
+        assert!(
+            age <= LEASE_DURATION * (100 + DRIFT_PERCENT) / 100,
+            "lease: a holder spent from a lease {} ms after it was granted",
+            age / 1000
+        );
         let spent = self.spent.entry(number).or_default();
         spent.push((now, debit.cost));
         self.losses.taken(debit, None, windows(debit).0, now);

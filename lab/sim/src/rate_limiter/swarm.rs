@@ -23,6 +23,8 @@ pub struct Swarm {
     /// The number of distinct values of each descriptor key.
     pub tenants: u32,
     pub users: u32,
+    /// With key churn: how long each tenant's burst lasts. See [`Self::tenant`].
+    pub burst: Option<Time>,
     /// The rules' sharing mode and fallback.
     pub sharing: Sharing,
     pub on_partition: OnPartition,
@@ -55,7 +57,8 @@ impl Swarm {
     /// Draws a configuration.
     pub fn draw(rng: &mut Rng) -> Self {
         // A small table has fewer counters than there are keys.
-        let is_small = rng.u8(..6) == 0;
+        let is_small = rng.u8(..4) == 0;
+        let has_churn = rng.u8(..4) < if is_small { 3 } else { 1 };
         let mut some = || rng.bool();
         let (partitions, one_way, crashes) = (some(), some(), some());
         let (restarts, pauses, false_evictions) = (some(), some(), some());
@@ -72,9 +75,10 @@ impl Swarm {
         Self {
             members,
             voters,
-            max_counters: if is_small { rng.usize(4..12) } else { 1000 },
-            tenants: if is_small { 6 } else { 2 },
+            max_counters: if is_small { rng.usize(4..12) } else { 10_000 },
+            tenants: if is_small || has_churn { 8 } else { 2 },
             users: rng.u32(1..4),
+            burst: has_churn.then(|| ms(rng.u64(250..700))),
             sharing,
             on_partition: [OnPartition::Local, OnPartition::Deny, OnPartition::Allow]
                 [rng.usize(..3)],
@@ -88,11 +92,22 @@ impl Swarm {
             partitions,
             one_way,
             crashes,
-            restarts,
+            restarts: restarts || is_small,
             pauses,
             false_evictions,
             slow_group: rng.bool(),
             skew: rng.bool(),
+        }
+    }
+
+    /// Draws the tenant of a request. With key churn, tenant 0 sends half of the requests and the others send bursts in turn.
+    /// Idle counters then expire and free their entries, and leases are left unspent.
+    pub fn tenant(&self, rng: &mut Rng, now: Time) -> u64 {
+        let tenants = u64::from(self.tenants);
+        match self.burst {
+            None => rng.u64(..tenants),
+            Some(_) if rng.bool() => 0,
+            Some(burst) => 1 + now / burst % (tenants - 1),
         }
     }
 

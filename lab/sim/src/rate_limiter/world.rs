@@ -44,6 +44,8 @@ pub struct RateLimiter {
     pub(super) last_fallback_at: Time,
     /// The node to evict during its next ring read.
     pub(super) evict_during_read: Option<usize>,
+    /// The node to shut down soon after it has rejoined the ring.
+    pub(super) leave_after_join: Option<usize>,
 }
 
 /// A scheduled event. `at` is the node.
@@ -177,6 +179,7 @@ impl Kind for RateLimiter {
             last_number: 0,
             last_fallback_at: 0,
             evict_during_read: None,
+            leave_after_join: None,
             swarm,
         };
         (limiters, config)
@@ -299,7 +302,8 @@ impl World {
         // Daily counters would soon fill a small table.
         let domains = &DOMAINS[usize::from(!self.kind.swarm.has_room())..];
         let domain = domains[self.rng.usize(..domains.len())];
-        let tenant = self.rng.u32(..self.kind.swarm.tenants).to_string();
+        let now = self.now();
+        let tenant = self.kind.swarm.tenant(&mut self.rng, now).to_string();
         let user = self.rng.u32(..self.kind.swarm.users).to_string();
         let entries = [("tenant", tenant.as_str()), ("user", user.as_str())];
         let descriptor = Descriptor {
@@ -318,8 +322,7 @@ impl World {
             self.check_single_owner(*shard_key);
         }
         if self.has_joined(at) {
-            let begun = self.now();
-            let request = Request { debits, begun };
+            let request = Request { debits, begun: now };
             self.after_on(0, at, Event::Request { at, request });
         }
         let pause = self.rng.u64(..2 * self.kind.swarm.think);
