@@ -35,10 +35,10 @@ pub(super) fn nemesis(swarm: &Swarm) -> Nemesis<RateLimiter> {
             (shutdown_weight, swarm.restarts, World::shut_down),
             (2, swarm.false_evictions, |world, at| {
                 let isolates = world.kind.swarm.partitions && world.rng.bool();
-                world.evict(at, isolates);
+                world.evict(world.follower(at), isolates);
             }),
-            (1, swarm.false_evictions && swarm.pauses, |world, at| {
-                world.kind.evict_during_read = Some(at);
+            (2, swarm.false_evictions, |world, at| {
+                world.kind.evict_during_read = Some(world.follower(at));
             }),
             (1, swarm.slow_group, World::transfer_leadership),
             (1, swarm.slow_group, World::slow_disk),
@@ -98,6 +98,11 @@ impl World {
         }
     }
 
+    /// The node `at`, or the next one if it is the Raft leader. An isolated leader cannot commit its own eviction.
+    fn follower(&self, at: usize) -> usize {
+        (at + usize::from(self.group_leader() == Some(at))) % self.nodes.len()
+    }
+
     /// Evicts a healthy member, as a leader with a wrong view of it would. With `isolates`, the member does not learn of it.
     pub(super) fn evict(&mut self, at: usize, isolates: bool) {
         if self.phase != Phase::Faults {
@@ -118,12 +123,16 @@ impl World {
     }
 
     /// Pauses a member that has just sent a ring read, and evicts it while the response waits. The response is then stale.
+    ///
+    /// The next member then reads the ring early. Members read at almost the same times, so its next read would follow the pause.
     pub(super) fn delay_read(&mut self, at: usize) {
         if self.phase == Phase::Faults && !self.nodes[at].is_paused() {
             self.kind.oracle.losses.allow_loss();
-            let duration = ms(self.rng.u64(100..300));
+            let duration = ms(self.rng.u64(150..300));
             self.pause_for(duration, at);
             self.after(ms(15), Event::Evict { at });
+            let peer = (at + 1) % self.nodes.len();
+            self.after_on(ms(30), peer, Event::ReadRing { at: peer });
         }
     }
 }

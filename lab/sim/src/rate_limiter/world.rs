@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use quorate_group_core::metadata;
+use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
     DecideResponse, ForwardedResponse, Machine, Message, Notification, ProcessId, Ring,
 };
@@ -94,11 +95,14 @@ pub(crate) enum Event {
     Exit {
         at: usize,
     },
-    /// The two steps of an eviction during a ring read.
+    /// The three steps of an eviction during a ring read.
     DelayRead {
         at: usize,
     },
     Evict {
+        at: usize,
+    },
+    ReadRing {
         at: usize,
     },
 }
@@ -262,6 +266,7 @@ impl Kind for RateLimiter {
             }
             Event::DelayRead { at } => world.delay_read(at),
             Event::Evict { at } => world.evict(at, true),
+            Event::ReadRing { at } => world.controller_event(at, ControllerEvent::ReadNow),
         }
     }
 
