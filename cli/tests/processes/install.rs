@@ -49,6 +49,9 @@ fn cargo_install_serves_every_kind_without_the_checkout() -> Result<()> {
         .prefix("quorate-install-")
         .tempdir()?;
     run(shell(clone.path(), r#"git clone --quiet "$1" ."#).arg(repository()?))?;
+    // Cargo assumes that a git checkout never changes, and would reuse our crates from the build of another commit.
+    let clean = "cargo clean --release --workspace";
+    run(&mut shell(clone.path(), clean))?;
     let mut install = shell(clone.path(), &readme_command("cargo install ")?);
     let installed = run(install.env("CARGO_INSTALL_ROOT", root.path()));
 
