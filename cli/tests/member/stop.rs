@@ -31,6 +31,6 @@ async fn a_second_signal_ends_the_process_at_once() {
     let ended = member.stop(Signal::INT).await;
     assert_eq!(ended.code(), Some(1));
     member
-        .wait_logged(&["ending at once, without draining"])
+        .wait_logged(&["exiting at once, without draining"])
         .await;
 }

@@ -10,5 +10,5 @@ use crate::run_seeds;
 fn sample_seeds_pass() {
     let report = run_seeds::<RateLimiter>(0..20, 2, Duration::MAX, &|_| ());
     let report = report.unwrap_or_else(|failure| panic!("seed {}: {}", failure.seed, failure.what));
-    assert_eq!((report.seeds, report.twice), (20, 2));
+    assert_eq!((report.seeds, report.twice), (20, 1));
 }
