@@ -10,13 +10,15 @@ pub(super) struct Controller {
     lag: i64,
     /// When the controller next reconciles a change.
     reconcile_at: Option<i64>,
+    /// Until when the controller does not run.
+    stalled_until: i64,
 }
 
 impl Controller {
     pub fn any(rng: &mut Rng) -> Self {
         Controller {
             lag: LAGS[rng.usize(..LAGS.len())],
-            reconcile_at: None,
+            ..Controller::default()
         }
     }
 
@@ -27,7 +29,16 @@ impl Controller {
             self.reconcile_at = Some(now + lag);
         }
         let resync_due = now % 2000 == 0;
-        self.reconcile_at.map_or(resync_due, |at| at <= now)
+        !self.is_stalled(now) && self.reconcile_at.map_or(resync_due, |at| at <= now)
+    }
+
+    /// Stops the controller for a while, as in a failover of kube-controller-manager.
+    pub fn stall(&mut self, until: i64) {
+        self.stalled_until = until;
+    }
+
+    pub fn is_stalled(&self, now: i64) -> bool {
+        now < self.stalled_until
     }
 
     /// Records that all changes so far were reconciled.

@@ -84,6 +84,10 @@ fn edit<M: Members>(cluster: &mut Cluster, edit: Edit) {
             user.members[pool] = sizes[rng.usize(..sizes.len())];
             "edit: scale"
         }
+        (Edit::ScaleTo(size), _) => {
+            user.members[0] = size;
+            "edit: scale"
+        }
         (Edit::Upgrade, _) => {
             user.release();
             "edit: version"

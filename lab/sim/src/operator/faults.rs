@@ -6,7 +6,7 @@ use super::rollout::RequestStats;
 
 /// Injects at most one of the family's faults.
 pub(super) fn inject<M: Members>(members: &mut M, cluster: &mut Cluster) {
-    if cluster.chance(M::SCENARIOS.fault_rate) {
+    if cluster.chance(members.fault_rate()) {
         weighted(&mut cluster.rng, M::SCENARIOS.faults)(members, cluster);
     }
 }

@@ -14,8 +14,6 @@ pub(super) type Fault<M> = fn(&mut M, &mut Cluster);
 /// The scenarios that a family's checks are written for. Lists of pairs are weighted.
 pub(super) struct Scenarios<M: 'static> {
     pub faults: &'static [(u32, Fault<M>)],
-    /// The probability of a fault per tick, per 1,000.
-    pub fault_rate: u32,
     /// The longest period of faults.
     pub max_fault_time: i64,
     /// Whether half of the runs begin without faults, so that they get as far as a formed group.
@@ -34,6 +32,9 @@ pub(super) trait Members: Send + Sized + 'static {
     const SCENARIOS: Scenarios<Self>;
 
     fn new(cluster: &mut Cluster) -> Self;
+
+    /// The probability of a fault per tick, per 1,000.
+    fn fault_rate(&self) -> u32;
 
     /// Starts a pod's process. Returns whether it keeps running.
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool;

@@ -52,6 +52,7 @@ const COVERAGE: &[&str] = &[
 const GROUP_COVERAGE: &[&str] = &[
     "stale observation",
     "controller between two effects",
+    "controller stalled",
     "StatefulSet not seen by its controller, of a formed group",
     "status write in conflict",
     "member request delivered again later",
@@ -65,6 +66,7 @@ const GROUP_COVERAGE: &[&str] = &[
     "member slow",
     "status lost",
     "status lost while the group is silent",
+    "status lost with the first member's disk",
     "StatefulSet scaled externally",
     "learner added externally",
     "learner cut off when it was added",

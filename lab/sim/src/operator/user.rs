@@ -9,6 +9,8 @@ use super::rollout::{FAULTY_SUFFIX, Policy, is_bad};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edit {
     Scale,
+    /// Scales the first pool to this size.
+    ScaleTo(i32),
     Upgrade,
     /// An upgrade to a version that never starts.
     BrokenUpgrade,

@@ -14,7 +14,7 @@ use quorate_wire::{MemberState, Suffrage};
 
 use super::nodes::{Disk, KIND, Nodes, SET};
 use crate::operator::cluster::{
-    Cluster, has_same_template, has_uid, partition, pod_image, replicas, set_image,
+    Cluster, has_same_template, has_uid, is_owned_by, partition, pod_image, replicas, set_image,
 };
 
 /// The operator ignores status responses that are older, in milliseconds.
@@ -49,6 +49,8 @@ pub(super) struct Checker {
     granted: BTreeSet<Id>,
     /// Whether a member's status showed that a voter needs repair.
     repair_needed_at_read: bool,
+    /// The UIDs of the observed pods.
+    pods_at_read: BTreeSet<String>,
     wanted_at_read: i64,
     paused_at_read: bool,
     deletes_scaled_at_read: bool,
@@ -140,6 +142,8 @@ impl Checker {
         self.wanted_at_read = spec[KIND.example().pools[0].field].as_i64().unwrap_or(0);
         self.paused_at_read = spec["paused"] == true;
         self.deletes_scaled_at_read = spec["storage"]["retention"]["whenScaled"] == "Delete";
+        let pods = seen.observed.pods.values();
+        self.pods_at_read = pods.filter_map(|pod| pod.metadata.uid.clone()).collect();
         self.repair_needed_at_read = false;
         let mut as_of = at;
         for (name, response) in &seen.observed.members {
@@ -235,6 +239,19 @@ impl Checker {
             self.check_quorum_without(state, &victims, &format!("{pod} is restarted"))?;
         }
         self.disrupt(disk.id);
+        Ok(())
+    }
+
+    /// Checks that the resource owns the observed pods before they are orphaned. Otherwise they would outlive its deletion.
+    pub fn check_orphan(&self, state: &ClusterState<'_>) -> Result<(), String> {
+        for (name, pod) in &state.api.pods {
+            let uid = pod.metadata.uid.as_ref();
+            let was_observed = uid.is_some_and(|uid| self.pods_at_read.contains(uid));
+            let is_owned = is_owned_by(&pod.metadata, state.cluster.resource_uid());
+            if was_observed && !is_owned && !is_terminating(pod) {
+                return Err(format!("{name} is orphaned before the resource owns it"));
+            }
+        }
         Ok(())
     }
 

@@ -1,23 +1,28 @@
 //! The group's faults. Permanent ones are limited to what it survives, unless the run is marked `beyond_survival`.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PodStatus;
+use quorate_model::pod_name;
 use quorate_plan::INCARNATION;
 use quorate_plan::testing::group::{Id, format_id};
-use quorate_wire::MemberState;
+use quorate_wire::{MemberState, Suffrage};
 use serde_json::Value;
 
 use super::nodes::{Nodes, SET};
 use super::state::Group;
-use crate::operator::cluster::{Cluster, set_image};
+use crate::operator::cluster::{Cluster, has_same_template, partition, set_image};
 use crate::operator::faults::{block_restart, crash, evict, kill, silence, transient};
 use crate::operator::members::{Fault, Members};
 use crate::operator::rollout::BROKEN;
 
 /// A restart delay that outlasts the run.
 const NEVER: i64 = 3_600_000;
+
+/// Faults per 1,000 ticks. Each seed picks one rate. At the low one, rollouts make progress between repairs.
+pub(super) const FAULT_RATES: [u32; 3] = [40, 160, 160];
 
 pub(super) const FAULTS: &[(u32, Fault<Group>)] = &[
     (4, crash),
@@ -32,6 +37,7 @@ pub(super) const FAULTS: &[(u32, Fault<Group>)] = &[
     (3, slow_down),
     (2, block_restart),
     (1, lose_status),
+    (2, lose_status_and_first_disk),
     (1, scale_externally),
     (1, add_learner_externally),
     (1, orphan_externally),
@@ -39,7 +45,7 @@ pub(super) const FAULTS: &[(u32, Fault<Group>)] = &[
 
 /// Interleaves events between two effects of the operator: a controller sync, the loss of a new group, or a transient fault.
 pub(super) fn interfere(group: &mut Group, cluster: &mut Cluster) {
-    if cluster.dirty && cluster.chance(94) {
+    if cluster.dirty && !cluster.controller.is_stalled(cluster.now) && cluster.chance(94) {
         cluster.counters.add("controller between two effects");
         group.sync(cluster);
     }
@@ -51,6 +57,26 @@ pub(super) fn interfere(group: &mut Group, cluster: &mut Cluster) {
     }
     if cluster.chance(3) {
         evict(group, cluster);
+    }
+}
+
+/// Injects faults when `new` starts or advances a rollout: it stalls the controller before it sees a new template, or damages
+/// the voter that is updated next.
+pub(super) fn disturb_rollout(group: &mut Group, cluster: &mut Cluster, new: &StatefulSet) {
+    let Some(old) = cluster.api.sets.get(&*SET) else {
+        return;
+    };
+    let starts = !has_same_template(old, new);
+    let advances = partition(new) < partition(old);
+    if starts && cluster.chance(300) {
+        let time = cluster.rng.i64(2000..6000);
+        cluster.controller.stall(cluster.now + time);
+        cluster.record("controller stalled", &format!("for {time} ms"));
+    } else if (starts || advances) && partition(new) > 0 && cluster.chance(400) {
+        let pod = pod_name(&SET, partition(new) - 1);
+        if let Some(claim) = expendable_disk(&group.nodes, cluster, &pod) {
+            damage_disk(group, cluster, &pod, &claim);
+        }
     }
 }
 
@@ -81,7 +107,7 @@ fn isolate(group: &mut Group, cluster: &mut Cluster) {
 
 /// Sometimes isolates a learner as soon as it is added.
 pub(super) fn isolate_learner(group: &mut Group, cluster: &mut Cluster, pod: &str) {
-    if cluster.chance(125) {
+    if cluster.chance(200) {
         let until = cluster.now + cluster.rng.i64(1000..9000);
         group.nodes.isolate(cluster, pod, until);
         cluster.record("learner cut off when it was added", pod);
@@ -89,12 +115,17 @@ pub(super) fn isolate_learner(group: &mut Group, cluster: &mut Cluster, pod: &st
 }
 
 fn silence_all(_: &mut Group, cluster: &mut Cluster) {
-    silence_where(cluster, "all members silent", |_| true);
+    silence_where(cluster, "all members silent", 1000..6000, |_| true);
 }
 
 /// Makes the members on the matching disks unreachable for the operator.
-fn silence_where(cluster: &mut Cluster, what: &'static str, matches: impl Fn(&str) -> bool) {
-    let time = cluster.rng.i64(1000..6000);
+fn silence_where(
+    cluster: &mut Cluster,
+    what: &'static str,
+    time: Range<i64>,
+    matches: impl Fn(&str) -> bool,
+) {
+    let time = cluster.rng.i64(time);
     for process in cluster.processes.values_mut() {
         if matches(&process.disk) {
             process.silent_until = cluster.now + time;
@@ -153,6 +184,14 @@ pub(super) fn founder_is_gone(nodes: &Nodes, cluster: &Cluster) -> bool {
     requested.is_some_and(|group| is_gone(nodes, group["incarnation"].as_str().unwrap_or_default()))
 }
 
+/// The claim of a voter's disk, if the group survives without it.
+fn expendable_disk(nodes: &Nodes, cluster: &Cluster, pod: &str) -> Option<String> {
+    let claim = &cluster.processes.get(pod)?.disk;
+    let id = nodes.disks.get(claim)?.id;
+    let is_voter = nodes.group.configuration()?.member(id)?.part == Suffrage::Voter;
+    (is_voter && survives_without(nodes, cluster, id)).then(|| claim.clone())
+}
+
 /// A pod whose disk the group can do without, with the disk's claim.
 fn victim(group: &mut Group, cluster: &mut Cluster) -> Option<(String, String)> {
     let pod = cluster.any_pod()?;
@@ -208,14 +247,19 @@ fn wipe_disk(group: &mut Group, cluster: &mut Cluster) {
 }
 
 fn damage(group: &mut Group, cluster: &mut Cluster) {
-    if let Some((pod, claim)) = victim(group, cluster)
-        && let Some(disk) = group.nodes.disks.get_mut(&claim)
+    if let Some((pod, claim)) = victim(group, cluster) {
+        damage_disk(group, cluster, &pod, &claim);
+    }
+}
+
+fn damage_disk(group: &mut Group, cluster: &mut Cluster, pod: &str, claim: &str) {
+    if let Some(disk) = group.nodes.disks.get_mut(claim)
         && disk.content == MemberState::Running
     {
         disk.content = MemberState::Damaged;
         disk.can_quarantine = cluster.rng.bool();
         group.nodes.group.forget(disk.id);
-        cluster.record("disk damaged", &pod);
+        cluster.record("disk damaged", pod);
     }
 }
 
@@ -223,21 +267,38 @@ fn lose_status(group: &mut Group, cluster: &mut Cluster) {
     if cluster.api.resource.is_null() {
         return;
     }
+    remove_status(group, cluster);
+    if cluster.rng.bool() {
+        let what = "status lost while the group is silent";
+        silence_group(&group.nodes, cluster, what, 1000..6000);
+    }
+}
+
+/// Loses both records of the founder while the group is silent. Only the other claims still show that a group exists.
+fn lose_status_and_first_disk(group: &mut Group, cluster: &mut Cluster) {
+    let pod = pod_name(&SET, 0);
+    if !cluster.api.is_deleting()
+        && let Some(claim) = expendable_disk(&group.nodes, cluster, &pod)
+    {
+        lose_node(group, cluster, &pod, &claim);
+        remove_status(group, cluster);
+        let what = "status lost with the first member's disk";
+        silence_group(&group.nodes, cluster, what, 5000..10_000);
+    }
+}
+
+/// Makes the group's members unreachable for the operator. Empty members still respond.
+fn silence_group(nodes: &Nodes, cluster: &mut Cluster, what: &'static str, time: Range<i64>) {
+    silence_where(cluster, what, time, |disk| {
+        let disk = nodes.disks.get(disk);
+        disk.is_some_and(|disk| disk.content == MemberState::Running)
+    });
+}
+
+fn remove_status(group: &mut Group, cluster: &mut Cluster) {
     // Only status shows that a founder whose disk is gone was never bootstrapped.
     group.beyond_survival |= marked_founders(cluster).any(|it| is_gone(&group.nodes, it));
     cluster.record("status lost", "the resource");
-    if cluster.rng.bool() {
-        // Empty members still respond.
-        let is_in_group = |disk: &str| {
-            let disk = group.nodes.disks.get(disk);
-            disk.is_some_and(|disk| disk.content == MemberState::Running)
-        };
-        silence_where(
-            cluster,
-            "status lost while the group is silent",
-            is_in_group,
-        );
-    }
     // The rollback target is lost with the status.
     cluster.user.relies_on_rollback = false;
     group.status_lost = true;

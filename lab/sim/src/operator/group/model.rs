@@ -3,13 +3,13 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use quorate_engine::Snapshot;
-use quorate_model::{is_synced, pod_name};
+use quorate_model::{is_synced, ordinal, pod_name};
 use quorate_plan::Action;
 use quorate_plan::testing::group::FakeGroup;
-use quorate_wire::{MemberRequest, MemberStatus, Suffrage};
+use quorate_wire::{MemberRequest, MemberState, MemberStatus, Suffrage};
 
 use super::checker::ClusterState;
-use super::faults::{self, FAULTS};
+use super::faults::{self, FAULT_RATES, FAULTS};
 use super::nodes::SET;
 use super::state::Group;
 use crate::operator::cluster::Cluster;
@@ -19,7 +19,6 @@ use crate::operator::user::Edit;
 impl Members for Group {
     const SCENARIOS: Scenarios<Self> = Scenarios {
         faults: FAULTS,
-        fault_rate: 160,
         max_fault_time: 32_000,
         delays_faults: true,
         replays: true,
@@ -30,17 +29,24 @@ impl Members for Group {
             (1, Edit::FaultyUpgrade),
             (1, Edit::Pause),
             (1, Edit::ChangeRetention),
-            (1, Edit::GrowVolumes),
+            (3, Edit::GrowVolumes),
             (1, Edit::Delete),
         ],
         sizes: Some((&[1, 3, 3, 3, 5], &[1, 3, 3, 5, 5, 7])),
         recreates: true,
     };
 
-    fn new(_: &mut Cluster) -> Self {
-        let mut group = Group::default();
+    fn new(cluster: &mut Cluster) -> Self {
+        let mut group = Group {
+            fault_rate: FAULT_RATES[cluster.rng.usize(..FAULT_RATES.len())],
+            ..Group::default()
+        };
         group.nodes.group = FakeGroup::in_namespace("default");
         group
+    }
+
+    fn fault_rate(&self) -> u32 {
+        self.fault_rate
     }
 
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
@@ -132,6 +138,7 @@ impl Members for Group {
         let mut claims = cluster.api.claims.values();
         let is_recreated = cluster.api.sets.is_empty() && claims.any(|it| cluster.is_own_claim(it));
         self.beyond_survival |= is_recreated && faults::is_broken(set);
+        faults::disturb_rollout(self, cluster, set);
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
@@ -143,6 +150,9 @@ impl Members for Group {
             Action::DeletePod { name, uid } if cluster.has_pod(name, uid) => {
                 self.check(cluster, |checker, state| checker.check_restart(state, name));
             }
+            Action::OrphanSet { .. } => {
+                self.check(cluster, |checker, state| checker.check_orphan(state));
+            }
             _ => {}
         }
     }
@@ -151,16 +161,29 @@ impl Members for Group {
         faults::interfere(self, cluster);
     }
 
-    /// A deletion while the pods have no StatefulSet, or scaling while a learner is unreached and would not learn of its removal.
+    /// A deletion while the pods have no StatefulSet, a scale-in that removes an unreached learner, or a scale-out that brings
+    /// back a member which never learned of its removal.
     fn risky_edit(&self, cluster: &Cluster) -> Option<Edit> {
         if cluster.has_orphaned_pods() {
             return Some(Edit::Delete);
         }
-        let group = &self.nodes.group;
-        let members = group.configuration()?.members.iter();
-        let mut learners = members.filter(|member| member.part == Suffrage::Learner);
-        let is_unreached = learners.any(|learner| !group.held.contains_key(&learner.id));
-        is_unreached.then_some(Edit::Scale)
+        let (group, wanted) = (&self.nodes.group, cluster.user.members[0]);
+        let configuration = group.configuration()?;
+        cluster.processes.keys().find_map(|pod| {
+            let disk = self.nodes.disk_of(cluster, pod)?;
+            if disk.content != MemberState::Empty || !group.used.contains(&disk.id) {
+                return None;
+            }
+            // Sizes are odd. This is the largest one without the pod.
+            let ordinal = ordinal(&SET, pod).filter(|ordinal| *ordinal > 0)?;
+            let without = (ordinal - 1) | 1;
+            let is_wanted = ordinal < wanted;
+            if configuration.member(disk.id).is_some() {
+                (is_wanted && self.nodes.is_isolated(pod)).then_some(Edit::ScaleTo(without))
+            } else {
+                (!is_wanted).then_some(Edit::ScaleTo(without + 2))
+            }
+        })
     }
 
     fn on_recreate(&mut self) {

@@ -81,6 +81,10 @@ impl Nodes {
         found.map(|(pod, _)| pod)
     }
 
+    pub fn is_isolated(&self, pod: &str) -> bool {
+        self.isolated.contains_key(pod)
+    }
+
     fn knows_it_is_isolated(&self, pod: &str, now: i64) -> bool {
         let isolation = self.isolated.get(pod);
         isolation.is_some_and(|isolation| isolation.noticed <= now)
@@ -88,7 +92,7 @@ impl Nodes {
 
     /// The identities that run, are undamaged and reach their peers.
     pub fn alive(&self, cluster: &Cluster) -> BTreeSet<Id> {
-        self.healthy(cluster, |pod| !self.isolated.contains_key(pod))
+        self.healthy(cluster, |pod| !self.is_isolated(pod))
     }
 
     /// Like `alive`, but includes members whose isolation is not noticed yet.

@@ -8,6 +8,7 @@ use crate::operator::cluster::Cluster;
 pub(in crate::operator) struct Group {
     pub(super) nodes: Nodes,
     pub(super) checker: Checker,
+    pub(super) fault_rate: u32,
     /// Whether the status was ever lost. A group that also lost its only disk then leaves no trace.
     pub(super) status_lost: bool,
     /// The faults exceeded what a group survives.

@@ -41,7 +41,6 @@ impl Members for Pool {
             (3, block_restart),
             (2, crash_all),
         ],
-        fault_rate: 100,
         max_fault_time: 60_000,
         delays_faults: false,
         replays: false,
@@ -65,6 +64,10 @@ impl Members for Pool {
             // Tests, which have no period of faults, run without Argo Rollouts.
             argo: AnalysisRuns::new(!cluster.faults.is_empty() && cluster.rng.u8(..3) == 0),
         }
+    }
+
+    fn fault_rate(&self) -> u32 {
+        100
     }
 
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
