@@ -1,19 +1,19 @@
-//! The faults specific to the CommitLog: lost and damaged disks, controlled shutdowns and delayed ISR expansions. Each is injected
-//! only in a state in which the cluster must survive it.
+//! The faults specific to the CommitLog: lost and damaged disks, and controlled shutdowns. Each is injected only in a state in
+//! which the cluster must survive it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use quorate_commit_log_core::cluster::{Command, Envelope, Message};
-use quorate_store::{FileSystem, MemFs};
+use quorate_store::FileSystem;
 
+use super::failover::BlockedReplication;
+use super::files::{active_segments, content, log_dir};
 use super::{Event, World};
-use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
 const SETTLE_TIME: Time = ms(1500);
-/// How long a controller counts as newly elected.
-const NEW_CONTROLLER_PERIOD: Time = ms(200);
+/// Long enough for the scrubber to start another pass over every log.
+const SCRUB_DURATION: Time = ms(250);
 
 /// A file with a corrupted tail, and its contents after the corruption.
 pub struct Damaged {
@@ -31,10 +31,9 @@ pub struct FaultState {
     /// The broker whose new disk is not registered yet, and the old incarnation.
     replaced: Option<(i32, i64)>,
     /// No new fault is injected before this time.
-    repaired_at: Time,
-    /// The Raft leader, and since when it leads.
-    controller: Option<usize>,
-    controller_since: Time,
+    pub repaired_at: Time,
+    /// Set while an ISR expansion is delayed.
+    pub blocked_replication: Option<BlockedReplication>,
 }
 
 impl World {
@@ -53,7 +52,12 @@ impl World {
             };
         }
         if swarm.damaged_tails && is_settled {
-            let delay = self.stall_briefly((0..self.nodes.len()).filter(|other| *other != at));
+            // Without a stall, the damaged tail is usually an acknowledged one.
+            let others = (0..self.nodes.len()).filter(|other| *other != at);
+            let delay = match self.rng.u8(..4) {
+                0 => self.stall_briefly(others),
+                _ => self.stall_for(0, others),
+            };
             return self.after(delay, Event::DamageTail { at });
         }
         if !(swarm.damaged_sole_replica && self.rng.bool() && self.damage_sole_replica_tail()) {
@@ -78,7 +82,10 @@ impl World {
     pub(super) fn lose_power(&mut self, at: usize) {
         let mut topics = self.kind.metadata.topics.values();
         if !self.kind.swarm.is_unflushed {
-            let delay = self.stall_briefly([at]);
+            let delay = match self.rng.bool() {
+                true => self.stall_briefly([at]),
+                false => self.stall_for(0, [at]),
+            };
             self.after(delay, Event::PowerLoss { at });
         } else if topics.all(|topic| topic.min_isr > 1) {
             self.counters.add("power losses without fsync");
@@ -86,12 +93,14 @@ impl World {
         }
     }
 
-    /// Half of the time, stalls these disks so that unsynced writes pile up before a power loss. Returns the time until it.
-    fn stall_briefly(&mut self, nodes: impl IntoIterator<Item = usize>) -> Time {
-        let delay = match self.rng.bool() {
-            true => self.rng.u64(ms(5)..ms(50)),
-            false => 0,
-        };
+    /// Stalls these disks so that unsynced writes pile up before a power loss. Returns the time until it.
+    pub(super) fn stall_briefly(&mut self, nodes: impl IntoIterator<Item = usize>) -> Time {
+        let delay = self.rng.u64(ms(5)..ms(50));
+        self.stall_for(delay, nodes)
+    }
+
+    /// Stalls these disks and holds back other faults until `delay` has passed. Returns `delay`.
+    fn stall_for(&mut self, delay: Time, nodes: impl IntoIterator<Item = usize>) -> Time {
         let end = self.now() + delay + 1;
         for at in nodes {
             let until = &mut self.nodes[at].disk.sync_stalled_until;
@@ -150,17 +159,38 @@ impl World {
         }
     }
 
-    /// Flips a bit in a record or makes its sector unreadable. The broker finds it during recovery or a scrub.
+    /// Picks the active segment of a log, with its durable length. It prefers logs that the broker leads, because a follower's
+    /// log is repaired from its leader.
+    fn pick_segment(&mut self, at: usize) -> Option<(PathBuf, u64)> {
+        let mut led = Vec::new();
+        for topic in self.kind.metadata.topics.values() {
+            let partitions = topic.partitions.iter().enumerate();
+            let partitions = partitions.filter(|(_, partition)| partition.leader == at as i32);
+            led.extend(partitions.map(|(index, _)| log_dir(topic.id, index)));
+        }
+        let is_led = |(file, _): &(PathBuf, u64)| led.iter().any(|dir| file.starts_with(dir));
+        let mut files = active_segments(&self.nodes[at].disk.fs);
+        if files.iter().any(is_led) && self.rng.u8(..4) > 0 {
+            files.retain(is_led);
+        }
+        self.rng.choice(files)
+    }
+
+    /// Flips a bit in a record or makes its sector unreadable. The broker finds it during recovery, a read or a scrub.
     fn damage(&mut self, at: usize) {
         let disk = self.nodes[at].disk.fs.clone();
-        let files = active_segments(&disk);
-        if files.is_empty() {
+        let Some((file, _)) = &self.pick_segment(at) else {
             return;
-        }
-        let (file, _) = &files[self.rng.usize(..files.len())];
+        };
         let (byte, bit) = (self.rng.u64(62..70), self.rng.u8(..8));
-        if self.rng.bool() {
-            self.kill(at);
+        match self.rng.u8(..4) {
+            0 => self.kill(at),
+            1 => {}
+            // At its usual pace, the scrubber rarely reaches an active segment before a read does.
+            _ => {
+                let until = self.now() + SCRUB_DURATION;
+                self.after_on(0, at, Event::Scrub { at, until });
+            }
         }
         let (what, is_done) = match bit < 3 {
             true => (
@@ -186,13 +216,14 @@ impl World {
     /// A power loss that also damages the synced tail of a log. Only one log at a time, because two could not be detected.
     pub(super) fn damage_tail(&mut self, at: usize) {
         let disk = self.nodes[at].disk.fs.clone();
-        let files = active_segments(&disk);
-        if files.is_empty() || !self.is_fully_replicated() {
+        if !self.is_fully_replicated() {
             return;
         }
-        let (file, length) = &files[self.rng.usize(..files.len())];
+        let Some((file, length)) = &self.pick_segment(at) else {
+            return;
+        };
         self.power_loss(at);
-        if self.rng.bool() {
+        if self.rng.u8(..4) > 0 {
             self.outage(at);
         }
         let lost = self.rng.u64(1..8);
@@ -219,7 +250,7 @@ impl World {
                     .filter(|one| partition_state.is_leader_candidate(**one))
                     .collect();
                 let [&at] = counted[..] else { continue };
-                let folder = format!("topics/{:032x}/{index}", topic.id);
+                let folder = log_dir(topic.id, index);
                 let mut files = active_segments(&self.nodes[at as usize].disk.fs).into_iter();
                 let end = files.find(|(file, _)| file.starts_with(&folder));
                 ends.extend(end.map(|end| (at as usize, end, partition_state.replicas.len())));
@@ -258,92 +289,4 @@ impl World {
             disk.flip(&damaged.file, damaged.byte, 0);
         }
     }
-
-    /// Kills and restarts a leader while its ISR expansion is in flight. The joining replica is partitioned from it and misses
-    /// the next writes. Soon after the delayed request arrives, the leader is killed again. Returns true if this message was
-    /// intercepted: it is delayed, or lost in a controller change.
-    pub(super) fn delay_isr_expansion(
-        &mut self,
-        at: usize,
-        to: usize,
-        envelope: &Envelope,
-    ) -> bool {
-        let now = self.now();
-        let may_be =
-            self.kind.swarm.delayed_isr_expansions && self.phase == Phase::Faults && at != to;
-        if !may_be || self.kind.faults.controller != Some(to) || now < self.kind.faults.repaired_at
-        {
-            return false;
-        }
-        let Some(joins) = self.joining_replica(&envelope.message) else {
-            return false;
-        };
-        if now > self.kind.faults.controller_since + NEW_CONTROLLER_PERIOD {
-            // A controller that knew the old process would fence it as soon as the new one sends a heartbeat.
-            self.transfer_leadership(to);
-            return true;
-        }
-        self.counters.add("leader crashes during an ISR expansion");
-        let (generation, late) = (self.nodes[at].generation, ms(self.rng.u64(150..400)));
-        self.network.cut_link(at, joins);
-        self.network.cut_link(joins, at);
-        self.after(1, Event::Crash { at, generation });
-        let downtime = self.rng.u64(ms(1)..ms(50));
-        self.start_after(downtime, at);
-        self.deliver_after(late, at, to, envelope.clone());
-        let generation = generation + 1;
-        self.after(late + ms(20), Event::Crash { at, generation });
-        self.restore_links_after(late + ms(30));
-        self.kind.faults.repaired_at = now + late + ms(600);
-        true
-    }
-
-    /// Records a change of the Raft leader.
-    pub(super) fn track_controller(&mut self) {
-        let leader = self.group_leader();
-        if leader != self.kind.faults.controller {
-            self.kind.faults.controller = leader;
-            self.kind.faults.controller_since = self.now();
-        }
-    }
-
-    /// The replica that this message proposes to add to an ISR.
-    fn joining_replica(&self, message: &Message) -> Option<usize> {
-        let Message::Request(request) = message else {
-            return None;
-        };
-        let mut new = request.commands.iter().filter_map(|command| {
-            let Command::AlterIsr(sync) = command else {
-                return None;
-            };
-            let mut topics = self.kind.metadata.topics.values();
-            let topic = topics.find(|topic| topic.id == sync.topic)?;
-            let known = &topic.partitions.get(sync.index as usize)?.isr;
-            sync.isr.keys().find(|one| !known.contains(one))
-        });
-        new.next().map(|one| *one as usize)
-    }
-}
-
-fn content(disk: &MemFs, file: &Path) -> Option<Vec<u8>> {
-    let file = disk.open(file).ok()?;
-    let mut bytes = vec![0; file.len().ok()? as usize];
-    file.read_at(0, &mut bytes).ok().map(|_| bytes)
-}
-
-/// The last segment of every log, if it has a record, with its durable length.
-fn active_segments(disk: &MemFs) -> Vec<(PathBuf, u64)> {
-    let below = |folder: &Path| {
-        let names = disk.list(folder).unwrap_or_default().into_iter();
-        names.map(|name| folder.join(name)).collect::<Vec<_>>()
-    };
-    let topics = below(Path::new("topics")).into_iter();
-    let partitions = topics.flat_map(|topic| below(&topic));
-    let newest = partitions.filter_map(|partition| {
-        let mut files = below(&partition).into_iter();
-        let file = files.rfind(|file| file.extension().is_some_and(|end| end == "log"))?;
-        let length = disk.durable_len(&file).ok()?;
-        (length > 80).then_some((file, length))
-    });
-    newest.collect()
 }

@@ -6,6 +6,7 @@ use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{ClusterMetadata, Message, MetadataMachine, PartitionState};
 use quorate_group_core::metadata::Driver;
 
+use super::oracle::check_leader_epochs;
 use super::process::Process;
 use super::{CommitLog, World};
 use crate::harness::{Applied, MetadataKind};
@@ -42,7 +43,11 @@ impl World {
             )
         });
         self.count_leader_changes(&before, &after);
+        check_leader_epochs(&before, &after);
         self.kind.metadata = Arc::new(after);
+        for partition in 0..self.kind.swarm.partitions {
+            self.check_durability(partition);
+        }
         self.check_replaced_disk();
     }
 

@@ -8,11 +8,15 @@
 //! | `metadata` | its controller, and the committed metadata |
 //! | `client` | producers, consumers and an offset committer |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
+//! | `failover` | outages and delayed ISR expansions that aim at leader election |
+//! | `files` | inspects the logs on a disk |
 //! | `oracle` | the safety invariants |
 //! | `liveness` | the recovery check after faults end |
 
 mod client;
+mod failover;
 mod faults;
+mod files;
 mod liveness;
 mod metadata;
 mod oracle;
@@ -86,6 +90,14 @@ pub(crate) enum Event {
     PowerLoss { at: usize },
     /// A node loses power, and the synced tail of one of its logs.
     DamageTail { at: usize },
+    /// All nodes lose power, and one restarts much later than the others.
+    TotalOutage { last: usize },
+    /// All nodes but one lose power.
+    PartialOutage { spared: usize },
+    /// A leader's delayed ISR expansion reaches the controller.
+    IsrExpansion { at: usize, envelope: Envelope },
+    /// A broker scrubs at full speed until this time.
+    Scrub { at: usize, until: Time },
     /// A corrupted file is repaired.
     Restore(Damaged),
 }
@@ -96,6 +108,8 @@ impl Kind for CommitLog {
         "batches acknowledged",
         "batches refused",
         "records read",
+        "replicas checked",
+        "durability checks",
         "offsets committed",
         "offsets read",
         "request timeouts",
@@ -113,6 +127,8 @@ impl Kind for CommitLog {
         "controlled shutdowns",
         "power losses",
         "outages",
+        "outages with a late return",
+        "outages that spare a stale broker",
         "power losses without fsync",
         "partitions",
         "links cut in one direction only",
@@ -145,6 +161,8 @@ impl Kind for CommitLog {
                     (2, swarm.crashes, World::crash),
                     (1, swarm.crashes, World::controlled_shutdown),
                     (1, swarm.outages, World::outage),
+                    (2, swarm.staggered_outages, World::outage_with_late_return),
+                    (1, swarm.staggered_outages, World::crash_before_outage),
                     (2, swarm.partitioned, World::partition),
                     (1, swarm.one_way, World::cut_one_way),
                     (2, swarm.pauses, World::pause),
@@ -229,18 +247,25 @@ impl Kind for CommitLog {
             Event::Timeout { client, number } => world.client_timeout(client, number),
             Event::Crash { at, generation } if world.is_running(at, generation) => world.crash(at),
             Event::Crash { .. } => {}
-            Event::PowerLoss { .. } | Event::DamageTail { .. } if world.phase != Phase::Faults => {}
+            Event::PowerLoss { .. }
+            | Event::DamageTail { .. }
+            | Event::TotalOutage { .. }
+            | Event::PartialOutage { .. }
+            | Event::IsrExpansion { .. }
+                if world.phase != Phase::Faults => {}
             Event::PowerLoss { at } => world.power_loss(at),
             Event::DamageTail { at } => world.damage_tail(at),
+            Event::TotalOutage { last } => world.total_outage(last),
+            Event::PartialOutage { spared } => world.partial_outage(spared),
+            Event::IsrExpansion { at, envelope } => world.deliver_isr_expansion(at, envelope),
+            Event::Scrub { at, until } => world.scrub_until(at, until),
             Event::Restore(damaged) => world.restore(&damaged),
         }
     }
 
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
-        match event {
-            GroupEvent::Committed(applied) => world.replay_committed(applied),
-            GroupEvent::Changed => world.track_controller(),
-            _ => {}
+        if let GroupEvent::Committed(applied) = event {
+            world.replay_committed(applied);
         }
         world.notify_controller(at, event);
     }
@@ -263,6 +288,9 @@ impl Kind for CommitLog {
 
     fn on_phase(world: &mut World) {
         world.prepare_clients();
+        if world.phase == Phase::Over {
+            world.check_replicas();
+        }
     }
 
     fn check(world: &mut World) -> Option<String> {

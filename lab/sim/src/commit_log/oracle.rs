@@ -1,10 +1,18 @@
-//! The safety invariants: the checker's rules for logs, and that compaction keeps the latest value of each key.
+//! The safety invariants: the checker's rules for logs, that compaction keeps the latest value of each key, and the replication
+//! invariants of the core's `cluster` module.
 
 use std::collections::BTreeMap;
 
 use quorate_check::commit_log::{Anomaly, LogChecker, RecordPosition};
+use quorate_commit_log_core::RecordPage;
+use quorate_commit_log_core::cluster::ClusterMetadata;
 
-use super::client::key_of;
+use super::World;
+use super::client::{TOPIC, key_of, value_of};
+use super::files::{durable_end, log_dir};
+
+/// More than any simulated log holds.
+const MAX_LOG_BYTES: usize = 1 << 30;
 
 /// Checks what the clients observe.
 #[derive(Debug)]
@@ -52,6 +60,30 @@ impl Oracle {
 
     /// Checks the last offset read for each key after a full scan. A deleted key may be absent.
     pub fn check_latest_values(&self, partition: i32, read: &BTreeMap<(i32, u64), i64>) {
+        self.check_latest_values_below((partition, i64::MAX), read);
+    }
+
+    /// Checks all committed records of a replica. A follower may not know yet that the last records are committed.
+    fn check_replica(&mut self, partition: i32, page: &RecordPage, compacts: bool) {
+        let (mut next, mut latest) = (0, BTreeMap::new());
+        page.records(|record| {
+            let value = value_of(record);
+            self.read(next, (partition, record.offset), value);
+            next = record.offset + 1;
+            latest.insert((partition, key_of(value)), record.offset);
+            true
+        });
+        if compacts {
+            self.check_latest_values_below((partition, page.committed.end), &latest);
+        }
+    }
+
+    /// Checks the keys that were last written below `end`.
+    fn check_latest_values_below(
+        &self,
+        (partition, end): RecordPosition,
+        read: &BTreeMap<(i32, u64), i64>,
+    ) {
         let values = self.records.observed(partition);
         let known: BTreeMap<_, _> = values
             .map(|(offset, value)| (key_of(value), (offset, value)))
@@ -60,7 +92,7 @@ impl Oracle {
             let found = read.get(&(partition, key)).copied();
             let is_deleted = found.is_none() && key == value;
             assert!(
-                is_deleted || found >= Some(offset),
+                offset >= end || is_deleted || found >= Some(offset),
                 "latest: key {key} of partition {partition} was written at {offset} but last read at {found:?}"
             );
         }
@@ -69,5 +101,67 @@ impl Oracle {
     /// Checks that a full scan, which ended at this offset, covered all acknowledged records.
     pub fn check_log_end(&self, partition: i32, end: i64) {
         assert_ok(self.records.check_end((partition, end)));
+    }
+}
+
+/// Checks that a leader epoch has one leader process, across a change of the metadata.
+pub fn check_leader_epochs(before: &ClusterMetadata, after: &ClusterMetadata) {
+    let session = |metadata: &ClusterMetadata, broker| {
+        metadata.brokers.get(&broker).map(|broker| broker.session)
+    };
+    for (name, topic) in &after.topics {
+        let old = before
+            .topics
+            .get(name)
+            .into_iter()
+            .flat_map(|old| &old.partitions);
+        for (index, (old, new)) in old.zip(&topic.partitions).enumerate() {
+            assert!(
+                new.epoch > old.epoch || session(before, old.leader) == session(after, new.leader),
+                "epochs: partition {index} of {name} has two leader processes in epoch {}",
+                new.epoch
+            );
+        }
+    }
+}
+
+impl World {
+    /// Checks that every ISR and ELR member has all acknowledged records of a partition on disk. Clients would notice a
+    /// violation only after a rare sequence of faults. It does not hold in seeds that damage disks or skip fsync.
+    pub(super) fn check_durability(&mut self, partition: i32) {
+        let topic = self.kind.metadata.topics.get(TOPIC);
+        let Some(topic) = topic.filter(|_| !self.kind.swarm.may_lose_acknowledged_data()) else {
+            return;
+        };
+        let state = &topic.partitions[partition as usize];
+        let log = log_dir(topic.id, partition as usize);
+        for broker in state.isr.union(&state.elr) {
+            let end = durable_end(&self.nodes[*broker as usize].disk.fs, &log).unwrap_or(0);
+            let verdict = self.kind.oracle.records.check_end((partition, end));
+            verdict.unwrap_or_else(|anomaly| panic!("durability: on broker {broker}: {anomaly}"));
+        }
+        self.counters.add("durability checks");
+    }
+
+    /// Checks every replica at the end of a run. Consumers read only from leaders, but any follower could lead next.
+    pub(super) fn check_replicas(&mut self) {
+        let (swarm, oracle) = (&self.kind.swarm, &mut self.kind.oracle);
+        for process in self
+            .nodes
+            .iter_mut()
+            .filter_map(|node| node.process.as_mut())
+        {
+            for partition in 0..swarm.partitions {
+                // It fails on a broker that has no replica.
+                if let Ok(page) =
+                    process
+                        .broker
+                        .browse(TOPIC, partition, Some(0), i64::MAX, MAX_LOG_BYTES)
+                {
+                    oracle.check_replica(partition, &page, swarm.compacts);
+                    self.counters.add("replicas checked");
+                }
+            }
+        }
     }
 }

@@ -12,7 +12,7 @@ use quorate_group_core::metadata::Driver;
 
 use super::{Event, World};
 use crate::harness::Phase;
-use crate::queue::ms;
+use crate::queue::{Time, ms};
 
 /// A running broker process.
 pub struct Process {
@@ -89,11 +89,25 @@ impl World {
         };
         let has_compacted = self.phase < Phase::Draining && clean(broker, now);
         self.counters.add_if("partitions compacted", has_compacted);
+        let has_found = scrub(broker, now) == Some(true);
         self.counters
-            .add_if("corruptions found by scrubbing", scrub(broker, now));
+            .add_if("corruptions found by scrubbing", has_found);
         let delay = (broker.tick(now) - now).max(1);
         self.wake_at(at, self.now() + ms(delay as u64));
         self.drain_output(at);
+    }
+
+    /// Runs all scrub steps that are due, and repeats that until the given time.
+    pub(super) fn scrub_until(&mut self, at: usize, until: Time) {
+        let mut has_found = false;
+        self.with_broker(at, |broker, now| {
+            has_found = std::iter::from_fn(|| scrub(broker, now)).any(|is_corrupt| is_corrupt);
+        });
+        self.counters
+            .add_if("corruptions found by scrubbing", has_found);
+        if self.now() < until {
+            self.after_on(ms(5), at, Event::Scrub { at, until });
+        }
     }
 
     /// Sends a broker's pending messages and responses, and schedules its flush.
@@ -172,7 +186,7 @@ impl World {
                 });
             }
         }
-        if !self.delay_isr_expansion(at, to, &envelope) {
+        if !self.is_blocked(at, to, &envelope.message) && !self.delay_isr_expansion(at, &envelope) {
             self.send(at, to, envelope);
         }
     }
@@ -199,11 +213,9 @@ fn clean(broker: &mut Broker, now: Millis) -> bool {
     true
 }
 
-/// Runs one scrub step. Returns whether it found corruption.
-fn scrub(broker: &mut Broker, now: Millis) -> bool {
-    let Some((id, mut scrub)) = broker.begin_scrub(now) else {
-        return false;
-    };
+/// Runs one scrub step, if one is due. Returns whether it found corruption.
+fn scrub(broker: &mut Broker, now: Millis) -> Option<bool> {
+    let (id, mut scrub) = broker.begin_scrub(now)?;
     scrub.run();
-    broker.end_scrub(id, &scrub, now).is_some()
+    Some(broker.end_scrub(id, &scrub, now).is_some())
 }

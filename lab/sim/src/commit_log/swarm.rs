@@ -42,13 +42,14 @@ pub struct Swarm {
     pub power_losses: bool,
     /// All or most machines lose power at once.
     pub outages: bool,
+    /// One broker misses an outage, or returns from it long after the others.
+    pub staggered_outages: bool,
     /// Processes are paused.
     pub pauses: bool,
     /// Disks stall.
     pub slow_disks: bool,
     /// The Raft leader transfers its leadership.
     pub leader_changes: bool,
-
     /// A broker restarts with an empty disk while all others are healthy.
     pub new_disks: bool,
     /// A power loss also damages a synced log tail.
@@ -73,6 +74,11 @@ impl Swarm {
             3..5 => 3,
             _ => 5,
         }
+    }
+
+    /// Whether a single replica may lose records that it has acknowledged.
+    pub fn may_lose_acknowledged_data(&self) -> bool {
+        self.new_disks || self.damaged_tails || self.damaged_sole_replica || self.is_unflushed
     }
 
     /// Draws a random configuration.
@@ -109,9 +115,10 @@ impl Swarm {
             network,
             partitioned,
             one_way,
-            crashes,
+            crashes: crashes || delayed_isr_expansions,
             power_losses: power_losses || is_unflushed,
             outages: outages && !is_unflushed,
+            staggered_outages: !waits && !is_unflushed && rng.bool(),
             pauses,
             slow_disks,
             leader_changes,

@@ -1,5 +1,7 @@
 //! Record keys for compacted topics. The set of active keys slides over time, so a deleted key is eventually never written again.
 
+use quorate_kafka::Record;
+
 use crate::queue::{Time, ms};
 
 /// The size of the key space. It is a power of two, so that every value can have any key.
@@ -11,6 +13,12 @@ const KEY_INTERVAL: Time = ms(100);
 /// The key of a value. A value equal to its key represents a tombstone.
 pub fn key_of(value: u64) -> u64 {
     value % KEYS
+}
+
+/// The value of a record, or the key of a tombstone.
+pub fn value_of(record: &Record<'_>) -> u64 {
+    let text = std::str::from_utf8(record.value.or(record.key).unwrap_or_default());
+    text.ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 /// Gives a value an active key. One value in four becomes a tombstone.

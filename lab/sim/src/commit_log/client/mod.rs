@@ -11,7 +11,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_kafka::apis::MetadataResponse;
 
-pub use keys::key_of;
+pub use keys::{key_of, value_of};
 
 use keys::with_key;
 
@@ -20,7 +20,8 @@ use super::{Event, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
-const TOPIC: &str = "t";
+/// The topic that all clients use.
+pub const TOPIC: &str = "t";
 const GROUP: &str = "g";
 /// The `__consumer_offsets` partition of the group.
 pub const OFFSETS_PARTITION: usize = 7;

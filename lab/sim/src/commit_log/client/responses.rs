@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, Reader, Request, read_response};
 
-use super::keys::key_of;
+use super::keys::{key_of, value_of};
 use super::{RequestKind, Role, TOPIC};
 use crate::commit_log::World;
 use crate::harness::Phase;
@@ -104,6 +104,10 @@ impl World {
                 .oracle
                 .acknowledged(client, (partition, response.base_offset), &values);
             self.counters.add("batches acknowledged");
+            // The check reads the disks, so it runs for a sample of the batches.
+            if response.base_offset % 4 == 0 {
+                self.check_durability(partition);
+            }
         }
     }
 
@@ -160,8 +164,7 @@ impl World {
                     offset < high_watermark || !is_known,
                     "high watermark: offset {offset} was read, but it is {high_watermark}"
                 );
-                let text = std::str::from_utf8(record.value.or(record.key).unwrap_or_default());
-                let value = text.ok().and_then(|text| text.parse().ok()).unwrap_or(0);
+                let value = value_of(&record);
                 self.kind.oracle.read(*position, (partition, offset), value);
                 *position = offset + 1;
                 if state.has_keys {

@@ -1,0 +1,56 @@
+//! Inspects the log files on a simulated disk, whether or not a broker runs on it.
+
+use std::path::{Path, PathBuf};
+
+use quorate_kafka::Batch;
+use quorate_store::{FileSystem, MemFs};
+
+/// The directory of a partition's log.
+pub fn log_dir(topic: u128, index: usize) -> PathBuf {
+    format!("topics/{topic:032x}/{index}").into()
+}
+
+/// A file's bytes, synced or not.
+pub fn content(disk: &MemFs, file: &Path) -> Option<Vec<u8>> {
+    let file = disk.open(file).ok()?;
+    let mut bytes = vec![0; file.len().ok()? as usize];
+    file.read_at(0, &mut bytes).ok().map(|_| bytes)
+}
+
+/// The last segment of every log, if it has a record, with its durable length.
+pub fn active_segments(disk: &MemFs) -> Vec<(PathBuf, u64)> {
+    let topics = children(disk, Path::new("topics")).into_iter();
+    let logs = topics.flat_map(|topic| children(disk, &topic));
+    let active = logs.filter_map(|log| active_segment(disk, &log));
+    active.filter(|(_, length)| *length > 80).collect()
+}
+
+/// The offset after the last batch of a log that a power loss would keep. `None` if the log does not exist.
+pub fn durable_end(disk: &MemFs, log: &Path) -> Option<i64> {
+    let (file, length) = active_segment(disk, log)?;
+    let mut end = file.file_stem()?.to_str()?.parse().ok()?;
+    let mut bytes = content(disk, &file)?;
+    bytes.truncate(length as usize);
+    let mut rest = &bytes[..];
+    while let Ok(batch) = Batch::parse(rest) {
+        // The checksum does not cover the base offset, so a torn batch may have a wrong one.
+        if batch.header.base_offset != end {
+            break;
+        }
+        end = batch.header.last_offset() + 1;
+        rest = &rest[batch.bytes.len()..];
+    }
+    Some(end)
+}
+
+fn active_segment(disk: &MemFs, log: &Path) -> Option<(PathBuf, u64)> {
+    let mut files = children(disk, log).into_iter();
+    let file = files.rfind(|file| file.extension().is_some_and(|end| end == "log"))?;
+    let length = disk.durable_len(&file).ok()?;
+    Some((file, length))
+}
+
+fn children(disk: &MemFs, dir: &Path) -> Vec<PathBuf> {
+    let names = disk.list(dir).unwrap_or_default().into_iter();
+    names.map(|name| dir.join(name)).collect()
+}
