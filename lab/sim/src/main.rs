@@ -45,7 +45,7 @@ enum Command {
     #[command(
         after_help = "Examples:\n  quorate-sim logs --seeds 10000\n  quorate-sim logs --seed 4711 --trace"
     )]
-    CommitLog(cli::Arguments),
+    Logs(cli::Arguments),
     /// Simulate a RateLimiter cluster: counter ownership, quota loans, gossip and handover.
     #[command(
         after_help = "Examples:\n  quorate-sim limits --seeds 10000\n  quorate-sim limits --seed 4711 --trace"
@@ -59,7 +59,7 @@ fn main() -> anyhow::Result<()> {
         Command::Operator(arguments) => cli::run::<operator::Operator>(&arguments),
         Command::Pools(arguments) => cli::run::<operator::Pools>(&arguments),
         Command::Cache(arguments) => cli::run::<Cache>(&arguments),
-        Command::CommitLog(arguments) => cli::run::<CommitLog>(&arguments),
+        Command::Logs(arguments) => cli::run::<CommitLog>(&arguments),
         Command::Limits(arguments) => cli::run::<RateLimiter>(&arguments),
     }
 }
