@@ -110,7 +110,9 @@ impl Broker {
 
     /// Sends a heartbeat, proposes ISR changes, retries controller requests and reports failed replicas.
     pub(super) fn heartbeat(&mut self, now: Millis) {
-        if self.channel.check_controller(&self.settings, now) {
+        let has_controller = self.channel.check_controller(&self.settings, now);
+        self.replicas.has_controller = has_controller;
+        if has_controller {
             self.clients.clear_stalls();
         } else {
             let delayed = self

@@ -55,6 +55,8 @@ pub struct ReplicaManager {
     /// The metadata that was applied last.
     metadata: Arc<ClusterMetadata>,
     partitions: BTreeMap<PartitionId, Partition>,
+    /// Whether an active controller has responded recently. If not, leadership may have moved.
+    pub(crate) has_controller: bool,
     /// Whether some assigned replicas have no log yet.
     has_missing_logs: bool,
     /// The partitions that may need a flush.
@@ -100,6 +102,7 @@ impl ReplicaManager {
             settings,
             metadata: Arc::default(),
             partitions: BTreeMap::new(),
+            has_controller: true,
             has_missing_logs: false,
             dirty: BTreeSet::new(),
             followers: BTreeMap::new(),

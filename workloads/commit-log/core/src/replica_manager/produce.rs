@@ -164,6 +164,10 @@ impl ReplicaManager {
         if is_unflushed {
             self.complete_delayed(id, now);
         }
+        // A deposed leader lacks the batches that its successor accepted, and a sequence error is fatal for the producer.
+        if !self.has_controller && appended == Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
         appended
     }
 

@@ -38,3 +38,24 @@ fn only_stalled_clients_are_disconnected() {
     lab.broker.disconnect(reader);
     assert_eq!(disconnected(&mut lab, write), [writer].into());
 }
+
+#[test]
+fn a_sequence_gap_is_retriable_while_leadership_may_have_moved() {
+    let (mut lab, client) = Harness::with_topic();
+    let InitProducerIdResponse {
+        producer, epoch, ..
+    } = lab.request(client, 4, &InitProducerIdRequest::default());
+    let write = |lab: &mut Harness, sequence| {
+        let stamp = ProducerStamp {
+            producer,
+            epoch,
+            sequence,
+        };
+        outcome(&lab.request(client, 9, &produce("a", stamp))).0
+    };
+    assert_eq!(write(&mut lab, 0), ErrorCode::NONE);
+    disconnected(&mut lab, |_| ());
+    assert_eq!(write(&mut lab, 7), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    disconnected(&mut lab, Harness::run_controller);
+    assert_eq!(write(&mut lab, 7), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
