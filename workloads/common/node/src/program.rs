@@ -12,7 +12,7 @@ const CONFIG: u8 = 78;
 /// Minimum worker threads for programs that read from disk, where a slow read blocks a thread. Other programs get one per
 /// core, since more would only add wakeups.
 const MIN_THREADS: usize = 4;
-/// How long a failed program waits for its blocking tasks. One of them may be joining a thread that was never told to stop.
+/// How long a failed program waits for its blocking tasks. One of them may be joining a thread that got no stop signal.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Loads the settings and calls `run`. `exit_code` maps run-time errors; any other error counts as a startup failure.
