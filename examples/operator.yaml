@@ -31,6 +31,7 @@ rules:
   - ratelimiters
   - commitlogs
   - geostores
+  - jobqueues
   verbs:
   - list
   - watch
@@ -42,6 +43,7 @@ rules:
   - ratelimiters/status
   - commitlogs/status
   - geostores/status
+  - jobqueues/status
   verbs:
   - patch
 - apiGroups:
@@ -52,6 +54,7 @@ rules:
   - ratelimiters/finalizers
   - commitlogs/finalizers
   - geostores/finalizers
+  - jobqueues/finalizers
   verbs:
   - update
 - apiGroups:
@@ -135,6 +138,7 @@ rules:
   resources:
   - secrets
   verbs:
+  - create
   - get
 - apiGroups:
   - events.k8s.io
@@ -222,6 +226,8 @@ rules:
   - commitlogs/scale
   - geostores
   - geostores/scale
+  - jobqueues
+  - jobqueues/scale
   verbs:
   - get
   - list
@@ -249,6 +255,8 @@ rules:
   - commitlogs/scale
   - geostores
   - geostores/scale
+  - jobqueues
+  - jobqueues/scale
   verbs:
   - create
   - delete
@@ -279,6 +287,7 @@ spec:
       - raftclusters
       - commitlogs
       - geostores
+      - jobqueues
   validations:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use super::KafkaArgs;
+use super::{JobsArgs, KafkaArgs};
 use crate::completion::CompletionArgs;
 use crate::label_selector::LabelSelector;
 use crate::template::Template;
@@ -110,6 +110,11 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers"
     )]
     Kafka(KafkaArgs),
+    /// Submits and inspects jobs and workflows.
+    #[command(
+        after_help = "Examples:\n  quorate jobs submit -- sh -c 'echo hi'\n  quorate jobs submit -f workflow.yaml\n  quorate jobs explain 7\n  quorate jobs top"
+    )]
+    Jobs(JobsArgs),
     /// Injects faults into a resource of the running `up`.
     #[command(
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"

@@ -6,12 +6,13 @@ use quorate_local::{ResourceType, resource_types};
 use crate::args::ExampleArgs;
 use crate::output::{lines, print};
 
-const EXAMPLES: [&str; 5] = [
+const EXAMPLES: [&str; 6] = [
     include_str!("../../examples/raft-cluster.yaml"),
     include_str!("../../examples/cache.yaml"),
     include_str!("../../examples/rate-limiter.yaml"),
     include_str!("../../examples/commit-log.yaml"),
     include_str!("../../examples/geo-store.yaml"),
+    include_str!("../../examples/job-queue.yaml"),
 ];
 
 pub(crate) fn example(args: &ExampleArgs) -> anyhow::Result<()> {

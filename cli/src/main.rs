@@ -11,6 +11,7 @@ mod describe;
 mod example;
 mod fault_journal;
 mod get;
+mod job_queue;
 mod jsonpath;
 mod keyboard;
 mod label_selector;
@@ -39,6 +40,7 @@ use quorate_local::{Control, StateDir, default_state_dir, exec_member};
 
 use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
 use commit_log::{KafkaArgs, kafka};
+use job_queue::{JobsArgs, jobs};
 
 fn main() -> ExitCode {
     let quorate = Quorate::parse();
@@ -88,6 +90,7 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
             Command::Delete(args) => change::delete(&control(&state)?, &args).await,
             Command::Logs(args) => logs(&control(&state)?, &args).await,
             Command::Kafka(args) => kafka(control(&state), args).await,
+            Command::Jobs(args) => jobs(control(&state), args).await,
             Command::Chaos(args) => chaos::chaos(&control(&state)?, args).await,
             Command::Demo(args) => demo::demo(args).await,
             Command::Version(args) => version::version(|| optional_control(&state), &args).await,

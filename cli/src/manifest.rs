@@ -1,6 +1,6 @@
 //! Reads and validates the YAML and JSON manifests that `quorate` commands take with `-f`. See docs/manifests.md.
 
-mod input;
+pub(crate) mod input;
 mod yaml;
 
 use std::path::{Path, PathBuf};

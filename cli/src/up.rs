@@ -350,7 +350,10 @@ fn next_steps(
         resource_type
             .example_commands(resource, endpoint)
             .into_iter()
-            .map(|command| format!("  {command}")),
+            .map(|command| match command.strip_prefix("quorate ") {
+                Some(arguments) => format!("  quorate{folder} {arguments}"),
+                None => format!("  {command}"),
+            }),
     );
     lines.push(format!(
         "  quorate get {} {name}{flag} -o yaml",

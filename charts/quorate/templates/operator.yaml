@@ -25,6 +25,7 @@ rules:
   - ratelimiters
   - commitlogs
   - geostores
+  - jobqueues
   verbs:
   - list
   - watch
@@ -36,6 +37,7 @@ rules:
   - ratelimiters/status
   - commitlogs/status
   - geostores/status
+  - jobqueues/status
   verbs:
   - patch
 - apiGroups:
@@ -46,6 +48,7 @@ rules:
   - ratelimiters/finalizers
   - commitlogs/finalizers
   - geostores/finalizers
+  - jobqueues/finalizers
   verbs:
   - update
 - apiGroups:
@@ -129,6 +132,7 @@ rules:
   resources:
   - secrets
   verbs:
+  - create
   - get
 - apiGroups:
   - events.k8s.io
@@ -235,6 +239,8 @@ rules:
   - commitlogs/scale
   - geostores
   - geostores/scale
+  - jobqueues
+  - jobqueues/scale
   verbs:
   - get
   - list
@@ -262,6 +268,8 @@ rules:
   - commitlogs/scale
   - geostores
   - geostores/scale
+  - jobqueues
+  - jobqueues/scale
   verbs:
   - create
   - delete
@@ -292,6 +300,7 @@ spec:
       - raftclusters
       - commitlogs
       - geostores
+      - jobqueues
   validations:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||

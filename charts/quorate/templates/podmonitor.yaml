@@ -27,6 +27,7 @@ spec:
       - rate-limiter
       - commit-log
       - geo-store
+      - job-queue
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -96,7 +96,7 @@ pub(crate) struct Harness {
     started: Instant,
     resource_type: &'static ResourceType,
     name: String,
-    control: Control,
+    pub control: Control,
     up: Up,
     _notices: mpsc::UnboundedReceiver<Notice>,
     folder: TempDir,

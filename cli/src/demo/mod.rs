@@ -5,6 +5,7 @@ mod commit_log;
 mod geo_store;
 mod harness;
 mod http;
+mod job_queue;
 mod rate_limiter;
 
 use anyhow::{Context, anyhow, ensure};
@@ -19,9 +20,10 @@ use cache::KIND as CACHES;
 use commit_log::KIND as LOGS;
 use geo_store::KIND as GEO_STORES;
 use harness::{Demo, Harness, Kind};
+use job_queue::KIND as JOB_QUEUES;
 use rate_limiter::KIND as RATE_LIMITERS;
 
-const KINDS: [&Kind; 4] = [&CACHES, &LOGS, &GEO_STORES, &RATE_LIMITERS];
+const KINDS: [&Kind; 5] = [&CACHES, &LOGS, &GEO_STORES, &JOB_QUEUES, &RATE_LIMITERS];
 
 pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
     let kinds = match &args.kind {

@@ -11,7 +11,7 @@ const STDIN: &str = "-";
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// A file's name in messages.
-pub(super) fn name(file: &Path) -> String {
+pub(crate) fn name(file: &Path) -> String {
     match file == Path::new(STDIN) {
         true => "standard input".to_owned(),
         false => file.display().to_string(),
@@ -49,7 +49,7 @@ fn is_manifest(file: &Path) -> bool {
 }
 
 /// Reads at most `limit` bytes.
-pub(super) fn read(file: &Path, limit: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn read(file: &Path, limit: usize) -> io::Result<Vec<u8>> {
     let source: Box<dyn Read> = match file == Path::new(STDIN) {
         true => Box::new(io::stdin()),
         false => Box::new(File::open(file)?),
@@ -60,7 +60,7 @@ pub(super) fn read(file: &Path, limit: usize) -> io::Result<Vec<u8>> {
 }
 
 /// Decodes UTF-8 or UTF-16, detected as in section 5.2 of YAML 1.2. Every line of the result ends in `\n` alone.
-pub(super) fn decode(bytes: &[u8]) -> anyhow::Result<String> {
+pub(crate) fn decode(bytes: &[u8]) -> anyhow::Result<String> {
     let text = match bytes {
         [0, 0, ..] | [_, _, 0, 0, ..] => bail!("it is UTF-32 or binary; save it as UTF-8"),
         [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes)?,

@@ -40,6 +40,7 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuoratePartitionsUnread",
     // Tombstones cannot be pruned, because a member is unreachable.
     "QuoratePruningStalled",
+    "QuorateQueueStalled",
     // Replication lag between regions burns its error budget too fast.
     "QuorateRegionsDiverge",
     // The error rate burns the availability error budget too fast.

@@ -9,6 +9,7 @@ mod commit_log;
 mod demonstrations;
 mod geo_store;
 mod install;
+mod job_queue;
 mod known_failures;
 mod observed;
 mod quick_starts;

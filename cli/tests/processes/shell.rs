@@ -60,3 +60,11 @@ pub fn go_module(folder: &Path, module: &str) -> Result<PathBuf> {
     run(folder, &copy, &[])?;
     Ok(folder.join("module"))
 }
+
+/// Writes documents to the folder's manifest file, and returns its path.
+pub fn write_documents(folder: &Path, documents: &[serde_json::Value]) -> Result<String> {
+    let file = folder.join("resources.yaml");
+    let documents = documents.iter().map(|it| format!("---\n{it}\n"));
+    std::fs::write(&file, documents.collect::<String>())?;
+    Ok(file.display().to_string())
+}

@@ -5,7 +5,7 @@
 mod cli;
 
 use clap::{Parser, Subcommand};
-use quorate_sim::{Cache, CommitLog, GeoStore, RateLimiter, operator, raft};
+use quorate_sim::{Cache, CommitLog, GeoStore, JobQueue, RateLimiter, operator, raft};
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
@@ -56,6 +56,11 @@ enum Command {
         after_help = "Examples:\n  quorate-sim geo --seeds 10000\n  quorate-sim geo --seed 4711 --trace"
     )]
     Geo(cli::Arguments),
+    /// Simulate a JobQueue: scheduling, worker leases, workflows and metering.
+    #[command(
+        after_help = "Examples:\n  quorate-sim jobs --seeds 10000\n  quorate-sim jobs --seed 4711 --trace"
+    )]
+    Jobs(cli::Arguments),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -67,5 +72,6 @@ fn main() -> anyhow::Result<()> {
         Command::Logs(arguments) => cli::run::<CommitLog>(&arguments),
         Command::Limits(arguments) => cli::run::<RateLimiter>(&arguments),
         Command::Geo(arguments) => cli::run::<GeoStore>(&arguments),
+        Command::Jobs(arguments) => cli::run::<JobQueue>(&arguments),
     }
 }

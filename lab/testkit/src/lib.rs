@@ -9,6 +9,7 @@ pub mod commit_log;
 mod crash_fs;
 mod fixture_case;
 pub mod geo_store;
+pub mod job_queue;
 mod load;
 mod nameserver;
 mod progress;

@@ -11,6 +11,7 @@ pub mod cases;
 pub mod commit_log;
 pub mod common;
 pub mod geo_store;
+pub mod job_queue;
 pub mod quantity;
 pub mod raft_cluster;
 pub mod rate_limiter;
@@ -28,6 +29,10 @@ pub use common::*;
 pub use geo_store::{
     GeoStore, GeoStoreMember, GeoStoreRegion, GeoStoreRegionStatus, GeoStoreRemoteRegion,
     GeoStoreSpec, GeoStoreStatus,
+};
+pub use job_queue::{
+    JobQueue, JobQueuePoolStatus, JobQueueScoring, JobQueueSpec, JobQueueStatus, JobQueueTenant,
+    JobQueueWorkerPool,
 };
 pub use raft_cluster::*;
 pub use rate_limiter::{

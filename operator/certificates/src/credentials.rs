@@ -113,12 +113,7 @@ impl Credentials {
         let own = CertifiedKey::from_der(chain, key, &provider);
         let own = own.map_err(|error| CredentialsError::Key(error.to_string()))?;
 
-        let mut roots = RootCertStore::empty();
-        for authority in &trusted {
-            let added = roots.add(authority.clone());
-            added.map_err(|error| CredentialsError::Authority(error.to_string()))?;
-        }
-        let roots = Arc::new(roots);
+        let roots = Arc::new(root_store(&trusted)?);
         let authority =
             |error: VerifierBuilderError| CredentialsError::Authority(error.to_string());
         let clients =
@@ -141,6 +136,29 @@ impl Credentials {
             servers,
         })
     }
+}
+
+/// The configuration of a client that trusts this CA and has no certificate of its own.
+///
+/// # Errors
+/// The PEM text holds no valid CA.
+pub fn anonymous_client(authority: &[u8]) -> Result<rustls::ClientConfig, CredentialsError> {
+    let roots = root_store(&certificates("ca.crt", authority)?)?;
+    let builder =
+        rustls::ClientConfig::builder_with_provider(crypto::ring::default_provider().into());
+    let builder = builder
+        .with_safe_default_protocol_versions()
+        .map_err(|error| CredentialsError::Authority(error.to_string()))?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+}
+
+fn root_store(trusted: &[CertificateDer<'static>]) -> Result<RootCertStore, CredentialsError> {
+    let mut roots = RootCertStore::empty();
+    for authority in trusted {
+        let added = roots.add(authority.clone());
+        added.map_err(|error| CredentialsError::Authority(error.to_string()))?;
+    }
+    Ok(roots)
 }
 
 fn certificates(

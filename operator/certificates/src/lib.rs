@@ -3,9 +3,11 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod credentials;
+mod random;
 #[cfg(test)]
 mod tests;
 mod validate;
 
-pub use credentials::{Credentials, CredentialsError, Pem};
+pub use credentials::{Credentials, CredentialsError, Pem, anonymous_client};
+pub use random::random_bytes;
 pub use validate::validate_certificates;

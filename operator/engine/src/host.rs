@@ -5,7 +5,7 @@ use std::future::Future;
 
 use jiff::Timestamp;
 use quorate_plan::slo::{RuleOptions, RulesFormat};
-use quorate_plan::{Action, AnalysisRun, AnyKind, Env, Event, Object, Observed};
+use quorate_plan::{Action, AnalysisRun, AnyKind, Env, Event, Object, Observed, TokenSecret};
 use quorate_wire::Problem;
 use serde_json::Value;
 
@@ -107,6 +107,14 @@ pub trait Host: Send {
     /// An existing object must be owned by the resource. A StatefulSet is updated only at the uid and resourceVersion that
     /// `observe` returned, and created only if `observe` saw none.
     fn apply(&mut self, object: Object) -> impl Future<Output = Result<Object, HostError>> + Send;
+
+    /// Creates a token's Secret unless it exists. The default suits a host that starts no real pods.
+    fn ensure_token(
+        &mut self,
+        _secret: &TokenSecret,
+    ) -> impl Future<Output = Result<(), HostError>> + Send {
+        std::future::ready(Ok(()))
+    }
 
     /// Executes one action.
     fn run_action(&mut self, action: &Action)

@@ -218,6 +218,9 @@ async fn apply<H: Host>(
             observed.objects.into_iter().chain(sets).collect(),
         ));
     };
+    for secret in desired.token_secrets() {
+        host.ensure_token(&secret).await?;
+    }
     let mut applied = Vec::new();
     for object in desired.build(stage) {
         let object = host.apply(object).await?;

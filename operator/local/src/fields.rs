@@ -89,6 +89,8 @@ const STATEFUL_SET: Rules = Rules {
         "spec.template.spec.volumes.name",
         "spec.template.spec.volumes.configMap",
         "spec.template.spec.volumes.secret",
+        "spec.template.spec.volumes.projected.defaultMode",
+        "spec.template.spec.volumes.projected.sources.secret",
         "spec.template.spec.volumes.emptyDir",
         "spec.template.spec.volumes.persistentVolumeClaim",
     ],

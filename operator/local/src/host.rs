@@ -10,8 +10,8 @@ use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
 use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, Env, Event, INSTANCE, Object, Observed, StoredObjects, admin_address,
-    certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
+    APP, Action, AnyKind, Env, Event, INSTANCE, Object, Observed, StoredObjects, TokenSecret,
+    admin_address, certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -243,6 +243,20 @@ impl Host for LocalHost {
         observed.certificate_problem = self.validate_secret(kind, &resource, &observed.pods);
         self.seen = Some((key, resource.clone()));
         Ok(Some(Snapshot { resource, observed }))
+    }
+
+    async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {
+        let (key, ..) = self.resource()?;
+        let store = &self.node.store;
+        if store
+            .get(&ObjectKey::new("secrets", &key.namespace, secret.name()))
+            .is_none()
+        {
+            let random = quorate_client::random_bytes().map_err(HostError::Unavailable)?;
+            let created = store.create("secrets", json!(secret.build(random)));
+            created.map_err(|error| HostError::Unavailable(error.to_string()))?;
+        }
+        Ok(())
     }
 
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {

@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use k8s_openapi::api::core::v1::{ConfigMap, Container, KeyToPath, Pod, Secret, Volume};
+use k8s_openapi::api::core::v1::{
+    ConfigMap, Container, KeyToPath, Pod, Secret, SecretVolumeSource, Volume,
+};
 
 use crate::launch::{Launch, PodFiles, write_mounted};
 use crate::probe::ProbeSpec;
@@ -270,7 +272,11 @@ fn volume_dir(
     if let Some(claim) = &volume.persistent_volume_claim {
         return Ok(dir.volume(namespace, &claim.claim_name));
     }
-    if volume.config_map.is_some() || volume.secret.is_some() || volume.empty_dir.is_some() {
+    if volume.config_map.is_some()
+        || volume.secret.is_some()
+        || volume.projected.is_some()
+        || volume.empty_dir.is_some()
+    {
         return Ok(files.folder().join("mounts").join(&volume.name));
     }
     anyhow::bail!(
@@ -284,6 +290,28 @@ fn contents(
     namespace: &str,
     store: &Store,
 ) -> anyhow::Result<Vec<(PathBuf, Vec<u8>)>> {
+    if let Some(projected) = &volume.projected {
+        let mut files = Vec::new();
+        for source in projected
+            .sources
+            .iter()
+            .flatten()
+            .filter_map(|source| source.secret.clone())
+        {
+            let secret = SecretVolumeSource {
+                secret_name: Some(source.name),
+                items: source.items,
+                ..SecretVolumeSource::default()
+            };
+            let part = Volume {
+                name: volume.name.clone(),
+                secret: Some(secret),
+                ..Volume::default()
+            };
+            files.extend(contents(&part, namespace, store)?);
+        }
+        return Ok(files);
+    }
     let missing = |kind: &str, name: &str| {
         anyhow::anyhow!(
             "volume `{}`: there is no {kind} `{name}` in namespace {namespace}; add it with `quorate apply -f FILE`",

@@ -17,8 +17,8 @@ use quorate_client::ClientCertificate;
 use quorate_engine::{Host, HostError, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
-    Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, analysis_run,
-    certificate_names, co_owner_reference, component, health_addresses, is_analysed,
+    Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, TokenSecret,
+    analysis_run, certificate_names, co_owner_reference, component, health_addresses, is_analysed,
     is_member_service, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
@@ -34,6 +34,7 @@ use crate::members::{StatusPoller, admin_request, client_certificate};
 use crate::metrics::Metrics;
 use crate::packed::Owner;
 use crate::pod_failures::PodCreateFailures;
+use crate::tokens::TokenSecrets;
 use crate::{CLAIMS_MANAGER, OBJECTS_MANAGER, OWNERS_MANAGER, SIZES_MANAGER, STATUS_MANAGER};
 
 /// The prefix of our annotations on claims.
@@ -66,6 +67,7 @@ pub(crate) struct KubeHost {
     pod_failures: PodCreateFailures,
     members: StatusPoller,
     secret_check: Option<SecretCheck>,
+    tokens: TokenSecrets,
 }
 
 /// How often the TLS Secret is read while no pod waits for it.
@@ -142,6 +144,7 @@ impl KubeHost {
             pod_failures: PodCreateFailures::default(),
             members: StatusPoller::default(),
             secret_check: None,
+            tokens: TokenSecrets::default(),
         }
     }
 
@@ -492,6 +495,11 @@ impl Host for KubeHost {
             ..Observed::default()
         };
         Ok(Some(Snapshot { resource, observed }))
+    }
+
+    async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {
+        let api = self.api()?;
+        self.tokens.ensure(&api, secret).await
     }
 
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {

@@ -28,6 +28,7 @@ mod pod_failures;
 mod requests;
 mod settings;
 mod timeout;
+mod tokens;
 mod zones;
 
 pub use operator::{run, run_with};

@@ -150,8 +150,8 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
             &["persistentvolumeclaims", "pods"],
             &["delete", "list", "patch", "watch"],
         ),
-        // TLS Secrets are read by name and never listed.
-        rule("", &["secrets"], &["get"]),
+        // Secrets are read by name, and never listed or changed. Missing tokens are created.
+        rule("", &["secrets"], &["create", "get"]),
         rule("events.k8s.io", &["events"], &["create", "get", "patch"]),
         // Only events say why the StatefulSet controller cannot create a pod.
         rule("", &["events"], &["list"]),

@@ -4,6 +4,7 @@
 pub mod cache;
 pub mod commit_log;
 pub mod geo_store;
+pub mod job_queue;
 pub mod raft_cluster;
 pub mod rate_limiter;
 
@@ -30,7 +31,7 @@ use crate::common::names::set_name;
 use crate::common::rules::Rules;
 use crate::history;
 use crate::pool::rollout_plan::RolloutPlan;
-use crate::pool::{self, KindNames, ObservedMembers, Pool, PoolName, revision};
+use crate::pool::{self, KindNames, ObservedMembers, Pool, PoolName, TokenSecret, revision};
 use crate::slo::{self, AlertSpec, Indicator, KindPanels, RequestClass, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
 
@@ -57,6 +58,8 @@ pub trait Kind: Send + Sync + 'static {
     const BINARY: &'static str;
     /// Its pools; the first is the one that `kubectl scale` scales.
     const POOLS: &'static [PoolName];
+    /// How many of its pools, from the first, accept connections and so need names in the certificate.
+    const SERVING_POOLS: usize = usize::MAX;
     /// Status fields, at any depth, that change constantly. Writes that change only these are rate-limited.
     const VOLATILE: &'static [&'static str];
     /// The refusals that this kind can report.
@@ -300,6 +303,8 @@ pub trait AnyKind: Send + Sync {
     fn set_names(&self, resource: &str) -> Vec<String>;
     /// What the StatefulSets of an existing resource are called; see [`Kind::names_of`].
     fn set_names_of(&self, resource: &Value) -> Vec<String>;
+    /// See [`Kind::SERVING_POOLS`].
+    fn serving_pools(&self) -> usize;
     /// Records the cluster ID of adopted claims in the status, then calls [`Kind::migrate`]. The claims decide, so a lost
     /// status loses nothing.
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
@@ -352,6 +357,8 @@ pub trait AnyDesired: Send + Sync {
     fn voters(&self) -> Option<Voters>;
     /// See [`Desired::build`].
     fn build(&self, stage: &Stage) -> Objects<Prepared>;
+    /// The Secrets with generated tokens that its pods mount.
+    fn token_secrets(&self) -> Vec<TokenSecret>;
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
     /// Adds the status fields that depend on the applied objects.
@@ -411,6 +418,10 @@ where
 
     fn crd(&self) -> CustomResourceDefinition {
         K::Resource::crd()
+    }
+
+    fn serving_pools(&self) -> usize {
+        K::SERVING_POOLS
     }
 
     fn kind_names(&self) -> KindNames {
@@ -546,6 +557,10 @@ impl<K: Kind> AnyDesired for Desired<K> {
 
     fn build(&self, stage: &Stage) -> Objects<Prepared> {
         Desired::build(self, stage)
+    }
+
+    fn token_secrets(&self) -> Vec<TokenSecret> {
+        self.pools.iter().flat_map(TokenSecret::of).collect()
     }
 
     fn slo(&self) -> Slo {

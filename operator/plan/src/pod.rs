@@ -42,7 +42,8 @@ pub fn certificate_names(
     pods: &BTreeMap<String, Pod>,
     cluster_domain: &str,
 ) -> CertificateNames {
-    let sets = kind.set_names_of(resource);
+    let mut sets = kind.set_names_of(resource);
+    sets.truncate(kind.serving_pools());
     let namespace = resource["metadata"]["namespace"]
         .as_str()
         .unwrap_or_default();

@@ -1,6 +1,8 @@
 //! The list of all custom resource kinds that the operator supports.
 
-use crate::kind::{AnyKind, Erased, cache, commit_log, geo_store, raft_cluster, rate_limiter};
+use crate::kind::{
+    AnyKind, Erased, cache, commit_log, geo_store, job_queue, raft_cluster, rate_limiter,
+};
 
 /// A list of kinds, as passed to a host or a test.
 pub type Registry = &'static [&'static dyn AnyKind];
@@ -12,12 +14,14 @@ pub fn kinds() -> Registry {
     static RATE_LIMITERS: Erased<rate_limiter::RateLimiters> = Erased::new();
     static COMMIT_LOGS: Erased<commit_log::CommitLogs> = Erased::new();
     static GEO_STORES: Erased<geo_store::GeoStores> = Erased::new();
-    static ALL: [&dyn AnyKind; 5] = [
+    static JOB_QUEUES: Erased<job_queue::JobQueues> = Erased::new();
+    static ALL: [&dyn AnyKind; 6] = [
         &RAFT_CLUSTERS,
         &CACHES,
         &RATE_LIMITERS,
         &COMMIT_LOGS,
         &GEO_STORES,
+        &JOB_QUEUES,
     ];
     &ALL
 }

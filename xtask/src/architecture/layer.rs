@@ -38,7 +38,7 @@ pub enum Layer {
     Shell(String),
     /// `workloads/KIND/core`
     Core(String),
-    /// `workloads/KIND/server`
+    /// `workloads/KIND/server`, and its Kubernetes backend if it has one
     Server(String),
     /// `lab/history`
     History,
@@ -85,7 +85,7 @@ impl Layer {
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
             ["workloads", kind, "core"] => Core(kind.into()),
-            ["workloads", kind, "server"] => Server(kind.into()),
+            ["workloads", kind, "server" | "kubernetes"] => Server(kind.into()),
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "sim"] => Sim,
@@ -109,12 +109,13 @@ impl Layer {
             Engine => matches!(used, Plan | Api | Wire),
             Forecast => matches!(used, Model) || reaches(&Engine, used),
             Manager => matches!(used, Client) || reaches(&Engine, used),
-            Local => matches!(used, Client) || reaches(&Forecast, used),
+            Local => reaches(&Client, used) || reaches(&Forecast, used),
             Sans(_) | Core(_) => matches!(used, Sans(_) | Wire),
             Shell(_) => matches!(used, Shell(_) | Sans(_) | Wire | Certificates),
             // One workload uses another by its protocol only.
             Server(kind) => {
-                matches!(used, Core(other) if other == kind) || reaches(&Shell(String::new()), used)
+                matches!(used, Core(other) | Server(other) if other == kind)
+                    || reaches(&Shell(String::new()), used)
             }
             Check => matches!(used, History),
             Sim => matches!(used, Core(_) | Sans(_) | History | Check) || reaches(&Forecast, used),

@@ -4,6 +4,7 @@
 mod cache;
 mod commit_log;
 mod geo_store;
+mod job_queue;
 mod load;
 mod output;
 mod probe;
@@ -24,6 +25,7 @@ pub enum Bench {
     Cache(cache::Bench),
     CommitLog(commit_log::Bench),
     GeoStore(geo_store::Bench),
+    JobQueue(job_queue::Bench),
     RaftCluster(raft_cluster::Bench),
     RateLimiter(rate_limiter::Bench),
     Rules(rules::Bench),
@@ -36,6 +38,7 @@ impl Bench {
             Self::Cache(bench) => bench.run(root),
             Self::CommitLog(bench) => bench.run(),
             Self::GeoStore(bench) => bench.run(),
+            Self::JobQueue(bench) => bench.run(),
             Self::RaftCluster(bench) => bench.run(root),
             Self::RateLimiter(bench) => bench.run(root),
             Self::Rules(bench) => bench.run(root),

@@ -137,6 +137,12 @@ pub const PARTS: &[Part] = &[
                 "--plant=recorded",
                 "--recorded=lab/sim/src/geo_store/planted.txt",
             ]),
+            FindPlantedBugs(&[
+                "jobs",
+                "--seeds=5000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/job_queue/planted.txt",
+            ]),
         ],
     },
     Part {
@@ -170,6 +176,14 @@ pub const PARTS: &[Part] = &[
         steps: &[
             Simulate(&["limits", "--seeds", "10000"]),
             FindPlantedBugs(&["limits", "--seeds", "20000", "--plant", "all"]),
+        ],
+    },
+    Part {
+        name: "jobs",
+        about: "10,000 seeds of job queues, and every bug planted in them",
+        steps: &[
+            Simulate(&["jobs", "--seeds", "10000"]),
+            FindPlantedBugs(&["jobs", "--seeds", "5000", "--plant", "all"]),
         ],
     },
     Part {
@@ -435,7 +449,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "kinds",
-        about: "a Cache, a RateLimiter and a CommitLog on Kubernetes: a missing image, an upgrade, more members and fewer",
+        about: "every kind but RaftCluster on Kubernetes: a missing image, an upgrade, more members and fewer",
         steps: &[
             BINARIES,
             Cargo(
@@ -443,6 +457,7 @@ pub const PARTS: &[Part] = &[
                 &[
                     "--include-ignored",
                     "--nocapture",
+                    "a_job_queue_survives",
                     "every_kind_is_upgraded_and_scaled_under_load",
                 ],
             ),

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 20] = [
+const KINDS: [(&str, &str, &str, bool); 21] = [
     ("node", "nodes", "api/v1", false),
     ("persistentvolume", "persistentvolumes", "api/v1", false),
     ("pod", "pods", "api/v1", true),
@@ -64,6 +64,7 @@ const KINDS: [(&str, &str, &str, bool); 20] = [
     ),
     ("commitlog", "commitlogs", "apis/quorate.dev/v1alpha1", true),
     ("geostore", "geostores", "apis/quorate.dev/v1alpha1", true),
+    ("jobqueue", "jobqueues", "apis/quorate.dev/v1alpha1", true),
 ];
 
 /// The read timeout, so that the client does not hang on an unreachable server.

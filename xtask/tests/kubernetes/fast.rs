@@ -13,6 +13,7 @@ use crate::experiments::install_chaos_mesh;
 use crate::geo_store;
 use crate::images::check_image;
 use crate::install::{Tier, install_crds, install_operator_chart, uninstall_all, upgrade_operator};
+use crate::job_queue;
 use crate::machine::{Machine, check_down_after_killed_up, check_nothing_is_left};
 use crate::monitoring::{check_alert_fires_and_resolves, install_prometheus_crds};
 use crate::node_faults::{FaultTarget, run_node_faults};
@@ -69,6 +70,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         (cache::NAMESPACE, "demo"),
         (commit_log::NAMESPACE, "demo"),
         (geo_store::NAMESPACE, "demo"),
+        (job_queue::NAMESPACE, "demo"),
     ];
     targets.extend(web.map(|web| Box::new(web) as Box<dyn FaultTarget>));
     if !skipped("a node is cut off, killed and drained") {
@@ -87,6 +89,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         ("verified and deleted", Box::new(run) as _)
     });
     in_parallel(remaining.collect())?;
+    // Last, because its Pods need the CPU that the other kinds request.
+    stage("a JobQueue runs jobs and Pods", || {
+        job_queue::check(&cluster)
+    })?;
 
     if !skipped("the audit log is read") {
         check_least_privilege(&cluster, Tier::Fast)?;
@@ -100,6 +106,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         cache::NAMESPACE,
         commit_log::NAMESPACE,
         geo_store::NAMESPACE,
+        job_queue::NAMESPACE,
         "mistakes",
     ];
     uninstall_all(&cluster, &namespaces)?;

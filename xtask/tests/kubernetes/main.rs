@@ -23,6 +23,7 @@ mod geo_store;
 mod images;
 mod install;
 mod interrupted;
+mod job_queue;
 mod kind_fixture;
 mod kinds;
 mod machine;

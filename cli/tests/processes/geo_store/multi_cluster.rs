@@ -8,7 +8,8 @@ use quorate_testkit::{Authority, Expect, Load, Trust, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::store::{DEADLINE, NAME, Store, manifest, write_documents};
+use super::store::{DEADLINE, NAME, Store, manifest};
+use crate::shell::write_documents;
 use crate::test_lock::lock_machine;
 
 /// The name that clients verify on every member.

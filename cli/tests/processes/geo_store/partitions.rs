@@ -8,7 +8,8 @@ use quorate_testkit::geo_store::GeoWorkload;
 use quorate_testkit::{Expect, Load};
 use serde_json::json;
 
-use super::store::{DEADLINE, Store, entries, manifest, partition, url, urls, write_documents};
+use super::store::{DEADLINE, Store, entries, manifest, partition, url, urls};
+use crate::shell::write_documents;
 use crate::test_lock::{lock_machine, quorate};
 
 /// Longer than any timeout after which a member forgets a silent peer, and than the hint age that the test sets.

@@ -8,7 +8,7 @@ use quorate_testkit::geo_store::{Client, GeoWorkload};
 use quorate_testkit::{Load, Member, NetworkPartition, Up, condition};
 use serde_json::{Map, Value, json};
 
-use crate::shell::run_shell;
+use crate::shell::{run_shell, write_documents};
 use crate::test_lock::quorate;
 
 pub const KIND: &str = "geostore";
@@ -27,14 +27,6 @@ pub struct Store {
 /// A GeoStore manifest.
 pub fn manifest(spec: &Value) -> Value {
     json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "GeoStore", "metadata": { "name": NAME }, "spec": spec })
-}
-
-/// Writes documents to the folder's manifest file, and returns its path.
-pub fn write_documents(folder: &Path, documents: &[Value]) -> Result<String> {
-    let file = folder.join("resources.yaml");
-    let documents = documents.iter().map(|it| format!("---\n{it}\n"));
-    std::fs::write(&file, documents.collect::<String>())?;
-    Ok(file.display().to_string())
 }
 
 impl Store {

@@ -48,6 +48,8 @@ pub enum Audience {
     Clients,
     /// The members of the resource.
     Members,
+    /// The resource's pods that run users' commands. A pool with such a port closes its peer and admin ports to them.
+    Workers,
     /// The operator, and the members.
     Operator,
     /// The kubelet and any other caller. The client Service does not expose it.

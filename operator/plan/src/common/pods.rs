@@ -52,8 +52,9 @@ pub(crate) fn checked(pods: &Pods, errors: &mut ValidationErrors) -> Checked<Pod
     })
 }
 
-/// Validates `spec.resources`, whose keys CRD rules cannot enumerate.
+/// Validates the requests and limits at `path`, whose keys CRD rules cannot enumerate.
 pub(crate) fn checked_resources(
+    path: &str,
     resources: &Resources,
     errors: &mut ValidationErrors,
 ) -> Checked<Resources> {
@@ -64,7 +65,7 @@ pub(crate) fn checked_resources(
         for (name, amount) in amounts {
             if quantity::nanos(amount).is_none() {
                 errors.add(
-                    format!("spec.resources.{block}.{name}"),
+                    format!("{path}.{block}.{name}"),
                     "must be a quantity with a valid unit and no minus sign: write 500m or 1Gi, not 1gb or 1GB",
                 );
             }
@@ -74,7 +75,7 @@ pub(crate) fn checked_resources(
         let request = resources.requests.get(name).and_then(quantity::nanos);
         if request > quantity::nanos(limit) && quantity::nanos(limit).is_some() {
             errors.add(
-                format!("spec.resources.requests.{name}"),
+                format!("{path}.requests.{name}"),
                 "must not exceed the limit: lower it, or raise resources.limits",
             );
         }

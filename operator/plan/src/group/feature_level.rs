@@ -9,7 +9,7 @@ use crate::pool::{Reason, Step};
 
 impl Group<'_> {
     /// Raises the level to the highest that all members support, once their revision is stable.
-    pub(super) fn raise_feature_level(&self) -> Step {
+    pub(crate) fn raise_feature_level(&self) -> Step {
         let Some(lead) = &self.leader_view else {
             return Step::default();
         };

@@ -31,7 +31,7 @@ mod stuck;
 mod view;
 pub(crate) mod volumes;
 
-pub use build::is_member_service;
+pub use build::{TokenSecret, is_member_service};
 pub(crate) use canary::advance_canary;
 pub(crate) use conditions::{finish_status, set_invalid_conditions, update_status};
 pub(crate) use decision::build_decision;
@@ -45,7 +45,8 @@ pub(crate) use prune::prune;
 pub(crate) use report::{member_entries, report_status, saturating};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use spec::{
-    CommonSpec, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program, Secret,
+    CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,
+    Secret,
 };
 pub(crate) use step::refuse;
 pub use step::{Phase, Reason, ReasonMessage, RefusalMessage, SetChange, Step};

@@ -1,5 +1,6 @@
 //! The validated specification of a pool (one StatefulSet of a resource), from which the operator builds its Kubernetes objects.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use kube::core::Resource;
@@ -81,7 +82,7 @@ impl CommonSpec {
                     ..storage.clone()
                 })
             }),
-            resources: pods::checked_resources(raw.resources, errors),
+            resources: pods::checked_resources("spec.resources", raw.resources, errors),
             tls: raw.tls.cloned(),
             service: raw.service.clone(),
             monitoring: raw.monitoring.clone(),
@@ -161,6 +162,17 @@ pub struct ExternalPort {
     pub service: Option<api::Service>,
 }
 
+/// The credentials that a pool's pods get.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Credentials {
+    /// The names of bearer tokens that the operator generates.
+    pub tokens: BTreeSet<String>,
+    /// Whether the service account's token is mounted.
+    pub uses_api_server: bool,
+    /// Whether the pods run users' commands. They then get the CA without the members' private key, and an unlimited `/tmp`.
+    pub runs_user_code: bool,
+}
+
 /// One StatefulSet of members, as specified.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pool {
@@ -174,6 +186,8 @@ pub struct Pool {
     pub members: i32,
     /// What they run.
     pub program: Program,
+    /// What they can authenticate with.
+    pub credentials: Credentials,
     /// The port for members of other resources, if any.
     pub external_port: Option<ExternalPort>,
     /// The rollout plan, if spec or status has one.
@@ -197,6 +211,7 @@ impl Pool {
             set: common.owner.set(name),
             members,
             program,
+            credentials: Credentials::default(),
             external_port: None,
             rollout_plan: None,
         }
@@ -230,6 +245,7 @@ impl Pool {
                 adopts_claims: own.adopts_claims,
                 ..before.common
             },
+            credentials: before.credentials,
             program: Program {
                 live_file: self.program.live_file,
                 ..before.program

@@ -58,6 +58,16 @@ impl<M: Machine> MetadataGroup<M> {
         data_dir: PathBuf,
         listener: TcpListener,
     ) -> anyhow::Result<Self> {
+        Self::start_with(member, data_dir, listener, ROCKS_OPTIONS).await
+    }
+
+    /// Like [`Self::start`], for a state that needs larger buffers.
+    pub async fn start_with(
+        member: &Member,
+        data_dir: PathBuf,
+        listener: TcpListener,
+        rocks: RocksOptions,
+    ) -> anyhow::Result<Self> {
         let (info, settings) = (member.info.clone(), &member.settings);
         let (cluster, name) = (info.cluster.clone(), info.name.clone());
         let data = spawn_blocking(move || {
@@ -66,7 +76,7 @@ impl<M: Machine> MetadataGroup<M> {
                 &cluster,
                 &name,
                 |disk| disk,
-                |dir| Ok(Arc::new(RocksStore::open(dir, &ROCKS_OPTIONS)?)),
+                |dir| Ok(Arc::new(RocksStore::open(dir, &rocks)?)),
             )
         });
         let data = data.await??;

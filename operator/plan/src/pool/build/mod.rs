@@ -6,6 +6,7 @@ mod disruption_budget;
 mod network;
 mod services;
 mod statefulset;
+mod tokens;
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use services::is_member_service;
 pub(crate) use statefulset::stateful_set;
+pub use tokens::TokenSecret;
 
 use super::spec::Pool;
 use crate::{Env, Object, PoolStage};

@@ -17,10 +17,20 @@ const NAMESPACE: &str = "kubernetes.io/metadata.name";
 /// Client and health ports are open to all, peer ports to members, and the admin port to members and the operator.
 /// This is a second defence besides mutual TLS, and the only one without it.
 pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
-    let members = NetworkPolicyPeer {
-        pod_selector: Some(matching(pool.owner.all())),
+    let pods = |labels| NetworkPolicyPeer {
+        pod_selector: Some(matching(labels)),
         ..NetworkPolicyPeer::default()
     };
+    let has_workers = pool
+        .program
+        .ports
+        .iter()
+        .any(|port| port.audience == Audience::Workers);
+    let members = pods(if has_workers {
+        pool.selector()
+    } else {
+        pool.owner.all()
+    });
     let admin = env
         .operator_namespace
         .as_ref()
@@ -28,6 +38,7 @@ pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
     let rules = [
         (&[Audience::Clients, Audience::Kubelet][..], None),
         (&[Audience::Members], Some(vec![members])),
+        (&[Audience::Workers], Some(vec![pods(pool.owner.all())])),
         (&[Audience::Operator], admin),
     ];
     let rules = rules.into_iter().filter_map(|(audiences, from)| {
@@ -40,6 +51,12 @@ pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
     });
     let external = pool.external_port.iter();
     let rules = rules.chain(external.map(|external| allow(&[external.port.name], None)));
+    // The processes of one job may talk to each other on any port.
+    let own_pool = NetworkPolicyIngressRule {
+        ports: None,
+        from: Some(vec![pods(pool.selector())]),
+    };
+    let rules = rules.chain(pool.credentials.runs_user_code.then_some(own_pool));
     NetworkPolicy {
         metadata: pool.meta(""),
         spec: Some(NetworkPolicySpec {

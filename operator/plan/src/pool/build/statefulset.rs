@@ -6,7 +6,7 @@ use k8s_openapi::api::apps::v1::{
 };
 use k8s_openapi::api::core::v1::{
     ConfigMap, ConfigMapVolumeSource, Container, ContainerPort, DownwardAPIVolumeFile,
-    DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction,
+    DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath,
     LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource,
     SleepAction, Volume, VolumeMount,
 };
@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::config;
+use super::{config, tokens};
 use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -26,6 +26,7 @@ use crate::{Env, Platform, PoolStage, Template};
 const DATA: &str = "/var/lib/quorate";
 const CONFIG: &str = "/etc/quorate";
 const TLS: &str = "/etc/quorate-tls";
+const CA_FILE: &str = "ca.crt";
 const ZONE_DIR: &str = "/etc/quorate-zone";
 const ZONE_FILE: &str = "zone";
 
@@ -91,6 +92,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
         labels.insert("app.kubernetes.io/version".into(), version.clone());
     }
     let mut spec = pods::pod_spec(&pool.pods, &pool.set, &selector, env.platform);
+    spec.automount_service_account_token = Some(pool.credentials.uses_api_server);
     spec.containers = vec![container(pool, release, env)];
     spec.volumes = Some(volumes(pool, config, env));
     let template = PodTemplateSpec {
@@ -222,7 +224,13 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
         variables.push(plain(live.variable, &format!("{CONFIG}/{}", live.name)));
     }
     if pool.tls.is_some() {
-        variables.push(plain("QUORATE_TLS_DIR", TLS));
+        variables.push(match pool.credentials.runs_user_code {
+            true => plain("QUORATE_CA_FILE", &format!("{TLS}/{CA_FILE}")),
+            false => plain("QUORATE_TLS_DIR", TLS),
+        });
+    }
+    if !pool.credentials.tokens.is_empty() {
+        variables.push(plain("QUORATE_TOKEN_DIR", tokens::DIR));
     }
     let own = pool.program.environment.iter();
     variables.extend(own.map(|(name, value)| plain(name, value)));
@@ -278,12 +286,16 @@ fn mounts(pool: &Pool, env: &Env) -> Vec<VolumeMount> {
     if has_zone_file(pool, env) {
         mounts.push(mount(pods::ZONE_VOLUME, ZONE_DIR, true));
     }
+    if !pool.credentials.tokens.is_empty() {
+        mounts.push(mount(tokens::VOLUME, tokens::DIR, true));
+    }
     let secrets = pool.program.secrets.iter();
     mounts.extend(secrets.map(|secret| mount(secret.volume, secret.path, true)));
     mounts
 }
 
 fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
+    let runs_user_code = pool.credentials.runs_user_code;
     let mut volumes = vec![
         Volume {
             name: "config".into(),
@@ -293,14 +305,22 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
             }),
             ..Volume::default()
         },
-        empty_dir("tmp", "64Mi"),
+        empty_dir("tmp", (!runs_user_code).then_some("64Mi")),
     ];
     if has_data_parent(pool, env) {
-        volumes.push(empty_dir(DATA_PARENT_VOLUME, "1Mi"));
+        volumes.push(empty_dir(DATA_PARENT_VOLUME, Some("1Mi")));
     }
     if has_zone_file(pool, env) {
         volumes.push(zone_volume());
     }
+    volumes.extend(tokens::volume(pool));
+    let only_ca = || {
+        vec![KeyToPath {
+            key: CA_FILE.into(),
+            path: CA_FILE.into(),
+            mode: None,
+        }]
+    };
     let tls = pool.tls.iter().map(|tls| ("tls", &tls.secret_name));
     let own = pool.program.secrets.iter();
     let own = own.map(|secret| (secret.volume, &secret.name));
@@ -308,6 +328,7 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
         name: volume.into(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(name.clone()),
+            items: (runs_user_code && volume == "tls").then(only_ca),
             // Readable only by the owner and the member's group.
             default_mode: Some(0o440),
             ..SecretVolumeSource::default()
@@ -317,11 +338,11 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
     volumes
 }
 
-fn empty_dir(name: &str, size_limit: &str) -> Volume {
+fn empty_dir(name: &str, size_limit: Option<&str>) -> Volume {
     Volume {
         name: name.into(),
         empty_dir: Some(EmptyDirVolumeSource {
-            size_limit: Some(Quantity(size_limit.into())),
+            size_limit: size_limit.map(|size| Quantity(size.into())),
             medium: None,
         }),
         ..Volume::default()

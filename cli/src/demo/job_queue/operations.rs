@@ -1,0 +1,154 @@
+//! Demos of workflows, autoscaling and failover.
+
+use anyhow::Result;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::cluster::{FOREVER, Tenant};
+use crate::demo::harness::{Assertion, Harness};
+use crate::job_queue::client::path_of;
+use crate::job_queue::show::{JOBS, NODES, cell, details, list};
+
+pub(super) async fn workflow(harness: &Harness) -> Result<Vec<Assertion>> {
+    let tenant = Tenant::new(harness, Some("default")).await?;
+    let sh = |script: &str| json!(["sh", "-c", format!("({script}) >$QUORATE_OUTPUT_FILE")]);
+    let tasks = json!([
+        { "name": "list", "command": sh("seq 4") },
+        { "name": "square", "itemsFrom": "list", "command": sh("test $QUORATE_ITEM/$QUORATE_ATTEMPT != 3/1 && echo $((QUORATE_ITEM * QUORATE_ITEM))") },
+        { "name": "sum", "dependsOn": ["square"], "command": sh("for n in $QUORATE_INPUT_SQUARE; do sum=$((sum + n)); done; echo $sum") },
+        { "name": "alert", "dependsOn": ["square"], "when": "failed", "command": ["true"] },
+    ]);
+    harness.say("a workflow sums the squares of 1 to 4; the job for 3 fails on its first attempt");
+    let failed = tenant
+        .wait_state(
+            &tenant
+                .client
+                .submit(&json!({ "tasks": tasks }), None)
+                .await?,
+            "Failed",
+        )
+        .await?;
+    tenant.print(&details(&failed)).await;
+    harness.say("the workflow is rerun");
+    let rerun = tenant
+        .wait_state(&tenant.change(&failed, "rerun").await?, "Succeeded")
+        .await?;
+    tenant.print(&details(&rerun)).await;
+    let sum = tenant
+        .client
+        .get(&format!("jobs/{}", rerun["tasks"][2]["jobs"][0]))
+        .await?["output"]
+        .take();
+    let jobs = tenant.show("jobs", JOBS).await?;
+    Ok(vec![
+        Assertion::new(
+            failed["tasks"][3]["state"] == "Succeeded" && rerun["tasks"][3]["state"] == "Skipped",
+            "the alert ran only after the failure",
+        ),
+        Assertion::new(
+            list(&jobs).iter().filter(|job| job["attempt"] != 1).count() == 1,
+            "only the failed job ran twice",
+        ),
+        Assertion::new(sum == "30", format!("the sum is {}", cell(&sum))),
+    ])
+}
+
+pub(super) async fn autoscaling(harness: &Harness) -> Result<Vec<Assertion>> {
+    let tenant = Tenant::new(harness, Some("default")).await?;
+    harness.say("six jobs arrive at a pool of one worker with two CPUs");
+    tenant.submit_many(6, FOREVER).await?;
+    tenant
+        .wait("queues", "/items/0/runningJobs", json!(6))
+        .await?;
+    let grown = tenant.show("nodes", NODES).await?;
+    harness.say("all jobs end, except those on worker-1");
+    let jobs = tenant.client.get("jobs").await?["items"].take();
+    let (kept, others): (Vec<&Value>, Vec<_>) = list(&jobs)
+        .iter()
+        .partition(|job| job["nodes"][0] == "worker-1");
+    let end_and_shrink = async |jobs: &[&Value], workers: usize| {
+        for job in jobs {
+            tenant.change(job, "cancel").await?;
+        }
+        harness
+            .wait("the pool has shrunk", async || {
+                Ok((harness.pods().len() == 1 + workers).then_some(()))
+            })
+            .await?;
+        tenant.show("nodes", NODES).await
+    };
+    end_and_shrink(&others, 2).await?;
+    tenant
+        .wait("nodes", "/items/1/state", json!("Draining"))
+        .await?;
+    let undisturbed = tenant.client.get(&path_of(kept[0])).await?;
+    harness.say("the last jobs end");
+    let shrunk = end_and_shrink(&kept, 1).await?;
+    Ok(vec![
+        Assertion::new(
+            (list(&grown).len(), list(&shrunk).len()) == (3, 1),
+            "the pool grew to three workers, and shrank to one",
+        ),
+        Assertion::new(
+            undisturbed["state"] == "Running" && undisturbed["attempt"] == 1,
+            "a draining worker kept its jobs",
+        ),
+    ])
+}
+
+pub(super) async fn failover(harness: &Harness) -> Result<Vec<Assertion>> {
+    let tenant = Tenant::new(harness, Some("default")).await?;
+    harness.say("twelve jobs are submitted; the first runs until its worker dies");
+    let mut jobs = vec![
+        tenant
+            .submit("test $QUORATE_ATTEMPT -gt 1 || sleep 3600", json!({}))
+            .await?,
+    ];
+    jobs.extend(
+        tenant
+            .submit_many(
+                11,
+                if harness.brief {
+                    "sleep 0.5"
+                } else {
+                    "sleep 4"
+                },
+            )
+            .await?,
+    );
+    let worker = format!(
+        "demo-job-{}",
+        cell(&tenant.wait_state(&jobs[0], "Running").await?["nodes"])
+    );
+    let leader = harness
+        .wait("a scheduler leads", async || {
+            Ok(harness.resource().await?["status"]["leader"]
+                .as_str()
+                .map(str::to_owned))
+        })
+        .await?;
+    for pod in [leader, worker] {
+        harness.say(format!("{pod} is killed"));
+        harness.signal(&pod, Signal::KILL)?;
+        tenant.show("jobs?state=Running", JOBS).await?;
+    }
+    for job in &jobs {
+        tenant.wait_state(job, "Succeeded").await?;
+    }
+    let finished = tenant.show("jobs", JOBS).await?;
+    let attempts: u64 = list(&finished)
+        .iter()
+        .filter_map(|job| job["attempt"].as_u64())
+        .sum();
+    let billed = tenant.client.get("usage").await?["items"][0]["attempts"].take();
+    Ok(vec![
+        Assertion::new(
+            list(&finished).len() == 12 && attempts > 12,
+            "all twelve jobs succeeded, and the dead worker's ran again",
+        ),
+        Assertion::new(
+            billed == attempts,
+            format!("each of the {attempts} attempts is billed once"),
+        ),
+    ])
+}

@@ -1,0 +1,82 @@
+# A job scheduler with three schedulers and two workers: it runs commands and workflows for tenants.
+#
+#   quorate example jobqueue | quorate up -f -       on this machine
+#   quorate example jobqueue | kubectl apply -f -    on Kubernetes, with the operator running
+#
+# Commented-out fields show the defaults. Quorate's documentation describes every field in docs/reference/jobqueue.md.
+apiVersion: quorate.dev/v1alpha1
+kind: JobQueue
+metadata:
+  name: demo
+  namespace: default
+spec:
+  # The number of schedulers: 1, 3 or 5.
+  replicas: 3
+
+  # With `maxReplicas`, a pool grows for pending jobs. It may also have `labels`, `taints` and a dedicated `tenant`.
+  workerPools:
+    - { name: worker, minReplicas: 2, capacity: { cpu: "2", memory: 2Gi } }
+
+  # Each tenant gets a token in the Secret demo-job-tenant-NAME. Tenants and queues may have a `quota` and a `borrowingLimit`.
+  tenants:
+    - { name: default, weight: 1, queues: [{ name: default, weight: 1 }] }
+
+  #scheduling:
+  #  priorityClasses: { low: -100, normal: 0, high: 100 }
+  #  scoring: BinPack
+  #  preemption: true
+  #  gracePeriodSeconds: 10
+  #  minRunSeconds: 30
+  #  starvationSeconds: 600
+  #  leaseSeconds: 20
+  #  scaleInDelaySeconds: 60
+
+  # For each tenant.
+  #limits:
+  #  maxJobs: 100000
+  #  maxFinishedJobs: 10000
+  #  maxRecords: 1000000
+  #  maxLogBytes: 268435456
+
+  #storage:
+  #  size: 10Gi
+  #  retention:
+  #    whenDeleted: Retain
+  #    whenScaled: Retain
+
+  # On Kubernetes, commands run in the `image`. The default image has no shell or tools: see docs/kinds/job-queue.md.
+
+  #resources:
+  #  requests:
+  #    cpu: 200m
+  #    memory: 256Mi
+
+  # With `tls: {secretName: NAME}` clients and workers speak TLS.
+
+  #service:
+  #  type: ClusterIP
+
+  #monitoring:
+  #  scrapeAnnotations: true
+
+  # Availability and latency objectives: see docs/objectives.md.
+  #slo:
+  #  availability: 99.9%
+  #  latency: 99%
+  #  withinMs: 100
+  #  windowDays: 30
+  #  minFailures: 10
+
+  #logging:
+  #  format: Human
+  #  filter: info
+
+  #pods:
+  #  spread: Preferred
+  #  terminationGracePeriodSeconds: 30
+
+  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
+  # and a failed upgrade is rolled back: see docs/rollouts.md.
+
+  # If true, the operator makes no changes but still updates the status.
+  #paused: false

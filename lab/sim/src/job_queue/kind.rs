@@ -1,0 +1,264 @@
+//! The state of a simulated JobQueue, and its connection to the harness. The first nodes are schedulers, the others workers.
+
+use std::sync::Arc;
+
+use fastrand::Rng;
+use quorate_group_core::metadata::Driver;
+use quorate_group_core::read_state;
+use quorate_job_queue_core::agent;
+use quorate_job_queue_core::controller::{self, Call, JobController, Output, Reply};
+use quorate_job_queue_core::machine::JobMachine;
+use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse};
+use quorate_job_queue_core::state::Rows;
+use quorate_wire::job_queue::Policy;
+use serde_json::json;
+
+use super::World;
+use super::client::Submission;
+use super::oracle::Oracle;
+use super::worker::Worker;
+use crate::harness::{
+    Config, FaultRates, GROUP, GroupConfig, GroupEvent, Kind, MetadataKind, Nemesis,
+};
+use crate::queue::ms;
+use crate::seeds::{Bug, bugs_of};
+
+/// The simulation of a JobQueue.
+pub struct JobQueue {
+    pub(super) schedulers: usize,
+    pub(super) policy: Arc<Policy>,
+    pub(super) submissions: Vec<Submission>,
+    pub(super) oracle: Oracle,
+}
+
+pub(crate) enum Process {
+    Scheduler(Box<Driver<JobController<ReplyTo>>>),
+    Worker(Box<Worker>),
+}
+
+/// Identifies an agent's call: its process's generation and its sequence number.
+type CallId = (u64, u64);
+
+#[derive(Debug)]
+pub(crate) enum ReplyTo {
+    Agent(usize, CallId),
+    Submission(usize),
+    Ignored,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Message {
+    Request(CallId, SyncRequest),
+    Response(CallId, Option<SyncResponse>),
+}
+
+pub(crate) enum Event {
+    ClientStep,
+    Submit(usize),
+    Call(usize, ReplyTo, Call),
+    CallTimeout(usize, u64),
+    Exit(usize, ProcessId, i32),
+    DrainTimeout(usize),
+}
+
+impl Kind for JobQueue {
+    const NAME: &str = "jobs";
+    const COVERAGE: &[&str] = &[
+        "attempts lost",
+        "attempts preempted",
+        "attempts timed out",
+        "gangs started",
+        "dependent tasks started",
+        "batches fenced",
+        "takeovers",
+        "workers drained",
+        "submissions repeated",
+    ];
+
+    type Process = Process;
+    type Message = Message;
+    type Event = Event;
+
+    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
+        let (schedulers, workers) = ([1, 3, 3, 3, 5][rng.usize(..5)], rng.usize(2..=4));
+        let mut share = |name| json!({ "name": name, "weight": rng.u32(1..4), "quota": { "cpu": rng.u32(0..4) }, "borrowingLimit": { "cpu": rng.u32(4..8) } });
+        let tenants = ["a", "b"].map(|name| {
+            let mut tenant = share(name);
+            tenant["queues"] = json!([share("x"), share("y")]);
+            tenant
+        });
+        let policy = json!({
+            "tenants": tenants,
+            "workerPools": [{ "name": "w", "minReplicas": rng.usize(1..=workers), "maxReplicas": workers, "capacity": { "cpu": 3, "gpu": 2 } }],
+            "scoring": rng.choice(["BinPack", "Spread", "LeastFragmentation"]),
+            "gracePeriodSeconds": rng.u64(0..2),
+            "minRunSeconds": rng.u64(0..2),
+            "starvationSeconds": rng.u64(1..20),
+            "scaleInDelaySeconds": 1,
+            // Shorter than the spec allows, so that faults often outlast it.
+            "leaseSeconds": 2,
+        });
+        let nemesis = Nemesis {
+            faults: vec![
+                (3, rng.bool(), World::crash),
+                (2, rng.bool(), World::power_loss),
+                (1, rng.bool(), World::outage),
+                (3, rng.bool(), World::partition),
+                (2, rng.bool(), World::cut_one_way),
+                (2, rng.bool(), World::pause),
+                (1, rng.bool(), World::stall_disk),
+                (1, rng.bool(), World::stall_group_leader),
+                (2, rng.bool(), World::transfer_leadership),
+                (2, rng.bool(), World::drain_worker),
+            ],
+            duration: ms(8000),
+            interval: ms(rng.u64(200..900)),
+            max_downtime: ms(3000),
+            max_partition: ms(5000),
+            max_pause: ms(4000),
+            ..Nemesis::default()
+        };
+        let config = Config {
+            nodes: schedulers + workers,
+            network: FaultRates::draw(rng, 30, 50, 50),
+            max_drift: 20_000,
+            max_wall_offset: ms(2000),
+            nemesis,
+            group: Some(GroupConfig::new(schedulers, JobMachine)),
+            recovery_timeout: ms(120_000),
+            description: format!("{schedulers} schedulers, {policy}"),
+        };
+        let policy = Arc::new(serde_json::from_value(policy).expect("the policy is valid"));
+        (
+            Self {
+                schedulers,
+                policy,
+                submissions: Vec::new(),
+                oracle: Oracle::default(),
+            },
+            config,
+        )
+    }
+
+    fn begin(world: &mut World) {
+        world.after(ms(200), Event::ClientStep);
+    }
+
+    fn start(world: &mut World, at: usize) -> Process {
+        if at >= world.kind.schedulers {
+            return Process::Worker(Box::new(world.new_worker(at)));
+        }
+        let (node, now) = (&world.nodes[at], world.clock(at));
+        let wall_clock = node.clock.wall(world.now()).as_millis() as u64;
+        let controller = JobController::new(
+            node.name.to_string(),
+            world.kind.policy.clone(),
+            wall_clock,
+            now,
+            world.rng.u64(..),
+        );
+        Process::Scheduler(Box::new(Driver::new(controller)))
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.tick_controller(at);
+        world.step_agent(at, agent::Input::Tick);
+    }
+
+    fn receive(world: &mut World, at: usize, from: usize, message: Message) {
+        match message {
+            Message::Request(id, request) => world.controller_event(
+                at,
+                controller::Event::Call(ReplyTo::Agent(from, id), Call::Agent(request)),
+            ),
+            Message::Response((generation, sequence), response)
+                if world.is_running(at, generation) =>
+            {
+                world.on_sync_response(at, sequence, response)
+            }
+            Message::Response(..) => {}
+        }
+    }
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::ClientStep => world.client_step(),
+            Event::Submit(index) => world.submit(index),
+            Event::Call(at, reply_to, call) => {
+                world.controller_event(at, controller::Event::Call(reply_to, call))
+            }
+            Event::CallTimeout(at, sequence) => world.on_sync_response(at, sequence, None),
+            Event::Exit(at, id, code) => world.exit_process(at, id, code),
+            Event::DrainTimeout(at) => world.restart_worker(at),
+        }
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        if let Some(index) = world
+            .kind
+            .submissions
+            .iter()
+            .position(|submission| !submission.is_acknowledged)
+        {
+            return Some(format!("submission {index} is not acknowledged"));
+        }
+        world.kind.oracle.unfinished().or_else(|| {
+            world
+                .live_processes()
+                .next()
+                .map(|(at, id, _)| format!("{id:?} still runs on n-{at}"))
+        })
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
+        match event {
+            GroupEvent::Committed(applied) => {
+                world
+                    .kind
+                    .oracle
+                    .on_commit(applied, &world.kind.policy, &mut world.counters)
+            }
+            other => world.notify_controller(at, other),
+        }
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_job_queue_core)
+    }
+}
+
+impl MetadataKind for JobQueue {
+    type Controller = JobController<ReplyTo>;
+
+    fn driver(process: &mut Process) -> Option<&mut Driver<Self::Controller>> {
+        match process {
+            Process::Scheduler(driver) => Some(driver),
+            Process::Worker(_) => None,
+        }
+    }
+
+    fn on_output(world: &mut World, at: usize, output: Output<ReplyTo>) {
+        match output {
+            Output::Reply(ReplyTo::Agent(to, id), Ok(Reply::Agent(response))) => {
+                _ = world.send(at, to, Message::Response(id, Some(response)))
+            }
+            Output::Reply(ReplyTo::Agent(to, id), _) => {
+                _ = world.send(at, to, Message::Response(id, None))
+            }
+            Output::Reply(ReplyTo::Submission(index), result) => {
+                world.on_submission_reply(index, result)
+            }
+            Output::Load => {
+                let view = read_state(&world.nodes[at].disk.raft.store, GROUP)
+                    .expect("the store is readable");
+                let loaded = view.map(|view| Rows::load(&*view).expect("the rows decode"));
+                if let Some((version, rows)) = &loaded {
+                    world.counters.add("takeovers");
+                    world.kind.oracle.check_loaded(*version, rows);
+                }
+                world.controller_event(at, controller::Event::Loaded(loaded));
+            }
+            Output::Reply(ReplyTo::Ignored, _) | Output::Committed | Output::Report(_) => {}
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Simulates a JobQueue: real controllers on a real Raft group, and real agents with simulated processes.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `kind` | the parameters of a seed, and the connection to the harness |
+//! | `worker` | an agent's driver, and the checks on what really runs |
+//! | `client` | tenants that submit, retry, cancel, suspend and rerun |
+//! | `oracle` | the checks on every committed batch |
+
+mod client;
+mod kind;
+mod oracle;
+mod worker;
+
+pub use kind::JobQueue;
+
+type World = crate::harness::World<JobQueue>;

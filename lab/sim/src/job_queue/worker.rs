@@ -1,0 +1,197 @@
+//! Drives a simulated worker's agent, and checks the processes that it starts against those that really run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_job_queue_core::agent::{Agent, Effect, Input};
+use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
+
+use super::World;
+use super::kind::{Event, Message, Process};
+use crate::harness::Phase;
+use crate::queue::ms;
+
+const CALL_TIMEOUT_MS: u64 = 800;
+const DRAIN_TIMEOUT_MS: u64 = 1000;
+
+pub(crate) struct Worker {
+    agent: Agent,
+    /// The scheduler that it calls, and the sequence number of the open call.
+    scheduler: usize,
+    open_call: Option<u64>,
+    lease_until: Duration,
+    /// The millicores of each running process.
+    processes: BTreeMap<ProcessId, u64>,
+}
+
+impl World {
+    pub(super) fn new_worker(&mut self, at: usize) -> Worker {
+        let agent = Agent::new(SyncRequest {
+            pool: "w".into(),
+            ordinal: (at - self.kind.schedulers) as u32,
+            session: self.rng.u128(..).to_le_bytes().to_vec().into(),
+            capacity: self.kind.policy.worker_pools[0].capacity.to_string(),
+            address: "127.0.0.1".into(),
+            ..SyncRequest::default()
+        });
+        Worker {
+            agent,
+            scheduler: 0,
+            open_call: None,
+            lease_until: Duration::ZERO,
+            processes: BTreeMap::new(),
+        }
+    }
+
+    fn worker(&mut self, at: usize) -> Option<&mut Worker> {
+        match self.nodes[at].process.as_mut()? {
+            Process::Worker(worker) => Some(worker),
+            Process::Scheduler(_) => None,
+        }
+    }
+
+    /// Each process with its node and millicores. The watchdog has killed those of a paused agent without a lease.
+    pub(super) fn live_processes(&self) -> impl Iterator<Item = (usize, ProcessId, u64)> {
+        let workers = self
+            .nodes
+            .iter()
+            .enumerate()
+            .filter_map(|(at, node)| match &node.process {
+                Some(Process::Worker(worker))
+                    if !node.is_paused() || self.clock(at) < worker.lease_until =>
+                {
+                    Some((at, worker))
+                }
+                _ => None,
+            });
+        workers.flat_map(|(at, worker)| {
+            worker
+                .processes
+                .iter()
+                .map(move |(id, cpu)| (at, *id, *cpu))
+        })
+    }
+
+    pub(super) fn on_sync_response(
+        &mut self,
+        at: usize,
+        sequence: u64,
+        response: Option<SyncResponse>,
+    ) {
+        if let Some(worker) = self.worker(at)
+            && worker.open_call.take_if(|open| *open == sequence).is_some()
+        {
+            worker.scheduler += usize::from(response.is_none());
+        }
+        self.step_agent(at, Input::Response(sequence, response));
+    }
+
+    pub(super) fn step_agent(&mut self, at: usize, input: Input) {
+        let (now, mut effects) = (self.clock(at), Vec::new());
+        let Some(worker) = self.worker(at) else {
+            return;
+        };
+        worker.agent.step(input, now, &mut effects);
+        if worker.agent.has_left() {
+            self.counters.add("workers drained");
+            return self.restart_worker(at);
+        }
+        if let Some(deadline) = worker.agent.deadline() {
+            self.wake_at_deadline(at, deadline);
+        }
+        effects
+            .into_iter()
+            .for_each(|effect| self.execute(at, effect));
+    }
+
+    fn execute(&mut self, at: usize, effect: Effect) {
+        let (schedulers, generation) = (self.kind.schedulers, self.nodes[at].generation);
+        let Some(worker) = self.worker(at) else {
+            return;
+        };
+        match effect {
+            Effect::Sync(request) => {
+                let (to, sequence) = (worker.scheduler % schedulers, request.sequence);
+                worker.open_call = Some(sequence);
+                self.send(at, to, Message::Request((generation, sequence), request));
+                self.after_on(ms(CALL_TIMEOUT_MS), at, Event::CallTimeout(at, sequence));
+            }
+            Effect::LeaseUntil(until) => worker.lease_until = until,
+            Effect::Start(id, launch) => {
+                worker.processes.insert(id, launch.cpu_millis);
+                self.on_process_start(at, id, &launch);
+            }
+            // Some processes outlast their grace period.
+            Effect::Terminate(id) => {
+                let delay = ms(self.rng.u64(..1500));
+                self.after_on(delay, at, Event::Exit(at, id, 143));
+            }
+            Effect::Kill(id) => self.after_on(0, at, Event::Exit(at, id, 137)),
+        }
+    }
+
+    fn on_process_start(&mut self, at: usize, id: ProcessId, launch: &Launch) {
+        self.kind.oracle.on_start(id, launch);
+        let other = self
+            .live_processes()
+            .find(|(_, other, _)| other.job == id.job && other.attempt != id.attempt);
+        assert!(
+            other.is_none(),
+            "leases: {id:?} starts while {other:?} runs"
+        );
+        let used: u64 = self
+            .live_processes()
+            .filter(|(node, ..)| *node == at)
+            .map(|(.., cpu)| cpu)
+            .sum();
+        assert!(
+            used <= self.kind.policy.worker_pools[0].capacity.get("cpu"),
+            "capacity: n-{at} runs {used} millicores"
+        );
+        let longest = if self.phase == Phase::Faults {
+            [50, 600, 600, 6000][self.rng.usize(..4)]
+        } else {
+            50
+        };
+        let (duration, code) = (
+            ms(self.rng.u64(..longest)),
+            i32::from(self.rng.u8(..8) == 0),
+        );
+        self.after_on(duration, at, Event::Exit(at, id, code));
+    }
+
+    pub(super) fn exit_process(&mut self, at: usize, id: ProcessId, code: i32) {
+        if self
+            .worker(at)
+            .is_some_and(|worker| worker.processes.remove(&id).is_some())
+        {
+            self.kind.oracle.exit_codes.insert(id, code);
+            self.step_agent(at, Input::Log(id, format!("{id:?}\n").into()));
+            self.step_agent(
+                at,
+                Input::Exited(
+                    id,
+                    Exit {
+                        code: Some(code),
+                        output: "p\nq".into(),
+                        ..Exit::default()
+                    },
+                ),
+            );
+        }
+    }
+
+    /// Fault: a worker gets SIGTERM, and is restarted when it has drained.
+    pub(super) fn drain_worker(&mut self, _: usize) {
+        let at = self.rng.usize(self.kind.schedulers..self.nodes.len());
+        if !self.nodes[at].is_paused() {
+            self.after_on(ms(DRAIN_TIMEOUT_MS), at, Event::DrainTimeout(at));
+            self.step_agent(at, Input::Drain(Duration::from_millis(DRAIN_TIMEOUT_MS)));
+        }
+    }
+
+    pub(super) fn restart_worker(&mut self, at: usize) {
+        self.kill(at);
+        self.restart_later(at);
+    }
+}

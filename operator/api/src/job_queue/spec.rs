@@ -1,0 +1,109 @@
+//! The spec of a JobQueue and its validation rules.
+
+use super::pool::{DEFAULT_POOL, JobQueueWorkerPool};
+use super::scheduling::{JobQueueLimits, JobQueueScheduling};
+use super::tenant::{JobQueueTenant, default_tenants};
+use crate::Storage;
+use crate::rules::Rule;
+use crate::spec::custom_resource;
+
+/// The sizes of the schedulers' Raft group.
+pub const REPLICAS: Rule = (
+    "self in [1, 3, 5]",
+    "replicas must be 1, 3 or 5: it is the number of schedulers; for workers, change workerPools[].minReplicas",
+);
+
+/// A StatefulSet's name has at most 52 characters.
+pub const NAMES_FIT: Rule = (
+    "size(self.metadata.name) > 40 || self.spec.workerPools.all(p, size(self.metadata.name) + size(p.name) <= 47)",
+    "spec.workerPools: metadata.name and a pool's name must have at most 47 characters together, because pod names hold both",
+);
+
+/// Jobs and tokens refer to tenants by name.
+pub const TENANTS_ARE_UNIQUE: Rule = (
+    "self.tenants.all(t, self.tenants.exists_one(o, o.name == t.name))",
+    "tenants must have different names",
+);
+
+/// Each pool is a StatefulSet.
+pub const POOLS_ARE_UNIQUE: Rule = (
+    "self.workerPools.all(p, self.workerPools.exists_one(o, o.name == p.name))",
+    "workerPools must have different names",
+);
+
+/// A pool that is dedicated to an unknown tenant would stay idle.
+pub const POOL_TENANTS_EXIST: Rule = (
+    "self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name == p.tenant))",
+    "workerPools: tenant must be the name of one of the tenants",
+);
+
+/// Members with and without TLS cannot talk to each other.
+pub const TLS_IMMUTABLE: Rule = (
+    "has(self.tls) == has(oldSelf.tls)",
+    "tls cannot be switched on or off on an existing JobQueue: create a new one (tls.secretName may change)",
+);
+
+/// SLO classes must be classes that schedulers count.
+pub const SLO_CLASSES: Rule = (
+    "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])",
+    "slo.classes must be read or write",
+);
+
+custom_resource! {
+    /// A multi-tenant job scheduler.
+    #[kube(
+        kind = "JobQueue",
+        doc = "A replicated scheduler for jobs and workflows, with tenants, fair share and pools of workers.",
+        status = "crate::JobQueueStatus",
+        shortname = "jq",
+        validation = NAMES_FIT,
+        scale(
+            spec_replicas_path = ".spec.replicas",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        ),
+        printcolumn(name = "Schedulers", type_ = "integer", json_path = ".status.readyReplicas"),
+        printcolumn(name = "Workers", type_ = "string", json_path = ".status.readyWorkers"),
+        printcolumn(name = "Running", type_ = "integer", json_path = ".status.runningJobs"),
+        printcolumn(name = "Pending", type_ = "integer", json_path = ".status.pendingJobs")
+    )]
+    #[x_kube(
+        validation = TENANTS_ARE_UNIQUE,
+        validation = POOLS_ARE_UNIQUE,
+        validation = POOL_TENANTS_EXIST,
+        validation = TLS_IMMUTABLE
+    )]
+    pub struct JobQueueSpec {
+        /// Number of schedulers, which form a Raft group. `kubectl scale` sets it.
+        #[serde(default = "default_replicas")]
+        #[x_kube(validation = REPLICAS)]
+        pub replicas: i32,
+        /// The worker pools. A removed pool is drained first.
+        #[serde(default = "default_pools")]
+        #[schemars(length(max = 16))]
+        pub worker_pools: Vec<JobQueueWorkerPool>,
+        /// The tenants. Adding or removing a tenant or a pool restarts the schedulers one at a time; jobs keep running.
+        #[serde(default = "default_tenants")]
+        #[schemars(length(min = 1, max = 64))]
+        pub tenants: Vec<JobQueueTenant>,
+        /// Scheduling settings. A change restarts no pod.
+        #[serde(default)]
+        pub scheduling: JobQueueScheduling,
+        /// Limits for each tenant. A change restarts no pod.
+        #[serde(default)]
+        pub limits: JobQueueLimits,
+        /// The volume of each scheduler. Workers have none.
+        #[serde(default)]
+        pub storage: Storage,
+    }
+    slo_classes = SLO_CLASSES;
+    wide_column(name = "Leader", type_ = "string", json_path = ".status.leader");
+}
+
+fn default_replicas() -> i32 {
+    3
+}
+
+fn default_pools() -> Vec<JobQueueWorkerPool> {
+    vec![JobQueueWorkerPool::named(DEFAULT_POOL)]
+}

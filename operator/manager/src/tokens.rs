@@ -1,0 +1,43 @@
+//! Creates the Secrets of generated tokens. The operator may not watch Secrets, so it polls for them.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use kube::api::PostParams;
+use quorate_engine::HostError;
+use quorate_plan::TokenSecret;
+
+use crate::apply::failure;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// When each of a resource's Secrets was last seen.
+#[derive(Default)]
+pub(crate) struct TokenSecrets(BTreeMap<String, (TokenSecret, Instant)>);
+
+impl TokenSecrets {
+    /// Creates the Secret unless it exists.
+    pub async fn ensure(
+        &mut self,
+        api: &Api<Secret>,
+        secret: &TokenSecret,
+    ) -> Result<(), HostError> {
+        self.0.retain(|_, (_, seen)| seen.elapsed() < POLL_INTERVAL);
+        let name = secret.name();
+        if self.0.get(name).is_some_and(|(seen, _)| seen == secret) {
+            return Ok(());
+        }
+        let failed = |error| failure(&format!("Secret {name}"), error);
+        if api.get_metadata_opt(name).await.map_err(failed)?.is_none() {
+            let random = quorate_client::random_bytes().map_err(HostError::Unavailable)?;
+            api.create(&PostParams::default(), &secret.build(random))
+                .await
+                .map_err(failed)?;
+        }
+        self.0
+            .insert(name.to_owned(), (secret.clone(), Instant::now()));
+        Ok(())
+    }
+}

@@ -1,0 +1,220 @@
+//! The reconcile of a JobQueue. The schedulers are a Raft group. The leader drains workers and reports how many each pool needs,
+//! and the operator resizes the pools to that.
+
+use jiff::Timestamp;
+use quorate_api::{JobQueue, JobQueueStatus};
+use quorate_wire::job_queue::WorkerPool;
+
+use super::constants::GROUP;
+use super::status;
+use super::validate::ValidJobQueue;
+use crate::pool::{
+    self, Independent, MemberSet, Pool, Reason, RefusalMessage, Step, View, before_all,
+    before_scaling, before_upgrades, claims, refuse, rollout, volumes,
+};
+use crate::{Decision, Desired, Group, Kind, Observed, Refusal};
+
+/// Decides the next step.
+pub(super) fn decide<K>(
+    desired: &Desired<K>,
+    observed: &Observed,
+    now: Timestamp,
+) -> Decision<JobQueueStatus>
+where
+    K: Kind<Resource = JobQueue, Valid = ValidJobQueue>,
+{
+    let (resource, valid) = (&desired.resource, &desired.valid);
+    let old = resource.status.as_ref();
+    let Some((schedulers, specified)) = desired.pools.split_first() else {
+        unreachable!("the first pool has the schedulers");
+    };
+    let view = |pool| {
+        View::of(
+            pool,
+            &desired.env,
+            old.map(|old| &old.common),
+            observed,
+            now,
+        )
+    };
+    let group = Group::of(
+        view(schedulers),
+        GROUP,
+        old.and_then(|old| old.group.clone()),
+    );
+    let report =
+        status::leader(&group.view().observed_members).filter(|_| has_leader(&group).is_ok());
+    let sized = specified
+        .iter()
+        .zip(&valid.policy.worker_pools)
+        .map(|(pool, policy)| {
+            let needed = report
+                .as_ref()
+                .and_then(|(_, report)| report.needed_workers.get(&policy.name).copied());
+            Pool {
+                members: size(policy, view(pool).replicas(), needed),
+                ..pool.clone()
+            }
+        });
+    let sized: Vec<_> = sized.collect();
+    let workers = sized
+        .iter()
+        .map(|pool| Independent::new(view(pool), None).with_precondition(has_leader(&group)));
+    let workers: Vec<_> = workers.collect();
+
+    let deleting = resource.metadata.deletion_timestamp.is_some();
+    let result = pool::run_phases(&member_sets(&group, &workers), deleting, || {
+        phases(valid, &group, &workers).and(pool::prune(&desired.pools, observed))
+    });
+    let group = group.after(&result.step);
+    let member_sets = member_sets(&group, &workers);
+    let mut status = old.cloned().unwrap_or_default();
+    status.group = group.record().cloned();
+    let members: Vec<_> = member_sets
+        .iter()
+        .map(|set| &set.view().observed_members)
+        .collect();
+    status::report(resource, &members, &mut status);
+    let degraded_event = pool::update_status(
+        &member_sets,
+        &result.step,
+        resource.metadata.generation,
+        &mut status.common,
+    );
+    pool::build_decision(&member_sets, result, status, degraded_event)
+}
+
+fn member_sets<'s, 'a>(
+    group: &'s Group<'a>,
+    workers: &'s [Independent<'a>],
+) -> Vec<&'s dyn MemberSet<'a>> {
+    let workers = workers.iter().map(|pool| pool as &dyn MemberSet<'a>);
+    std::iter::once(group as &dyn MemberSet<'a>)
+        .chain(workers)
+        .collect()
+}
+
+/// The size of a pool. It never shrinks without a leader's report, and stays above its maximum while workers there are busy.
+fn size(policy: &WorkerPool, current: Option<i32>, needed: Option<u32>) -> i32 {
+    let current = current.unwrap_or(0).unsigned_abs();
+    let size = needed
+        .unwrap_or(current)
+        .min(policy.max_replicas.max(current));
+    size.max(policy.min_replicas).cast_signed()
+}
+
+fn has_leader(group: &Group<'_>) -> Result<(), RefusalMessage> {
+    match group.leader_view() {
+        Some(_) => Ok(()),
+        None => refuse(
+            Refusal::NoLeader,
+            "the schedulers have no leader, so no worker may be disrupted".to_owned(),
+        ),
+    }
+}
+
+/// The schedulers are repaired and upgraded before the workers.
+fn phases<'a>(valid: &ValidJobQueue, group: &Group<'a>, workers: &[Independent<'a>]) -> Step {
+    // Removed pools come last, and have no template to upgrade to.
+    let listed = &workers[..valid
+        .workers
+        .iter()
+        .filter(|(pool, _)| !pool.is_removed)
+        .count()];
+    let sets = &member_sets(group, listed);
+    let each = |step: fn(&Independent<'a>) -> Step| {
+        listed.iter().map(step).fold(Step::default(), Step::and)
+    };
+    let pools = || workers.iter().zip(&valid.policy.worker_pools);
+    group.ensure_bootstrapped().and_unless_busy(|| {
+        let progress = Step::first_busy(&[
+            &|_| group.update_claims(),
+            &|_| before_all(sets, group.repair().and(each(Independent::repair))),
+            &|_| before_upgrades(sets, group.join()),
+            &|_| before_upgrades(sets, each(Independent::replace_failed_first_revision)),
+            &|_| before_upgrades(sets, group.scale_before_upgrading()),
+            &|_| group.raise_feature_level(),
+            &|_| before_scaling(sets, pool::advance_canary(sets)),
+            &|_| before_scaling(sets, roll(sets)),
+            &|_| group.scale(),
+            &|_| claims::release(group),
+            &|before| volumes::recreate_set(group, before),
+            &|_| {
+                pools()
+                    .map(|(pool, policy)| scale(pool, policy))
+                    .fold(Step::default(), Step::and)
+            },
+        ]);
+        progress.and(volumes::grow(group.view()))
+    })
+}
+
+/// Upgrades one pool after another.
+fn roll(sets: &[&dyn MemberSet<'_>]) -> Step {
+    sets.iter().fold(Step::default(), |step, set| {
+        let next = match step.is_busy() {
+            true => rollout::revoke_restart(set.view()),
+            false => rollout::roll(*set),
+        };
+        step.and(next)
+    })
+}
+
+/// Drained workers hold nothing, so they are all removed at once.
+fn scale(pool: &Independent<'_>, policy: &WorkerPool) -> Step {
+    let view = pool.view();
+    let (name, wanted) = (view.pool.name.name, view.wanted());
+    if view.replicas().is_some_and(|replicas| replicas > wanted) {
+        let message = format!(
+            "removing drained workers: pool {} needs {wanted}",
+            policy.name
+        );
+        return Step::attempt(Reason::SCALING, Ok(()), message, None).replicas(name, wanted);
+    }
+    pool.scale()
+        .and_unless_busy(|| match wanted.unsigned_abs() > policy.max_replicas {
+            true => Step::waits(
+                Reason::SCALING,
+                format!(
+                    "waiting for the jobs on {} to finish",
+                    view.pod_name(wanted - 1)
+                ),
+            ),
+            false => Step::default(),
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pool_follows_the_leader_within_its_bounds() {
+        let policy = WorkerPool {
+            min_replicas: 1,
+            max_replicas: 4,
+            ..WorkerPool::default()
+        };
+        for (case, current, needed, expected) in [
+            ("a new pool", None, None, 1),
+            ("no leader", Some(3), None, 3),
+            ("demand", Some(1), Some(3), 3),
+            ("drained", Some(4), Some(2), 2),
+            (
+                "the leader has an older, lower minimum",
+                Some(1),
+                Some(0),
+                1,
+            ),
+            (
+                "the leader has an older, higher maximum",
+                Some(2),
+                Some(9),
+                4,
+            ),
+            ("a busy worker above the maximum", Some(8), Some(6), 6),
+        ] {
+            assert_eq!(size(&policy, current, needed), expected, "{case}");
+        }
+    }
+}

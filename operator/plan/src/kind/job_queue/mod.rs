@@ -1,0 +1,134 @@
+//! The JobQueue kind: a Raft group of schedulers, and one pool (StatefulSet) for each pool of workers.
+
+mod constants;
+mod decide;
+#[cfg(feature = "testing")]
+mod example;
+mod monitoring;
+mod pools;
+mod status;
+mod validate;
+mod workers;
+
+use jiff::Timestamp;
+use quorate_api::{JobQueue, JobQueueStatus, Status};
+use quorate_wire::GroupRequest;
+use quorate_wire::job_queue::{Policy, SchedulerStatus};
+use serde_json::Value;
+
+use crate::pool::{KindNames, Pool, PoolName};
+use crate::slo::{AlertSpec, KindPanels, RequestClass};
+use crate::{
+    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules,
+    StoredObjects, Voters,
+};
+
+pub use constants::JobQueues;
+use constants::{BINARY, DEFAULT_POOLS, GROUP, NAMES, POLICY_FILE, SCHEDULERS};
+pub use validate::{ValidJobQueue, validate};
+
+impl Kind for JobQueues {
+    type Resource = JobQueue;
+    type Valid = ValidJobQueue;
+    type Status = JobQueueStatus;
+
+    const RULES: &'static Rules<JobQueue> = &validate::RULES;
+    const NAMES: KindNames = NAMES;
+    const BINARY: &'static str = BINARY;
+    const POOLS: &'static [PoolName] = &DEFAULT_POOLS;
+    const SERVING_POOLS: usize = 1;
+    const VOLATILE: &'static [&'static str] = &["runningJobs", "pendingJobs"];
+    const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
+    #[cfg(feature = "testing")]
+    const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
+
+    fn pool_names(resource: &JobQueue) -> Vec<PoolName> {
+        let workers = workers::workers(resource)
+            .into_iter()
+            .map(|workers| workers.pool);
+        std::iter::once(SCHEDULERS).chain(workers).collect()
+    }
+
+    fn migrate(resource: &mut Value, objects: StoredObjects<'_>) {
+        workers::restore_status(resource, objects);
+    }
+
+    fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Invalid>> {
+        validate(resource, env)
+    }
+
+    fn pools(valid: &ValidJobQueue) -> Vec<Pool> {
+        pools::pools(valid)
+    }
+
+    fn voters(_: &ValidJobQueue) -> Option<Voters> {
+        Some(GROUP.voters)
+    }
+
+    /// A fake scheduler has no jobs, so each pool needs its minimum.
+    fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
+        let (_, file) = request.filter(|(name, _)| *name == POLICY_FILE)?;
+        let policy: Policy = serde_json::from_str(file["content"].as_str()?).ok()?;
+        let pools = policy.worker_pools.into_iter();
+        let needed_workers = pools.map(|pool| (pool.name, pool.min_replicas)).collect();
+        serde_json::to_value(SchedulerStatus {
+            needed_workers,
+            ..SchedulerStatus::default()
+        })
+        .ok()
+    }
+
+    fn classes() -> Vec<RequestClass> {
+        monitoring::classes()
+    }
+
+    fn panels() -> KindPanels {
+        monitoring::panels()
+    }
+
+    fn alerts(_: &ValidJobQueue) -> Vec<AlertSpec> {
+        monitoring::alerts()
+    }
+
+    fn decide(
+        desired: &Desired<Self>,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Decision<JobQueueStatus> {
+        decide::decide(desired, observed, now)
+    }
+
+    fn report_status(
+        resource: &JobQueue,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut JobQueueStatus,
+    ) {
+        status::report(resource, pools, status);
+    }
+
+    fn example_commands(resource: &JobQueue, _: &str) -> Vec<String> {
+        let meta = &resource.metadata;
+        let mut flags = format!("--of {}", meta.name.as_deref().unwrap_or_default());
+        if let Some(namespace) = meta
+            .namespace
+            .as_deref()
+            .filter(|namespace| *namespace != "default")
+        {
+            flags += &format!(" -n {namespace}");
+        }
+        vec![
+            format!("quorate jobs submit {flags} -- sh -c 'echo hi'"),
+            format!("quorate jobs top {flags}"),
+        ]
+    }
+}
+
+impl KindStatus for JobQueueStatus {
+    fn common(&mut self) -> &mut Status {
+        &mut self.common
+    }
+
+    fn clear_observed(&mut self) {
+        (self.leader, self.running_jobs, self.pending_jobs) = (None, None, None);
+    }
+}

@@ -1,0 +1,69 @@
+//! Bearer tokens that the operator generates: one Secret for each, and a volume that has a pool's tokens as files.
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::{
+    KeyToPath, ProjectedVolumeSource, Secret, SecretProjection, Volume, VolumeProjection,
+};
+use kube::core::ObjectMeta;
+
+use crate::pool::{Pool, PoolName};
+
+pub(super) const VOLUME: &str = "quorate-tokens";
+pub(super) const DIR: &str = "/etc/quorate-tokens";
+const KEY: &str = "token";
+
+/// The Secret of a token. A host creates it if it is missing, and never changes it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TokenSecret(ObjectMeta);
+
+impl TokenSecret {
+    /// The Secrets that a pool mounts.
+    pub(crate) fn of(pool: &Pool) -> impl Iterator<Item = Self> {
+        let tokens = pool.credentials.tokens.iter();
+        tokens.map(|token| Self(pool.owner.meta(secret_name(pool, token), "token")))
+    }
+
+    /// The Secret's name.
+    pub fn name(&self) -> &str {
+        self.0.name.as_deref().unwrap_or_default()
+    }
+
+    /// The Secret, with a token made from cryptographically secure random bytes.
+    pub fn build(&self, random: [u8; 32]) -> Secret {
+        let token = random.map(|byte| format!("{byte:02x}")).concat();
+        Secret {
+            metadata: self.0.clone(),
+            data: Some([(KEY.to_owned(), ByteString(token.into()))].into()),
+            ..Secret::default()
+        }
+    }
+}
+
+fn secret_name(pool: &Pool, token: &str) -> String {
+    format!("{}-{token}", pool.owner.set(PoolName::new("", "")))
+}
+
+/// `None` if the pool has no tokens.
+pub(super) fn volume(pool: &Pool) -> Option<Volume> {
+    let tokens = &pool.credentials.tokens;
+    let sources = tokens.iter().map(|token| VolumeProjection {
+        secret: Some(SecretProjection {
+            name: secret_name(pool, token),
+            items: Some(vec![KeyToPath {
+                key: KEY.into(),
+                path: token.clone(),
+                mode: None,
+            }]),
+            optional: None,
+        }),
+        ..VolumeProjection::default()
+    });
+    (!tokens.is_empty()).then(|| Volume {
+        name: VOLUME.into(),
+        projected: Some(ProjectedVolumeSource {
+            default_mode: Some(0o440),
+            sources: Some(sources.collect()),
+        }),
+        ..Volume::default()
+    })
+}

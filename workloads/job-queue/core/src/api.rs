@@ -1,0 +1,81 @@
+//! The requests of tenants and administrators.
+
+use crate::job::JobState;
+use crate::spec::{CronSpec, JobSpec, WorkflowSpec};
+
+/// Who makes a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Caller {
+    /// A tenant, which sees only its own objects.
+    Tenant(String),
+    /// The administrator, optionally limited to one tenant. It cannot submit.
+    Admin(Option<String>),
+}
+
+impl Caller {
+    /// The only tenant whose objects it sees.
+    pub fn tenant(&self) -> Option<&str> {
+        match self {
+            Self::Tenant(tenant) => Some(tenant),
+            Self::Admin(tenant) => tenant.as_deref(),
+        }
+    }
+
+    pub(crate) fn sees(&self, tenant: &str) -> bool {
+        self.tenant().is_none_or(|own| own == tenant)
+    }
+}
+
+/// A change to a job, or to all jobs of a workflow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub enum Verb {
+    /// Ends it for good.
+    Cancel,
+    /// Stops it, and keeps it from starting.
+    Suspend,
+    /// Ends a suspension.
+    Resume,
+    /// Runs what has failed again.
+    Rerun,
+}
+
+/// Selects a page of jobs or workflows, newest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// Only this state.
+    pub state: Option<JobState>,
+    /// Only jobs of this queue.
+    pub queue: Option<String>,
+    /// Only jobs of this workflow.
+    pub workflow: Option<u64>,
+    /// Only lower IDs.
+    pub before: Option<u64>,
+    /// Only jobs that changed after this revision, in the order of their changes.
+    pub since: Option<u64>,
+    /// The size of the page.
+    pub limit: usize,
+}
+
+/// A request. The response is a JSON document. The strings of submissions are idempotency keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "docs/kinds/job-queue.md describes the routes")]
+pub enum Request {
+    SubmitJob(Box<JobSpec>, Option<String>),
+    ChangeJob(u64, Verb),
+    GetJob(u64),
+    ExplainJob(u64),
+    ListJobs(Filter),
+    SubmitWorkflow(WorkflowSpec, Option<String>),
+    AddTasks(u64, WorkflowSpec),
+    ChangeWorkflow(u64, Verb),
+    GetWorkflow(u64),
+    ListWorkflows(Filter),
+    PutCron(String, Box<CronSpec>),
+    DeleteCron(String),
+    ListCrons,
+    ListTenants,
+    ListQueues,
+    ListNodes,
+    GetUsage,
+}

@@ -1,0 +1,214 @@
+//! The active leader: applies calls to its state at once, and holds their replies until the state is committed.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_group_core::metadata::Effect;
+
+use super::messages::{Call, Output, Reply};
+use super::sessions::{Replies, Sessions};
+use crate::error::Error;
+use crate::machine::{FORMAT, parts};
+use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::proto::Version;
+use crate::state::State;
+
+const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_WAITING_REPLIES: usize = 4096;
+
+pub(super) type Effects<R> = Vec<Effect<Output<R>>>;
+
+/// A batch that is being committed. Without parts, a linearizable read confirms that no other leader has taken over.
+#[derive(Debug)]
+struct Commit<R> {
+    parts: VecDeque<Bytes>,
+    replies: Replies<R>,
+    is_in_flight: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Leader<R> {
+    pub state: State,
+    /// The committed version.
+    pub version: Version,
+    sessions: Sessions<R>,
+    /// The replies that depend on the next batch.
+    replies: Replies<R>,
+    pod_calls: Vec<R>,
+    commit: Option<Commit<R>>,
+    maintain_at: Duration,
+}
+
+impl<R> Leader<R> {
+    pub fn new(state: State, version: Version, now: Duration) -> Self {
+        Self {
+            sessions: Sessions::new(&state, now),
+            state,
+            version,
+            replies: Vec::new(),
+            pod_calls: Vec::new(),
+            commit: None,
+            maintain_at: now,
+        }
+    }
+
+    pub fn on_call(&mut self, reply_to: R, call: Call, now: Duration, out: &mut Effects<R>) {
+        // Agents get the last places, because their leases depend on it.
+        let limit = if matches!(call, Call::Api(..)) {
+            MAX_WAITING_REPLIES / 2
+        } else {
+            MAX_WAITING_REPLIES
+        };
+        if self.replies.len() + self.pod_calls.len() >= limit {
+            return reply(
+                [(
+                    reply_to,
+                    Err(Error::LimitReached(
+                        "too many requests wait for a commit".into(),
+                    )),
+                )],
+                out,
+            );
+        }
+        match call {
+            Call::Api(caller, request) => self.replies.push((
+                reply_to,
+                self.state.handle(&caller, request).map(Reply::Api),
+            )),
+            Call::Agent(request) => {
+                self.sessions
+                    .on_call(&mut self.state, reply_to, request, now, &mut self.replies)
+            }
+            Call::Pods(sync) => {
+                self.state.sync_pods(sync);
+                self.pod_calls.push(reply_to);
+            }
+        }
+    }
+
+    /// Runs timers, and repeats a request that has failed.
+    pub fn on_tick(&mut self, now: Duration, out: &mut Effects<R>) {
+        self.sessions.run_timers(&mut self.state, now);
+        if self.maintain_at <= now {
+            self.maintain_at = now + MAINTENANCE_INTERVAL;
+            self.state.maintain();
+            out.push(Effect::Output(Output::Report(Some(
+                self.state.report(self.version.epoch),
+            ))));
+        }
+        self.send(out);
+    }
+
+    /// Schedules, and starts the next commit unless one is in progress. All changes until then share one batch.
+    pub fn flush(&mut self, now: Duration, seed: u64, out: &mut Effects<R>) {
+        if self.commit.is_some() {
+            return;
+        }
+        self.state.run_timers();
+        self.state.schedule(seed);
+        self.sessions
+            .respond(&mut self.state, now, &mut self.replies);
+        self.replies.extend(
+            self.pod_calls
+                .drain(..)
+                .map(|reply_to| (reply_to, Ok(Reply::Pods(self.state.pod_assignments())))),
+        );
+        if planted!(RepliesBeforeCommit) {
+            reply(self.replies.drain(..), out);
+        }
+        let parts: VecDeque<_> = parts(&self.state.take_batch(), self.version).collect();
+        if !parts.is_empty() || !self.replies.is_empty() {
+            self.commit = Some(Commit {
+                parts,
+                replies: std::mem::take(&mut self.replies),
+                is_in_flight: false,
+            });
+            self.send(out);
+        }
+    }
+
+    /// Requests carry the epoch as their ID. Repeating a part is safe, because it applies to only one version.
+    fn send(&mut self, out: &mut Effects<R>) {
+        if let Some(commit) = self.commit.as_mut().filter(|commit| !commit.is_in_flight) {
+            commit.is_in_flight = true;
+            let id = self.version.epoch;
+            out.push(
+                commit
+                    .parts
+                    .front()
+                    .map_or(Effect::Read { id }, |part| Effect::Propose {
+                        id,
+                        level: FORMAT,
+                        command: part.clone(),
+                    }),
+            );
+        }
+    }
+
+    /// Handles the stored version after a request, or `None` if the request failed. Returns false if another leader has written.
+    pub fn on_result(&mut self, stored: Option<Version>, out: &mut Effects<R>) -> bool {
+        let Some(commit) = &mut self.commit else {
+            return true;
+        };
+        commit.is_in_flight = false;
+        let Some(stored) = stored else { return true };
+        if stored
+            != (Version {
+                sequence: self.version.sequence + u64::from(!commit.parts.is_empty()),
+                ..self.version
+            })
+        {
+            return false;
+        }
+        self.version = stored;
+        out.extend(
+            commit
+                .parts
+                .pop_front()
+                .map(|_| Effect::Output(Output::Committed)),
+        );
+        match self.commit.take_if(|commit| commit.parts.is_empty()) {
+            Some(commit) => reply(commit.replies, out),
+            None => self.send(out),
+        }
+        true
+    }
+
+    /// Fails all calls. Only those of a proposed batch may have taken effect.
+    pub fn resign(self, out: &mut Effects<R>) {
+        if let Some(commit) = self.commit {
+            let error = if commit.parts.is_empty() {
+                Error::NotLeader
+            } else {
+                Error::OutcomeUnknown
+            };
+            reply(
+                commit
+                    .replies
+                    .into_iter()
+                    .map(|(reply_to, _)| (reply_to, Err(error.clone()))),
+                out,
+            );
+        }
+        let callers = self
+            .replies
+            .into_iter()
+            .map(|(reply_to, _)| reply_to)
+            .chain(self.pod_calls)
+            .chain(self.sessions.into_callers());
+        reply(
+            callers.map(|reply_to| (reply_to, Err(Error::NotLeader))),
+            out,
+        );
+        out.push(Effect::Output(Output::Report(None)));
+    }
+}
+
+fn reply<R>(replies: impl IntoIterator<Item = (R, Result<Reply, Error>)>, out: &mut Effects<R>) {
+    out.extend(
+        replies
+            .into_iter()
+            .map(|(reply_to, result)| Effect::Output(Output::Reply(reply_to, result))),
+    );
+}

@@ -1,0 +1,61 @@
+//! What the controller exchanges with its host.
+
+use std::sync::Arc;
+
+use quorate_wire::job_queue::Policy;
+use serde_json::Value;
+
+use crate::api::{Caller, Request};
+use crate::error::Result;
+use crate::pods::{PodAssignment, PodSync};
+use crate::proto::{SyncRequest, SyncResponse, Version};
+use crate::scheduler::Millis;
+use crate::state::{Report, Rows};
+
+/// An authenticated call.
+#[derive(Clone, Debug)]
+pub enum Call {
+    /// From a tenant or the administrator.
+    Api(Caller, Request),
+    /// From a worker agent.
+    Agent(SyncRequest),
+    /// From the Kubernetes backend.
+    Pods(PodSync),
+}
+
+/// The reply to the [`Call`] of the same name.
+#[derive(Clone, Debug)]
+pub enum Reply {
+    /// A JSON document.
+    Api(Value),
+    /// The worker's assignments.
+    Agent(SyncResponse),
+    /// The assignments on all Kubernetes nodes.
+    Pods(Vec<PodAssignment>),
+}
+
+/// An input from the host. `R` is the host's handle for replying to a call.
+#[derive(Debug)]
+pub enum Event<R> {
+    /// Gets exactly one [`Output::Reply`].
+    Call(R, Call),
+    /// The policy has changed.
+    Policy(Arc<Policy>),
+    /// The wall clock's reading. Leases do not depend on it.
+    WallClock(Millis),
+    /// Responds to [`Output::Load`]. `None` if the store cannot be read now.
+    Loaded(Option<(Version, Rows)>),
+}
+
+/// An effect for the host.
+#[derive(Debug)]
+pub enum Output<R> {
+    /// The reply to a call. The local store already reflects it.
+    Reply(R, Result<Reply>),
+    /// Call [`Rows::load`].
+    Load,
+    /// A batch was committed.
+    Committed,
+    /// The leader's figures, or `None` when it stops leading.
+    Report(Option<Report>),
+}

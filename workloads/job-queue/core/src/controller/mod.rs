@@ -1,0 +1,178 @@
+//! The controller beside each scheduler's Raft member. On the Raft leader it takes over: it commits a new epoch, which fences
+//! all earlier leaders, and loads the state.
+
+mod leader;
+mod messages;
+mod sessions;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use prost::Message;
+use quorate_group_core::metadata::{Controller, Effect, Input, Outcome};
+use quorate_wire::job_queue::Policy;
+
+use crate::error::Error;
+use crate::machine::{FORMAT, JobMachine, take_over};
+use crate::proto::Version;
+use crate::scheduler::Millis;
+use crate::state::State;
+use leader::{Effects, Leader};
+pub use messages::{Call, Event, Output, Reply};
+pub use sessions::POLL_TIMEOUT;
+
+/// The resolution of all timers.
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// The request ID of a takeover. A leader's requests use its epoch, which is never 0.
+const TAKEOVER_ID: u64 = 0;
+
+#[derive(Debug)]
+enum Role<R> {
+    Follower,
+    TakingOver,
+    Loading(Version),
+    Leader(Box<Leader<R>>),
+}
+
+/// The controller. `R` is the host's handle for replying to a call.
+#[derive(Debug)]
+pub struct JobController<R> {
+    name: String,
+    policy: Arc<Policy>,
+    rng: Rng,
+    /// Readings of the wall clock and the monotonic clock at one moment.
+    clocks: (Millis, Duration),
+    is_raft_leader: bool,
+    role: Role<R>,
+    tick_at: Duration,
+}
+
+impl<R> JobController<R> {
+    /// `name` is the name of the local Raft member.
+    pub fn new(
+        name: String,
+        policy: Arc<Policy>,
+        wall_clock: Millis,
+        now: Duration,
+        seed: u64,
+    ) -> Self {
+        Self {
+            name,
+            policy,
+            rng: Rng::with_seed(seed),
+            clocks: (wall_clock, now),
+            is_raft_leader: false,
+            role: Role::Follower,
+            tick_at: now,
+        }
+    }
+
+    fn wall_clock(&self, now: Duration) -> Millis {
+        self.clocks.0 + now.saturating_sub(self.clocks.1).as_millis() as Millis
+    }
+
+    fn resign(&mut self, out: &mut Effects<R>) {
+        match std::mem::replace(&mut self.role, Role::Follower) {
+            Role::Leader(leader) => leader.resign(out),
+            other => self.role = other,
+        }
+    }
+
+    fn on_result(&mut self, id: u64, stored: Option<Version>, out: &mut Effects<R>) {
+        if id == TAKEOVER_ID {
+            self.role = stored.map_or(Role::Follower, Role::Loading);
+            out.extend(stored.map(|_| Effect::Output(Output::Load)));
+        } else if let Role::Leader(leader) = &mut self.role
+            && id == leader.version.epoch
+            && !leader.on_result(stored, out)
+        {
+            self.resign(out);
+        }
+    }
+
+    fn on_event(&mut self, event: Event<R>, now: Duration, out: &mut Effects<R>) {
+        match (event, &mut self.role) {
+            (Event::Call(reply_to, call), Role::Leader(leader)) => {
+                leader.on_call(reply_to, call, now, out)
+            }
+            (Event::Call(reply_to, _), _) => out.push(Effect::Output(Output::Reply(
+                reply_to,
+                Err(Error::NotLeader),
+            ))),
+            (Event::Policy(policy), role) => {
+                if let Role::Leader(leader) = role {
+                    leader.state.set_policy(policy.clone());
+                }
+                self.policy = policy;
+            }
+            (Event::WallClock(reading), _) => self.clocks = (reading, now),
+            (Event::Loaded(Some((version, rows))), Role::Loading(expected))
+                if version == *expected && self.is_raft_leader =>
+            {
+                let state = State::new(rows, self.policy.clone(), self.wall_clock(now));
+                (self.role, self.tick_at) = (
+                    Role::Leader(Box::new(Leader::new(state, version, now))),
+                    now,
+                );
+            }
+            (Event::Loaded(_), _) => self.role = Role::Follower,
+        }
+    }
+
+    fn on_tick(&mut self, now: Duration, out: &mut Effects<R>) {
+        self.tick_at = now + TICK_INTERVAL;
+        match &mut self.role {
+            Role::Follower if self.is_raft_leader => {
+                self.role = Role::TakingOver;
+                out.push(Effect::Propose {
+                    id: TAKEOVER_ID,
+                    level: FORMAT,
+                    command: take_over(),
+                });
+            }
+            Role::Leader(leader) => leader.on_tick(now, out),
+            _ => {}
+        }
+    }
+}
+
+impl<R> Controller for JobController<R> {
+    type Machine = JobMachine;
+    type Event = Event<R>;
+    type Output = Output<R>;
+
+    fn step(&mut self, input: Input<Version, Event<R>>, now: Duration, out: &mut Effects<R>) {
+        let wall_clock = self.wall_clock(now);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.state.set_time(wall_clock);
+        }
+        match input {
+            Input::Leader(name) => {
+                self.is_raft_leader = name.as_ref() == Some(&self.name);
+                if !self.is_raft_leader {
+                    self.resign(out);
+                }
+            }
+            Input::Read { id, state } => self.on_result(id, state.as_deref().copied(), out),
+            Input::Proposed {
+                id,
+                outcome: Outcome::Applied(version),
+            } => self.on_result(id, Version::decode(version).ok(), out),
+            Input::Proposed { id, .. } => self.on_result(id, None, out),
+            Input::Event(event) => self.on_event(event, now, out),
+            Input::Tick | Input::Level(_) | Input::Members(_) | Input::State(_) => {}
+        }
+        // Checked on every input, so that a stream of calls cannot delay the timers.
+        if self.tick_at <= now {
+            self.on_tick(now, out);
+        }
+        if let Role::Leader(leader) = &mut self.role {
+            leader.flush(now, self.rng.u64(..), out);
+        }
+    }
+
+    fn deadline(&self) -> Duration {
+        self.tick_at
+    }
+}

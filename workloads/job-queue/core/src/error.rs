@@ -1,0 +1,63 @@
+//! The errors of requests to the scheduler.
+
+/// Why a request failed. Except for [`Error::OutcomeUnknown`], it had no effect.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// A field is invalid.
+    #[error("{field}: {message}")]
+    Invalid {
+        /// The field's path.
+        field: String,
+        /// The cause and the fix.
+        message: String,
+    },
+    /// The job could not start even on idle pools of maximum size.
+    #[error("{0}")]
+    Unschedulable(String),
+    /// The object does not exist, or belongs to another tenant.
+    #[error("{0} does not exist")]
+    NotFound(String),
+    /// The object's state does not allow the request.
+    #[error("{0}")]
+    Conflict(String),
+    /// A limit is reached for now.
+    #[error("{0}")]
+    LimitReached(String),
+    /// This scheduler is not the active leader.
+    #[error("this scheduler is not the leader")]
+    NotLeader,
+    /// The request may or may not have taken effect.
+    #[error("the request was not confirmed in time, or the leader changed")]
+    OutcomeUnknown,
+}
+
+/// The result of a request.
+pub type Result<T> = std::result::Result<T, Error>;
+
+impl Error {
+    pub(crate) fn invalid(field: &str, message: impl Into<String>) -> Self {
+        Self::Invalid {
+            field: field.into(),
+            message: message.into(),
+        }
+    }
+
+    /// Adds the path of the enclosing object.
+    pub(crate) fn within(self, path: &str) -> Self {
+        match self {
+            Self::Invalid { field, message } => Self::Invalid {
+                field: format!("{path}.{field}"),
+                message,
+            },
+            Self::Unschedulable(message) => Self::Unschedulable(format!("{path}: {message}")),
+            other => other,
+        }
+    }
+}
+
+/// Fails with [`Error::Invalid`] unless the condition holds.
+pub(crate) fn require(condition: bool, field: &str, message: impl std::fmt::Display) -> Result<()> {
+    condition
+        .then_some(())
+        .ok_or_else(|| Error::invalid(field, message.to_string()))
+}

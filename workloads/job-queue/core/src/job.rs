@@ -1,0 +1,285 @@
+//! The stored record of a job.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::pods::ExternalPod;
+use crate::scheduler::{JobId, Millis, Requirements};
+use crate::spec::{Condition, JobSpec, is_default};
+
+/// Workflows take their IDs from the sequence of job IDs.
+pub type WorkflowId = u64;
+
+/// The state of a job, a task or a workflow.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::EnumString,
+    strum::VariantNames,
+)]
+#[strum(ascii_case_insensitive)]
+pub enum JobState {
+    /// Its dependencies have not finished.
+    Waiting,
+    /// It waits for resources, or for a retry.
+    #[default]
+    Pending,
+    /// It would be waiting or pending. This state is only shown, never stored.
+    Suspended,
+    /// An attempt holds its lease.
+    Running,
+    /// All ranks of an attempt exited with 0.
+    Succeeded,
+    /// Its retries or its deadline ran out.
+    Failed,
+    /// A user cancelled it.
+    Cancelled,
+    /// Its condition did not hold.
+    Skipped,
+    /// It did not run because a dependency failed.
+    UpstreamFailed,
+}
+
+impl JobState {
+    /// Whether only a rerun can change the state.
+    pub fn is_finished(self) -> bool {
+        self > Self::Running
+    }
+
+    /// Whether dependents see it as a failure.
+    pub fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::Cancelled | Self::UpstreamFailed)
+    }
+}
+
+/// How an attempt ended.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display,
+)]
+pub enum Outcome {
+    /// All ranks exited with 0.
+    Succeeded,
+    /// A rank failed. It uses up a retry.
+    Failed,
+    /// It ran past its timeout. It uses up a retry.
+    TimedOut,
+    /// It made way for another job.
+    Preempted,
+    /// Its node failed, shut down or rejected it.
+    Lost,
+    /// A user suspended the job.
+    Suspended,
+    /// The job ran past its deadline.
+    DeadlineExceeded,
+    /// A user cancelled the job.
+    Cancelled,
+}
+
+impl Outcome {
+    /// Whether a stop for this reason ends the job.
+    pub(crate) fn is_final(self) -> bool {
+        matches!(self, Self::DeadlineExceeded | Self::Cancelled)
+    }
+}
+
+/// One process or Pod of an attempt.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Rank {
+    /// The node's name.
+    pub node: String,
+    /// A bit for each of the worker's GPUs that it uses.
+    #[serde(skip_serializing_if = "is_default")]
+    pub gpus: u16,
+    /// The only Pod that may be bound for it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub pod_uid: Option<String>,
+    /// How much of its output was received.
+    #[serde(skip_serializing_if = "is_default")]
+    pub log_offset: u64,
+    /// Set when it has ended: succeeded, failed or lost.
+    #[serde(skip_serializing_if = "is_default")]
+    pub outcome: Option<Outcome>,
+}
+
+/// The running attempt's right to its resources. It ends only when every rank is known to have stopped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Lease {
+    /// When the attempt was placed.
+    pub started_at: Millis,
+    /// Its processes.
+    pub ranks: Vec<Rank>,
+    /// Why they were told to stop.
+    pub stop: Option<Outcome>,
+}
+
+/// A finished attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct PastAttempt {
+    pub attempt: u32,
+    /// The node of the first rank.
+    pub node: String,
+    pub started_at: Millis,
+    pub finished_at: Millis,
+    pub outcome: Outcome,
+    pub message: String,
+}
+
+/// A job's place in its workflow. The task's name is the job's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Task {
+    /// The workflow.
+    pub workflow: WorkflowId,
+    /// The tasks that must finish first.
+    pub depends_on: BTreeSet<String>,
+    /// The condition on their outcomes.
+    pub when: Condition,
+    /// The task whose output lists the items. Until it has finished, one job without an item stands for the fan-out.
+    pub items_from: Option<String>,
+    /// This job's item of a fan-out.
+    pub item: Option<String>,
+}
+
+/// An idempotency key, and a digest of the request that used it.
+pub(crate) type Idempotency = (String, String);
+
+/// A job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Job {
+    /// Its ID.
+    pub id: JobId,
+    /// Its owner.
+    pub tenant: String,
+    /// The spec, with defaults.
+    pub spec: JobSpec,
+    /// Its state. A suspension is separate.
+    pub state: JobState,
+    /// The number of the latest attempt, from 1. It never repeats, so it serves as a fencing token.
+    pub attempt: u32,
+    /// Present exactly while the job is running.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lease: Option<Lease>,
+    /// Its place in a workflow.
+    #[serde(skip_serializing_if = "is_default")]
+    pub task: Option<Box<Task>>,
+    /// The stored part of its log, which spans all attempts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub log: Range<u64>,
+    /// The namespace of its Pods.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) namespace: Option<String>,
+    /// For a job that stands for Pods with our scheduler name: one for each rank.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) pods: Vec<ExternalPod>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) idempotency: Option<Idempotency>,
+    pub(crate) priority: i32,
+    /// Grows with each change of any job.
+    pub(crate) revision: u64,
+    /// The bytes that count against the tenant's limit.
+    pub(crate) size: usize,
+    pub(crate) submitted_at: Millis,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) finished_at: Option<Millis>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) retry_at: Option<Millis>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_suspended: bool,
+    /// Where it starts once its victims have stopped.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) nomination: Vec<Rank>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) failures: u32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) losses: u32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) preemptions: u32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) past_attempts: Vec<PastAttempt>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) exit_code: Option<i32>,
+    /// Why it stopped or ended.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) message: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) output: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) checkpoint: Option<String>,
+}
+
+impl Job {
+    /// The state that users see.
+    pub(crate) fn shown_state(&self) -> JobState {
+        match self.state {
+            JobState::Waiting | JobState::Pending if self.is_suspended => JobState::Suspended,
+            state => state,
+        }
+    }
+
+    pub(crate) fn is_schedulable(&self) -> bool {
+        self.shown_state() == JobState::Pending && self.retry_at.is_none()
+    }
+
+    pub(crate) fn is_external(&self) -> bool {
+        !self.pods.is_empty()
+    }
+
+    /// The requirements of its ranks, as runs of equal ones.
+    pub(crate) fn requirements(&self) -> Vec<(Requirements, u32)> {
+        if !self.is_external() {
+            return vec![(self.spec.requirements(&self.tenant), self.spec.replicas())];
+        }
+        let runs = self.pods.chunk_by(|a, b| a.requirements == b.requirements);
+        runs.map(|run| (run[0].requirements.clone(), run.len() as u32))
+            .collect()
+    }
+
+    /// The ranks that have not ended, with their numbers.
+    pub(crate) fn live_ranks(&self) -> impl Iterator<Item = (u32, &Rank)> {
+        (0..)
+            .zip(self.lease.iter().flat_map(|lease| &lease.ranks))
+            .filter(|(_, rank)| rank.outcome.is_none())
+    }
+
+    pub(crate) fn stop_reason(&self) -> Option<Outcome> {
+        self.lease.as_ref()?.stop
+    }
+
+    /// The deadline, while it can still take effect.
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        let is_ending =
+            self.state.is_finished() || self.stop_reason().is_some_and(Outcome::is_final);
+        self.spec
+            .deadline_seconds
+            .filter(|_| !is_ending)
+            .map(|seconds| self.submitted_at + seconds * 1000)
+    }
+
+    /// When the running attempt times out.
+    pub(crate) fn timeout_at(&self) -> Option<Millis> {
+        let lease = self.lease.as_ref().filter(|lease| lease.stop.is_none())?;
+        Some(lease.started_at + self.spec.timeout_seconds? * 1000)
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Millis> {
+        [self.deadline(), self.timeout_at(), self.retry_at]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}

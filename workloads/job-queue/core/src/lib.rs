@@ -1,0 +1,31 @@
+//! The JobQueue without I/O.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | [`scheduler`] | which job starts where, as a pure function |
+//! | [`state`] | jobs, workflows, workers and usage in the leader's memory |
+//! | [`controller`] | commits the changes of that state before it replies |
+//! | [`machine`], [`storage`] | the Raft state machine, and the layout of its keys |
+//! | [`agent`] | the worker's side of the lease protocol |
+//! | [`replay`] | runs a trace of jobs through the scheduler in simulated time |
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod agent;
+pub mod api;
+pub mod controller;
+pub mod error;
+pub mod job;
+pub mod log_buffer;
+pub mod machine;
+mod planted;
+pub mod pods;
+pub mod proto;
+pub mod replay;
+pub mod resources;
+pub mod scheduler;
+pub mod spec;
+pub mod state;
+pub mod storage;
+
+#[cfg(feature = "planted-bugs")]
+pub use planted::{Bug, plant};

@@ -1,0 +1,179 @@
+//! The Raft state machine: a key-value store that accepts a batch only on the exact version that it was computed from.
+//!
+//! Every placement, lease and usage record is part of such a batch. A deposed leader's plan names an older epoch, so all members
+//! reject it when they apply it. The machine knows nothing of jobs, so members of different releases cannot diverge.
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_group_core::metadata::{Get, Machine};
+use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_store::StateError;
+
+use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::proto::command::Kind;
+use crate::proto::write::Operation;
+use crate::proto::{Batch, Command, Part, Version};
+
+/// The version of the stored rows, which is also the feature level of this build.
+pub const FORMAT: u32 = 1;
+const VERSION_KEY: &[u8] = b"version";
+const MAX_PART_BYTES: usize = 1 << 20;
+
+/// The state machine. It responds to every command with the current [`Version`].
+#[derive(Debug, Default)]
+pub struct JobMachine;
+
+/// The command that begins a new epoch.
+pub(crate) fn take_over() -> Bytes {
+    Command {
+        kind: Some(Kind::TakeOver(FORMAT)),
+    }
+    .encode_to_vec()
+    .into()
+}
+
+/// The commands of a batch. Each raises the version's sequence by one.
+pub(crate) fn parts(batch: &Batch, based_on: Version) -> impl Iterator<Item = Bytes> + use<> {
+    let mut rest = Bytes::from(batch.encode_to_vec());
+    (0..rest.len().div_ceil(MAX_PART_BYTES) as u32).map(move |index| {
+        let data = rest.split_to(rest.len().min(MAX_PART_BYTES));
+        let based_on = Some(Version {
+            sequence: based_on.sequence + u64::from(index),
+            ..based_on
+        });
+        Command {
+            kind: Some(Kind::Part(Part {
+                based_on,
+                data,
+                index,
+                last: rest.is_empty(),
+            })),
+        }
+        .encode_to_vec()
+        .into()
+    })
+}
+
+/// Decodes a message, and rejects unknown fields.
+fn decode<M: Message + Default>(what: &str, bytes: Bytes) -> Result<M, StateError> {
+    let length = bytes.len();
+    let message = M::decode(bytes).map_err(|error| undecodable(what, error))?;
+    (message.encoded_len() == length)
+        .then_some(message)
+        .ok_or_else(|| undecodable(what, "it has unknown fields"))
+}
+
+fn decode_command(bytes: Bytes) -> Result<Kind, StateError> {
+    match decode::<Command>("the command", bytes)?.kind {
+        Some(Kind::TakeOver(format)) if format > FORMAT => {
+            Err(undecodable("the command", format_args!("format {format}")))
+        }
+        kind => kind.ok_or_else(|| undecodable("the command", "it is empty")),
+    }
+}
+
+impl StateMachine for JobMachine {
+    fn apply(
+        &self,
+        txn: &mut Txn<'_, '_>,
+        index: u64,
+        command: Bytes,
+    ) -> Result<Bytes, StateError> {
+        let mut version = Self::read(&|key| txn.get(key))?;
+        match decode_command(command)? {
+            Kind::TakeOver(_) => {
+                delete_range(txn, &part_key(0), &part_key(u32::MAX))?;
+                version = Version {
+                    epoch: index,
+                    sequence: 0,
+                };
+            }
+            Kind::Part(part)
+                if part.based_on == Some(version) || planted!(AcceptsDeposedLeader) =>
+            {
+                version = part.based_on.unwrap_or_default();
+                version.sequence += 1;
+                apply_part(txn, part)?;
+            }
+            Kind::Part(_) => {}
+        }
+        let version = Bytes::from(version.encode_to_vec());
+        txn.put(VERSION_KEY, version.clone());
+        Ok(version)
+    }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        decode_command(command.clone()).map(|_| FORMAT)
+    }
+}
+
+impl Machine for JobMachine {
+    type State = Version;
+
+    fn read(get: Get<'_>) -> Result<Version, StateError> {
+        decode("the version", get(VERSION_KEY)?.unwrap_or_default())
+    }
+}
+
+fn part_key(index: u32) -> String {
+    format!("part/{index:08x}")
+}
+
+fn apply_part(txn: &mut Txn<'_, '_>, part: Part) -> Result<(), StateError> {
+    if !part.last {
+        txn.put(part_key(part.index).as_bytes(), part.data);
+        return Ok(());
+    }
+    let mut parts = Vec::new();
+    for key in (0..part.index).map(part_key) {
+        parts.push(
+            txn.get(key.as_bytes())?
+                .ok_or_else(|| StateError::Corrupt(format!("{key} is missing")))?,
+        );
+        txn.delete(key.as_bytes());
+    }
+    parts.push(part.data);
+    for write in decode::<Batch>("the batch", parts.concat().into())?.writes {
+        match write.operation {
+            Some(Operation::Put(value)) => txn.put(write.key.as_bytes(), value),
+            Some(Operation::DeleteUntil(end)) => delete_range(txn, &write.key, &end)?,
+            None => txn.delete(write.key.as_bytes()),
+        }
+    }
+    Ok(())
+}
+
+fn delete_range(txn: &mut Txn<'_, '_>, start: &str, end: &str) -> Result<(), StateError> {
+    let mut keys = Vec::new();
+    txn.scan(start.as_bytes(), Some(end.as_bytes()), &mut |key, _| {
+        keys.push(key.to_vec());
+        true
+    })?;
+    keys.iter().for_each(|key| txn.delete(key));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+
+    use super::*;
+
+    #[test]
+    fn data_of_a_newer_release_stops_the_member() {
+        let newer = Command {
+            kind: Some(Kind::TakeOver(FORMAT + 1)),
+        }
+        .encode_to_vec();
+        let unknown_field = [0x78, 1];
+        for command in [newer, [&take_over()[..], &unknown_field].concat()] {
+            assert_stops_at_command(&JobMachine, &take_over(), &command.into());
+        }
+        assert_stops_at_state(
+            &JobMachine,
+            &take_over(),
+            VERSION_KEY,
+            unknown_field.to_vec().into(),
+        );
+    }
+}

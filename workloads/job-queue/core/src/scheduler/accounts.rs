@@ -1,0 +1,75 @@
+//! Accounts: the tenants and queues to which usage is charged, with their quotas and weights.
+
+use quorate_wire::job_queue::{Amounts, Share};
+
+use crate::resources::Resources;
+
+/// An index into the snapshot's accounts.
+pub type AccountId = usize;
+
+/// A tenant or a queue.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Account {
+    /// Its settings.
+    pub share: Share,
+    /// A queue's tenant.
+    pub parent: Option<AccountId>,
+    /// The quota plus the borrowing limit. Unlisted resources have no limit.
+    pub limit: Amounts,
+    /// False if the policy does not list it. Its jobs then stay pending.
+    pub is_configured: bool,
+    quota: Resources,
+}
+
+/// An account's weighted dominant share. The lowest is served first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct WeightedShare {
+    /// The part beyond the share that its quota guarantees.
+    pub borrowed: u64,
+    total: u64,
+}
+
+impl Account {
+    pub(super) fn new(share: Share, parent: Option<AccountId>, is_configured: bool) -> Self {
+        let mut limit = share.quota.clone();
+        for (name, amount) in &share.borrowing_limit.0 {
+            *limit.0.entry(name.clone()).or_default() += amount;
+        }
+        Self {
+            quota: share.quota.clone().into(),
+            share,
+            parent,
+            limit,
+            is_configured,
+        }
+    }
+
+    /// A resource for which the request would exceed the limit.
+    pub(super) fn exceeded(&self, used: &Resources, request: &Resources) -> Option<&str> {
+        let mut limits = self.limit.0.iter();
+        let exceeded =
+            limits.find(|(name, limit)| request.get(name) > limit.saturating_sub(used.get(name)));
+        exceeded.map(|(name, _)| name.as_str())
+    }
+
+    /// How many times the request fits within the limit.
+    pub(super) fn count_within_limit(&self, used: &Resources, request: &Resources) -> u64 {
+        let counts = self.limit.0.iter().filter_map(|(name, limit)| {
+            limit
+                .saturating_sub(used.get(name))
+                .checked_div(request.get(name))
+        });
+        counts.min().unwrap_or(u64::MAX)
+    }
+
+    pub(super) fn weighted_share(&self, used: &Resources, total: &Resources) -> WeightedShare {
+        // Rounded, so that equal shares compare as equal.
+        let weighted =
+            |share: f64| (share * 1e12 / f64::from(self.share.weight.max(1))).round() as u64;
+        let share = used.dominant_share(total);
+        WeightedShare {
+            borrowed: weighted((share - self.quota.dominant_share(total)).max(0.0)),
+            total: weighted(share),
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The stored rows: their types, loading them, and turning changes into a batch.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use quorate_group_core::metadata::Machine;
+use quorate_store::{Read, StateError};
+use serde::{Deserialize, Serialize};
+
+use super::State;
+use crate::job::{Idempotency, Job, WorkflowId};
+use crate::machine::JobMachine;
+use crate::proto::write::Operation;
+use crate::proto::{Batch, Version, Write};
+use crate::resources::Resources;
+use crate::scheduler::{JobId, Millis};
+use crate::spec::CronSpec;
+use crate::storage::{scan, stored_key};
+
+/// All rows. Unknown rows and fields fail the load, so an older release never drops what a newer one wrote.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rows {
+    /// The jobs.
+    pub jobs: BTreeMap<JobId, Box<Job>>,
+    pub(super) counters: Counters,
+    pub(super) workflows: BTreeMap<WorkflowId, Workflow>,
+    /// By `TENANT/NAME`.
+    pub(super) crons: BTreeMap<String, Cron>,
+    pub(super) workers: BTreeMap<String, Worker>,
+    pub(super) tenants: BTreeMap<String, TenantRow>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RowKey {
+    Counters,
+    Job(JobId),
+    Workflow(WorkflowId),
+    Cron(String),
+    Worker(String),
+    Tenant(String),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Counters {
+    pub last_id: u64,
+    pub revision: u64,
+}
+
+/// Its tasks are the jobs that name it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Workflow {
+    pub tenant: String,
+    pub name: String,
+    pub idempotency: Option<Idempotency>,
+    pub submitted_at: Millis,
+    pub finished_at: Option<Millis>,
+    pub is_cancelled: bool,
+    pub is_suspended: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Cron {
+    pub tenant: String,
+    pub name: String,
+    pub spec: CronSpec,
+    pub next_at: Option<Millis>,
+    pub last_job: Option<JobId>,
+    /// Why the last run submitted no job.
+    pub message: String,
+}
+
+/// The registration of an agent. It ends with the agent's lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Worker {
+    pub pool: String,
+    pub ordinal: u32,
+    /// The digest of the agent's secret.
+    pub session: String,
+    pub capacity: Resources,
+    pub address: String,
+    /// The longest lease that it was ever granted.
+    pub lease_ms: Millis,
+    pub is_draining: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct TenantRow {
+    /// The numbers of deleted and of all records.
+    pub usage_records: Range<u64>,
+    pub audit_records: Range<u64>,
+    pub queues: BTreeMap<String, QueueUsage>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct QueueUsage {
+    pub attempts: u64,
+    /// Amount times milliseconds, by resource.
+    pub resource_time: BTreeMap<String, u128>,
+    /// A moving average over successful attempts.
+    pub run_time: Option<Millis>,
+}
+
+impl Rows {
+    /// Reads all rows and their version from a consistent view.
+    pub fn load(view: &dyn Read) -> Result<(Version, Self), StateError> {
+        let mut rows = Self::default();
+        scan(view, "row/".."row0", |key, json| {
+            rows.insert(key, json)
+                .map(|()| true)
+                .map_err(|error| error.to_string())
+        })?;
+        Ok((JobMachine::read(&|key| view.get(&stored_key(key)))?, rows))
+    }
+
+    fn insert(&mut self, key: &str, json: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
+        use serde_json::from_slice;
+        match key.splitn(3, '/').collect::<Vec<_>>()[1..] {
+            ["counters"] => self.counters = from_slice(json)?,
+            ["job", id] => {
+                _ = self
+                    .jobs
+                    .insert(u64::from_str_radix(id, 16)?, from_slice(json)?)
+            }
+            ["workflow", id] => {
+                _ = self
+                    .workflows
+                    .insert(u64::from_str_radix(id, 16)?, from_slice(json)?)
+            }
+            ["cron", name] => _ = self.crons.insert(name.into(), from_slice(json)?),
+            ["worker", name] => _ = self.workers.insert(name.into(), from_slice(json)?),
+            ["tenant", name] => _ = self.tenants.insert(name.into(), from_slice(json)?),
+            _ => return Err("unknown type of row".into()),
+        }
+        Ok(())
+    }
+
+    fn write(&self, key: &RowKey) -> Write {
+        fn write(key: String, row: Option<&impl Serialize>) -> Write {
+            let json = row.map(|row| serde_json::to_vec(row).expect("rows have only string keys"));
+            Write {
+                key,
+                operation: json.map(|json| Operation::Put(json.into())),
+            }
+        }
+        match key {
+            RowKey::Counters => write("row/counters".into(), Some(&self.counters)),
+            RowKey::Job(id) => write(format!("row/job/{id:016x}"), self.jobs.get(id)),
+            RowKey::Workflow(id) => {
+                write(format!("row/workflow/{id:016x}"), self.workflows.get(id))
+            }
+            RowKey::Cron(name) => write(format!("row/cron/{name}"), self.crons.get(name)),
+            RowKey::Worker(name) => write(format!("row/worker/{name}"), self.workers.get(name)),
+            RowKey::Tenant(name) => write(format!("row/tenant/{name}"), self.tenants.get(name)),
+        }
+    }
+}
+
+impl State {
+    /// The changes since the last call.
+    pub fn take_batch(&mut self) -> Batch {
+        let mut writes = std::mem::take(&mut self.writes);
+        writes.extend(
+            std::mem::take(&mut self.changed_rows)
+                .iter()
+                .map(|key| self.rows.write(key)),
+        );
+        Batch { writes }
+    }
+
+    pub(super) fn tenant_row(&mut self, tenant: &str) -> &mut TenantRow {
+        self.changed_rows.insert(RowKey::Tenant(tenant.into()));
+        self.rows.tenants.entry(tenant.into()).or_default()
+    }
+}

@@ -1,0 +1,52 @@
+//! The JobQueue's binary. It runs a scheduler, or a worker agent if it is given a pool.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod scheduler;
+mod settings;
+mod transport;
+mod worker;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use quorate_group::{EXIT_CODE, Fatal};
+use quorate_job_queue_core::machine::FORMAT;
+use quorate_member::{Kind, Member};
+use quorate_node::config::Program;
+
+pub use settings::MemberSettings;
+
+const KIND: Kind = Kind {
+    name: "JobQueue",
+    version: env!("CARGO_PKG_VERSION"),
+    feature_level: FORMAT,
+    stalled_after: Duration::from_secs(60),
+    requires_peer_name: true,
+};
+
+/// Runs a member with the settings from the command line.
+pub fn start() -> ExitCode {
+    if std::env::args_os()
+        .nth(1)
+        .is_some_and(|argument| argument == worker::watchdog::ARGUMENT)
+    {
+        worker::watchdog::run();
+        return ExitCode::SUCCESS;
+    }
+    let program = Program {
+        name: "quorate-job-queue",
+        version: KIND.version,
+        about: "A scheduler or a worker of a JobQueue",
+    };
+    quorate_node::program::main(program, run, |error| {
+        error.is::<Fatal>().then_some(EXIT_CODE)
+    })
+}
+
+async fn run(settings: MemberSettings) -> anyhow::Result<()> {
+    let member = Member::start(KIND, &settings.common)?;
+    match &settings.pool {
+        Some(pool) => worker::run(member, &settings, pool).await,
+        None => scheduler::run(member, &settings).await,
+    }
+}

@@ -1,0 +1,145 @@
+//! What the listeners and background tasks of a scheduler share, and their calls to the controller.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use quorate_group::{GroupAccess, GroupHandle};
+use quorate_job_queue_core::api::{Caller, Request};
+use quorate_job_queue_core::controller::{Call, Event, Reply};
+use quorate_job_queue_core::error::{Error, Result};
+use quorate_job_queue_core::pods::{PodAssignment, PodSync};
+use quorate_job_queue_core::state::Report;
+use quorate_store::{Read, StateError};
+use quorate_wire::job_queue::Policy;
+use serde_json::Value;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::tokens::Tokens;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Short, so that an agent's call never waits behind many others.
+const QUEUE_CAPACITY: usize = 256;
+/// Further API requests wait outside the queue.
+const MAX_API_CALLS: usize = 128;
+const MAX_STREAMS: usize = 1024;
+
+pub(super) type ReplyTo = oneshot::Sender<Result<Reply>>;
+
+pub(super) struct Handle {
+    pub group: GroupHandle,
+    pub events: mpsc::Sender<Event<ReplyTo>>,
+    pub policy: watch::Sender<Arc<Policy>>,
+    pub tokens: watch::Sender<Tokens>,
+    /// Present while this scheduler leads.
+    pub report: watch::Sender<Option<Report>>,
+    pub commits: watch::Sender<()>,
+    /// Messages by problem code.
+    pub problems: watch::Sender<BTreeMap<&'static str, String>>,
+    /// Permits for watches and followed logs.
+    pub streams: Arc<Semaphore>,
+    pub stop: CancellationToken,
+    api_calls: Semaphore,
+}
+
+impl Handle {
+    pub fn new(
+        group: GroupHandle,
+        policy: Arc<Policy>,
+        stop: CancellationToken,
+    ) -> (Arc<Self>, mpsc::Receiver<Event<ReplyTo>>) {
+        let (events, receiver) = mpsc::channel(QUEUE_CAPACITY);
+        let handle = Self {
+            group,
+            events,
+            policy: watch::Sender::new(policy),
+            tokens: watch::Sender::default(),
+            report: watch::Sender::default(),
+            commits: watch::Sender::default(),
+            problems: watch::Sender::default(),
+            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            stop,
+            api_calls: Semaphore::new(MAX_API_CALLS),
+        };
+        (Arc::new(handle), receiver)
+    }
+
+    pub async fn call(&self, call: Call) -> Result<Reply> {
+        let (reply_to, reply) = oneshot::channel();
+        self.events
+            .send_timeout(Event::Call(reply_to, call), CALL_TIMEOUT)
+            .await
+            .map_err(|_| Error::NotLeader)?;
+        match tokio::time::timeout(CALL_TIMEOUT, reply).await {
+            Ok(Ok(result)) => result,
+            _ => Err(Error::OutcomeUnknown),
+        }
+    }
+
+    pub async fn request(&self, caller: &Caller, request: Request) -> Result<Value> {
+        let permit = tokio::time::timeout(CALL_TIMEOUT, self.api_calls.acquire()).await;
+        let _permit =
+            permit.map_err(|_| Error::LimitReached("the scheduler is overloaded".into()))?;
+        match self.call(Call::Api(caller.clone(), request)).await? {
+            Reply::Api(document) => Ok(document),
+            _ => Err(Error::OutcomeUnknown),
+        }
+    }
+
+    /// Reads the store. After a call, the read reflects that call's reply.
+    pub async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&dyn Read) -> std::result::Result<T, StateError> + Send + 'static,
+    ) -> Result<T> {
+        let group = self.group.clone();
+        let result =
+            tokio::task::spawn_blocking(move || group.view()?.map(|view| read(&*view)).transpose())
+                .await;
+        let value = result.ok().and_then(|result| {
+            result
+                .inspect_err(|error| self.group.read_failed(error))
+                .ok()?
+        });
+        value.ok_or(Error::NotLeader)
+    }
+
+    /// Sets or clears a problem in the status, and logs a new one.
+    pub fn set_problem(&self, code: &'static str, message: Option<String>) {
+        self.problems.send_modify(|problems| match message {
+            Some(message) if problems.get(code) == Some(&message) => {}
+            Some(message) => {
+                tracing::warn!(code, "{message}");
+                problems.insert(code, message);
+            }
+            None => _ = problems.remove(code),
+        });
+    }
+}
+
+impl quorate_job_queue_kubernetes::Scheduler for Handle {
+    fn policy(&self) -> Arc<Policy> {
+        self.policy.borrow().clone()
+    }
+
+    fn sync_pods(&self, sync: PodSync) -> BoxFuture<'_, Option<Vec<PodAssignment>>> {
+        Box::pin(async move {
+            match self.call(Call::Pods(sync)).await {
+                Ok(Reply::Pods(assignments)) => Some(assignments),
+                _ => None,
+            }
+        })
+    }
+
+    fn set_backend_problem(&self, problem: Option<String>) {
+        self.set_problem(
+            "KubernetesBackendFailing",
+            problem.map(|problem| {
+                format!(
+                    "{problem}; examples/job-queue-pods.yaml has the rights that schedulers need"
+                )
+            }),
+        );
+    }
+}

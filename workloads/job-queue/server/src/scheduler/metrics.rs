@@ -1,0 +1,175 @@
+//! The scheduler's metrics. Only the leader has series in the gauges.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
+use prometheus::{GaugeVec, IntCounterVec, Opts, Registry};
+use quorate_job_queue_core::job::Outcome;
+use quorate_job_queue_core::resources::Resources;
+use quorate_job_queue_core::state::Report;
+use quorate_node::metrics::register;
+use quorate_wire::job_queue::Amounts;
+
+const QUEUE: &[&str] = &["tenant", "queue"];
+
+#[derive(Clone)]
+pub(super) struct Metrics {
+    gauges: Vec<GaugeVec>,
+    attempts: IntCounterVec,
+    /// Keeps a scrape from seeing half an update.
+    lock: Arc<Mutex<()>>,
+}
+
+impl Metrics {
+    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+        let gauges = vec![
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_pending_jobs",
+                    "Jobs that wait for resources",
+                ),
+                QUEUE,
+            )?,
+            GaugeVec::new(
+                Opts::new("quorate_job_queue_running_jobs", "Jobs that hold resources"),
+                QUEUE,
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_dominant_share",
+                    "The largest fraction of any resource that a queue holds",
+                ),
+                QUEUE,
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_head_wait_seconds",
+                    "How long the same job has been the oldest in its queue",
+                ),
+                QUEUE,
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_pending_demand",
+                    "Cores, bytes or units that pending jobs request",
+                ),
+                &["tenant", "queue", "resource"],
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_capacity",
+                    "Cores, bytes or units that all nodes offer",
+                ),
+                &["resource"],
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_allocated",
+                    "Cores, bytes or units that jobs hold",
+                ),
+                &["resource"],
+            )?,
+            GaugeVec::new(
+                Opts::new("quorate_job_queue_workers", "Workers with a lease"),
+                &["pool"],
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_needed_workers",
+                    "The size that a pool should have",
+                ),
+                &["pool"],
+            )?,
+        ];
+        let attempts = register(
+            registry,
+            IntCounterVec::new(
+                Opts::new("quorate_job_queue_attempts_total", "Finished attempts"),
+                &["outcome"],
+            ),
+        )?;
+        for outcome in [
+            Outcome::Succeeded,
+            Outcome::Failed,
+            Outcome::Lost,
+            Outcome::Preempted,
+        ] {
+            attempts.with_label_values(&[outcome.to_string()]);
+        }
+        register(
+            registry,
+            Ok(Self {
+                gauges,
+                attempts,
+                lock: Arc::default(),
+            }),
+        )
+    }
+
+    pub fn update(&self, report: Option<&Report>) {
+        let _guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        self.gauges.iter().for_each(GaugeVec::reset);
+        let (
+            Some(report),
+            [
+                pending,
+                running,
+                share,
+                wait,
+                demand,
+                capacity,
+                allocated,
+                workers,
+                needed,
+            ],
+        ) = (report, &self.gauges[..])
+        else {
+            return;
+        };
+        let set_resources = |gauge: &GaugeVec, labels: &[&str], amounts: &Resources| {
+            for (name, _) in report.capacity.iter().chain(amounts.iter()) {
+                gauge
+                    .with_label_values(&[labels, &[name]].concat())
+                    .set(Amounts::units(name, amounts.get(name).into()));
+            }
+        };
+        for queue in &report.queues {
+            let labels = queue.names.each_ref().map(String::as_str);
+            pending
+                .with_label_values(&labels)
+                .set(queue.pending_jobs as f64);
+            running
+                .with_label_values(&labels)
+                .set(queue.running_jobs as f64);
+            share.with_label_values(&labels).set(queue.dominant_share);
+            wait.with_label_values(&labels)
+                .set(queue.head_wait as f64 / 1000.0);
+            set_resources(demand, &labels, &queue.demand);
+        }
+        set_resources(capacity, &[], &report.capacity);
+        set_resources(allocated, &[], &report.allocated);
+        for (pool, count) in &report.needed_workers {
+            needed.with_label_values(&[pool]).set(f64::from(*count));
+            workers
+                .with_label_values(&[pool])
+                .set(report.workers.get(pool).copied().unwrap_or(0).into());
+        }
+        for (outcome, count) in &report.outcomes {
+            self.attempts
+                .with_label_values(&[outcome.to_string()])
+                .inc_by(*count);
+        }
+    }
+}
+
+impl Collector for Metrics {
+    fn desc(&self) -> Vec<&Desc> {
+        self.gauges.iter().flat_map(Collector::desc).collect()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let _guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        self.gauges.iter().flat_map(Collector::collect).collect()
+    }
+}

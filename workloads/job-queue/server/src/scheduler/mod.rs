@@ -1,0 +1,198 @@
+//! A scheduler process: the Raft member, the controller, and the listeners in front of it.
+
+mod agents;
+mod csv;
+mod forward;
+mod handle;
+mod http;
+mod metrics;
+mod problems;
+mod query;
+mod reload;
+mod status;
+mod streams;
+mod tokens;
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::Context;
+use quorate_group::GroupAccess;
+use quorate_job_queue_core::controller::{Event, JobController, Output};
+use quorate_job_queue_core::machine::JobMachine;
+use quorate_job_queue_core::state::Rows;
+use quorate_member::Member;
+use quorate_member::metadata::MetadataGroup;
+use quorate_node::conn::ClientAuth;
+use quorate_node::fd_limit::FdLimit;
+use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_node::http_listeners::HttpListener;
+use quorate_node::patterns::Patterns;
+use quorate_node::watched_file::WatchedFile;
+use quorate_rocks::RocksOptions;
+
+use crate::settings::MemberSettings;
+use crate::transport::CONNECT_TIMEOUT;
+use forward::Forwarder;
+use handle::{Handle, ReplyTo};
+use metrics::Metrics;
+
+const MAX_CONNECTIONS: usize = 4096;
+/// The Raft log makes the state durable. Reads are rare, because the leader has the rows in memory.
+const ROCKS_OPTIONS: RocksOptions = RocksOptions {
+    block_cache_bytes: 8 << 20,
+    write_buffer_bytes: 16 << 20,
+    max_open_files: 128,
+    write_ahead_log: false,
+};
+
+/// Runs until shutdown (`Ok`) or a fatal error.
+pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Result<()> {
+    let client = member.bind_public("client", settings.client_port).await?;
+    let peer = member.bind("peer", settings.raft.peer_port).await?;
+    let admin = member.bind("admin", settings.raft.admin_port).await?;
+    let bus = member.bind("bus", settings.bus_port).await?;
+    let agent = member.bind("agent", settings.agent_port).await?;
+    let health = member.bind_health().await?;
+    let max_connections = FdLimit::raise().share(MAX_CONNECTIONS, 4);
+
+    let mut policy_file = WatchedFile::new(settings.policy_file.clone().unwrap_or_default());
+    let policy = reload::next_policy(&mut policy_file)
+        .await
+        .map_err(anyhow::Error::msg)
+        .context("policy-file")?;
+    let mut group = MetadataGroup::<JobMachine>::start_with(
+        &member,
+        settings.data_dir.clone().unwrap_or_default(),
+        peer,
+        ROCKS_OPTIONS,
+    )
+    .await?;
+    let (handle, events) = Handle::new(group.handle(), policy.clone(), member.stop.clone());
+    reload::tokens(&handle, &settings.token_dir).await;
+
+    let started = Instant::now();
+    let controller = JobController::new(
+        member.info.name.clone(),
+        policy,
+        reload::wall_clock(),
+        started.elapsed(),
+        fastrand::u64(..),
+    );
+    let (metrics, shared) = (Metrics::new(&member.registry)?, handle.clone());
+    group.spawn_controller(
+        controller,
+        move || started.elapsed(),
+        events,
+        move |output| on_output(&shared, &metrics, output),
+    );
+    tokio::spawn(reload::run(
+        handle.clone(),
+        policy_file,
+        settings.token_dir.clone(),
+        member.heartbeat.clone(),
+    ));
+    if settings.kubernetes {
+        tokio::spawn(run_backend(handle.clone(), member.info.cluster.clone()));
+    }
+
+    let forwarder = Forwarder::new(
+        handle.clone(),
+        member.info.name.clone(),
+        member.peer_config(settings.bus_port, CONNECT_TIMEOUT),
+    );
+    for (name, listener, client_auth, routes) in [
+        (
+            "client",
+            client,
+            ClientAuth::Disabled,
+            http::routes(&handle, Some(forwarder)),
+        ),
+        (
+            "bus",
+            bus,
+            ClientAuth::Required,
+            http::routes(&handle, None),
+        ),
+        (
+            "agent",
+            agent,
+            ClientAuth::Disabled,
+            agents::routes(handle.clone()),
+        ),
+    ] {
+        // Every request needs a token, so DNS rebinding gains nothing.
+        let origin_policy = OriginPolicy::any_host(Patterns::default());
+        member.http.serve(HttpListener {
+            name,
+            listener,
+            client_auth,
+            origin_policy,
+            max_connections,
+            routes,
+        });
+    }
+    member.serve_admin(admin, group.admin_routes());
+    member.serve_health(
+        health,
+        status::Status {
+            group: group.status_source(member.stop.clone()),
+            handle,
+        },
+    );
+    let stopped = async {
+        member.stop.cancelled().await;
+        anyhow::Ok(())
+    };
+    MetadataGroup::run_until(Some(group), member.serve(stopped, pending())).await
+}
+
+fn on_output(
+    handle: &Handle,
+    metrics: &Metrics,
+    output: Output<ReplyTo>,
+) -> Option<Event<ReplyTo>> {
+    match output {
+        Output::Reply(reply_to, result) => _ = reply_to.send(result),
+        Output::Committed => handle.commits.send_replace(()),
+        Output::Report(report) => {
+            metrics.update(report.as_ref());
+            handle.report.send_replace(report);
+        }
+        Output::Load => {
+            let loaded = tokio::task::block_in_place(|| {
+                handle
+                    .group
+                    .view()?
+                    .map(|view| Rows::load(&*view))
+                    .transpose()
+            });
+            let loaded = loaded
+                .inspect_err(|error| handle.group.read_failed(error))
+                .ok()
+                .flatten();
+            if let Some((version, rows)) = &loaded {
+                tracing::info!(
+                    epoch = version.epoch,
+                    jobs = rows.jobs.len(),
+                    "taking over as the leader"
+                );
+            }
+            return Some(Event::Loaded(loaded));
+        }
+    }
+    None
+}
+
+/// Runs the Kubernetes backend whenever this scheduler leads.
+async fn run_backend(handle: Arc<Handle>, cluster: String) {
+    use quorate_job_queue_kubernetes::{Scheduler, run};
+    let mut report = handle.report.subscribe();
+    while report.wait_for(Option::is_some).await.is_ok() {
+        tokio::select! {
+            () = run(&*handle, &cluster) => return,
+            _ = report.wait_for(Option::is_none) => handle.set_backend_problem(None),
+        }
+    }
+}

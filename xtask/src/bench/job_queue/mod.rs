@@ -1,0 +1,177 @@
+//! Benchmarks a JobQueue end to end beside HyperQueue, then its scheduler alone.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::Args;
+use quorate_testkit::Up;
+use quorate_testkit::job_queue::Client;
+use serde_json::json;
+
+use super::usage;
+use crate::say::say;
+use crate::tool;
+
+const HYPERQUEUE: &str = "hyperqueue==0.27.0";
+const WORKERS: usize = 2;
+const SLOTS: usize = 16;
+const CLIENTS: usize = 8;
+const DEADLINE: Duration = Duration::from_secs(600);
+
+/// Measures JobQueue: jobs a minute beside HyperQueue, scheduling cost at scale, and utilisation.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "It needs pip, to install HyperQueue. Example:\n  cargo xtask bench job-queue"
+)]
+pub struct Bench {
+    /// The number of jobs in each end-to-end run.
+    #[arg(long, default_value_t = 10_000)]
+    jobs: usize,
+    /// A folder with `quorate` and `quorate-job-queue` for the end-to-end runs, instead of building them.
+    #[arg(long, value_name = "FOLDER")]
+    binaries: Option<PathBuf>,
+}
+
+impl Bench {
+    /// Runs all scenarios.
+    pub fn run(&self) -> Result<()> {
+        let binaries = self
+            .binaries
+            .clone()
+            .map_or_else(crate::build_release, Ok)?;
+        for _ in 0..2 {
+            // The target folder is on a real disk; the system's temporary folder may be a tmpfs.
+            let folder = tempfile::tempdir_in(crate::target_folder()?)?;
+            self.ours(&binaries, folder.path())?;
+            self.hyperqueue(folder.path())?;
+        }
+        let arguments = [
+            "run",
+            "--quiet",
+            "--release",
+            "--locked",
+            "--example",
+            "job-queue-bench",
+        ];
+        ensure!(
+            tool::cargo(&crate::root()?)
+                .args(arguments)
+                .status()?
+                .success(),
+            "the scheduler's benchmark failed"
+        );
+        say(format!("load average {}", usage::load_average()?))
+    }
+
+    fn report(&self, name: &str, seconds: f64, cpu_seconds: f64) -> Result<()> {
+        let jobs = self.jobs as f64;
+        say(format!(
+            "{name}: {:.0} jobs a minute, {:.2} ms of CPU per job",
+            jobs * 60.0 / seconds,
+            cpu_seconds * 1000.0 / jobs
+        ))
+    }
+
+    fn ours(&self, binaries: &Path, folder: &Path) -> Result<()> {
+        let spec = json!({ "workerPools": [{ "name": "worker", "minReplicas": WORKERS, "capacity": { "cpu": SLOTS } }] });
+        let file = folder.join("resource.json");
+        std::fs::write(&file, json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "JobQueue", "metadata": { "name": "demo" }, "spec": spec }).to_string())?;
+        let up = Up::start(
+            &binaries.join("quorate"),
+            &folder.join("state"),
+            &["-f", &file.display().to_string()],
+        )?;
+        up.wait_ready("jobqueue", "demo", DEADLINE)?;
+        let secret = up.get("secret", "demo-job-tenant-default")?;
+        let clients = up
+            .endpoints("jobqueue", "demo")?
+            .iter()
+            .map(|endpoint| Client::new(endpoint, &secret))
+            .collect::<Result<Vec<_>>>()?;
+        let pids: Vec<_> = up.members()?.iter().map(|member| member.pid).collect();
+        let (started, cpu) = (Instant::now(), usage::cpu(&pids)?);
+        let submit = |number: usize| {
+            let started = Instant::now();
+            clients[number % clients.len()]
+                .post(
+                    "jobs",
+                    &json!({ "command": ["true"] }),
+                    Some(&number.to_string()),
+                )
+                .map(|_| started.elapsed())
+        };
+        let latencies = std::thread::scope(|scope| {
+            let threads = Vec::from_iter((0..CLIENTS).map(|first| {
+                scope.spawn(move || (first..self.jobs).step_by(CLIENTS).map(submit).collect())
+            }));
+            threads
+                .into_iter()
+                .map(|thread| thread.join().map_err(|_| anyhow!("a client panicked"))?)
+                .collect::<Result<Vec<Vec<_>>>>()
+        });
+        let mut latencies = latencies?.concat();
+        up.wait("all jobs have run once", DEADLINE, || {
+            Ok(clients[0].get("usage")?["items"][0]["attempts"] == self.jobs)
+        })?;
+        self.report(
+            "JobQueue, three schedulers with fsync",
+            started.elapsed().as_secs_f64(),
+            (usage::cpu(&pids)? - cpu).as_secs_f64(),
+        )?;
+        ensure!(
+            clients[0].get("jobs?state=Failed")?["items"] == json!([]),
+            "jobs have failed"
+        );
+        latencies.sort();
+        let [p50, p99] = [50, 99].map(|percent| {
+            latencies
+                .get(latencies.len() * percent / 100)
+                .copied()
+                .unwrap_or_default()
+        });
+        say(format!(
+            "  submission p50 {p50:.1?}, p99 {p99:.1?}; largest process {} MB",
+            usage::rss_max(&pids)? / 1_000_000
+        ))
+    }
+
+    fn hyperqueue(&self, folder: &Path) -> Result<()> {
+        let packages = crate::target_folder()?.join(HYPERQUEUE.replace("==", "-"));
+        if !packages.is_dir() {
+            tool::run(
+                "python3",
+                &[
+                    "-m",
+                    "pip",
+                    "install",
+                    "--quiet",
+                    "--target",
+                    &packages.display().to_string(),
+                    HYPERQUEUE,
+                ],
+            )?;
+        }
+        let mut command = Command::new("python3");
+        command
+            .args(["-c", include_str!("hyperqueue_bench.py")])
+            .args([self.jobs, WORKERS, SLOTS].map(|number| number.to_string()));
+        let output = command
+            .env("PYTHONPATH", packages)
+            .current_dir(folder)
+            .output()?;
+        let printed = String::from_utf8(output.stdout)?;
+        let (seconds, cpu) = printed.trim().split_once(' ').with_context(|| {
+            format!(
+                "HyperQueue failed: {}",
+                String::from_utf8_lossy(&output.stderr)
+            )
+        })?;
+        self.report(
+            "HyperQueue, one server without a journal",
+            seconds.parse()?,
+            cpu.parse()?,
+        )
+    }
+}
