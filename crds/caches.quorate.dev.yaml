@@ -54,10 +54,24 @@ spec:
           spec:
             description: An in-memory cache that speaks Redis' protocol.
             properties:
+              acl:
+                description: ACL users, with their passwords, commands, keys and channels.
+                nullable: true
+                properties:
+                  secretName:
+                    description: >-
+                      A Secret with the key `users.acl`, in the format of Redis's ACL file. A change
+                      of its content needs no restart.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
               auth:
                 description: >-
-                  The password that clients must send with `AUTH`. Without it, any client that
-                  can reach a member has full access.
+                  The password that clients must send with `AUTH`. Without it or `acl`, every
+                  client has full access.
                 nullable: true
                 properties:
                   secretName:
@@ -82,6 +96,7 @@ spec:
                 - Lfu
                 - Arc
                 - Sieve
+                - NoEviction
                 type: string
               hotKeyRequests:
                 default: 1000
@@ -221,6 +236,73 @@ spec:
                       installations look for.
                     type: boolean
                 type: object
+              notifyKeyspaceEvents:
+                description: The keyspace notifications to publish, as in Redis's `notify-keyspace-events`.
+                maxLength: 32
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: notifyKeyspaceEvents must consist of the letters KEAg$lshzxetdmn, such as Egx
+                  rule: self.matches('^[KEAg$lshzxetdmn]*$')
+              origins:
+                description: HTTP services from which missing keys are read, by key prefix.
+                items:
+                  description: An HTTP service that owns the values of some keys.
+                  properties:
+                    prefix:
+                      description: >-
+                        The keys that start with this text belong to the origin. The longest matching
+                        prefix wins.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    staleSeconds:
+                      default: 300
+                      description: For how much longer it is served if the origin fails.
+                      format: int32
+                      type: integer
+                      x-kubernetes-validations:
+                      - message: "origins.staleSeconds must not be negative: use 0 to serve no stale values"
+                        rule: self >= 0
+                    timeoutMs:
+                      default: 2000
+                      description: The time limit of one request to the origin.
+                      format: int32
+                      type: integer
+                      x-kubernetes-validations:
+                      - message: "origins.timeoutMs must be 1 to 10000: clients wait for this long"
+                        rule: self >= 1 && self <= 10000
+                    ttlSeconds:
+                      default: 60
+                      description: How long a value is served without asking the origin again.
+                      format: int32
+                      type: integer
+                      x-kubernetes-validations:
+                      - message: "origins.ttlSeconds must be at least 1: it is how long a value is fresh"
+                        rule: self >= 1
+                    url:
+                      description: >-
+                        The base URL. The rest of the key is appended as one percent-encoded path
+                        segment.
+                      maxLength: 1024
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          origins.url must be an http or https URL that ends in a slash, without
+                          credentials or a query, such as http://catalog:8080/products/
+                        rule: self.matches('^https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?/([A-Za-z0-9._~%:=-]+/)*$')
+                    writeThrough:
+                      default: false
+                      description: >-
+                        Whether `SET` and `DEL` are sent to the origin, as `PUT` and `DELETE`, before
+                        they are acknowledged.
+                      type: boolean
+                  required:
+                  - prefix
+                  - url
+                  type: object
+                maxItems: 16
+                type: array
               paused:
                 default: false
                 description: If true, the operator makes no changes but still updates the status.
@@ -540,7 +622,7 @@ spec:
                     whenScaled: Delete
                   size: 1Gi
                 description: |-
-                  The volume of each member in mode `Cluster`. It holds the slot map and no keys.
+                  The volume of each member in mode `Cluster` or with `tier`. It holds the slot map and the tier.
                   The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
                 properties:
                   retention:
@@ -594,6 +676,22 @@ spec:
                   rule: >-
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+              tier:
+                description: >-
+                  A second tier on each member's volume. Evicted strings move there, and return
+                  to memory when they are read.
+                nullable: true
+                properties:
+                  size:
+                    description: The disk space that each member uses. It may be up to 80% of `storage.size`.
+                    maxLength: 24
+                    type: string
+                    x-kubernetes-validations:
+                    - message: tier.size must be a quantity of at least 16Mi, such as 10Gi
+                      rule: isQuantity(self) && quantity(self).compareTo(quantity('16Mi')) >= 0
+                required:
+                - size
+                type: object
               tls:
                 description: TLS certificates. If set, clients must use TLS.
                 nullable: true
@@ -653,6 +751,10 @@ spec:
               rule: self.mode == oldSelf.mode
             - message: "tls cannot be switched on or off on an existing cache in mode Cluster: create a new cache and fill it (tls.secretName may change)"
               rule: self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)
+            - message: "tier cannot be added to or removed from an existing cache in mode Standalone: create a new cache (tier.size may change)"
+              rule: self.mode == 'Cluster' || has(self.tier) == has(oldSelf.tier)
+            - message: "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier"
+              rule: "!has(self.tier) || self.eviction != 'NoEviction'"
           status:
             description: Observed state of a Cache.
             nullable: true

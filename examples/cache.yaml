@@ -1,4 +1,4 @@
-# An in-memory cache of one member that speaks Redis: redis-cli and every Redis client use it unchanged.
+# An in-memory cache of one member that speaks the Redis protocol.
 #
 #   quorate example cache | quorate up -f -       on this machine
 #   quorate example cache | kubectl apply -f -    on Kubernetes, with the operator running
@@ -27,7 +27,7 @@ spec:
   #    whenDeleted: Delete
   #    whenScaled: Delete
 
-  # Or Lru, Lfu, Arc, Sieve.
+  # Or Lru, Lfu, Arc, Sieve. NoEviction refuses writes instead, for queues and locks.
   #eviction: S3Fifo
 
   # Shortens each TTL randomly by up to this percentage, so that keys written together do not expire together.
@@ -53,6 +53,7 @@ spec:
   #  maxOutputBytes: 67108864
 
   # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {secretName: NAME}` they use TLS.
+  # docs/kinds/cache.md describes `acl` (users), `notifyKeyspaceEvents`, `tier` (a disk tier) and `origins` (read-through).
 
   #service:
   #  type: ClusterIP

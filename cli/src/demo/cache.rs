@@ -4,8 +4,11 @@ mod client;
 mod failover;
 mod hot_key;
 mod load;
+mod origin;
+mod origin_outage;
 mod ring;
 mod stampede;
+mod tiers;
 
 use serde_json::{Value, json};
 
@@ -37,6 +40,18 @@ pub(super) const KIND: Kind = Kind {
             about: "one of 10,000 keys suddenly gets hot, and HOTKEYS finds it",
             resource: standalone,
             show: |harness| Box::pin(hot_key::show(harness)),
+        },
+        Demo {
+            name: "tiers",
+            about: "five times more data than memory: evicted values are served from disk",
+            resource: tiers::resource,
+            show: |harness| Box::pin(tiers::show(harness)),
+        },
+        Demo {
+            name: "origin-outage",
+            about: "misses are read from an origin, which then fails: stale values are served",
+            resource: origin_outage::resource,
+            show: |harness| Box::pin(origin_outage::show(harness)),
         },
     ],
 };

@@ -19,8 +19,8 @@ pub mod rules;
 pub mod spec;
 
 pub use cache::{
-    Acknowledge, Cache, CacheLimits, CacheMember, CacheMode, CacheSpec, CacheStatus, Eviction,
-    Replication,
+    Acknowledge, Cache, CacheAcl, CacheLimits, CacheMember, CacheMode, CacheOrigin, CacheSpec,
+    CacheStatus, CacheTier, Eviction, Replication,
 };
 pub use commit_log::{
     CommitLog, CommitLogBroker, CommitLogLimits, CommitLogSpec, CommitLogStatus, CommitLogTopics,

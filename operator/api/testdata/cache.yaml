@@ -118,8 +118,41 @@
 - case: objectives of a class that is not counted
   spec: { slo: { classes: { read: { withinMs: 5 } } } }
   error: slo.classes must be command
+- case: a tier that is too small
+  spec: { tier: { size: 1Mi } }
+  error: tier.size must be a quantity of at least 16Mi
+- case: a tier without eviction
+  spec: { tier: { size: 64Mi }, eviction: NoEviction }
+  error: tier holds evicted values
+- case: a tier added to a standalone cache
+  old: {}
+  spec: { tier: { size: 64Mi } }
+  error: tier cannot be added
+- case: an unknown class of keyspace events
+  spec: { notifyKeyspaceEvents: Eq }
+  error: notifyKeyspaceEvents must consist of
+- case: an origin whose host a key could extend
+  spec: { origins: [{ prefix: a, url: "http://catalog" }] }
+  error: origins.url must be
+- case: an origin whose values are never fresh
+  spec: { origins: [{ prefix: a, url: "http://catalog/", ttlSeconds: 0 }] }
+  error: origins.ttlSeconds must be
+- case: an origin with a negative stale time
+  spec: { origins: [{ prefix: a, url: "http://catalog/", staleSeconds: -1 }] }
+  error: origins.staleSeconds must not
+- case: an origin without time to answer
+  spec: { origins: [{ prefix: a, url: "http://catalog/", timeoutMs: 0 }] }
+  error: origins.timeoutMs must be
 
 # --- bad, by the guards alone
+- case: a tier that fills its volume
+  spec: { tier: { size: 1Gi } }
+  error: "spec.tier.size: must be at most 80% of storage.size"
+  by: Guard
+- case: two origins for one prefix
+  spec: { origins: [{ prefix: a, url: "http://one/" }, { prefix: a, url: "http://two/" }] }
+  error: "spec.origins[1].prefix: "
+  by: Guard
 - case: a limit at which a full member would be ended
   spec: { memory: 256Mi, resources: { limits: { memory: 256Mi } } }
   error: "spec.resources.limits.memory: must be at least 352Mi"

@@ -4,6 +4,7 @@
 mod connections;
 mod failover;
 mod faults;
+mod features;
 mod health;
 mod memory;
 mod scale;

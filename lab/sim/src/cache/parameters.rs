@@ -178,6 +178,7 @@ impl Parameters {
             max_wall_offset: ms(WALL_SKEW),
             nemesis,
             group: Some(GroupConfig {
+                feature_level: quorate_cache_core::cluster::FEATURE_LEVEL,
                 network: self.network,
                 ..GroupConfig::new(self.settings.group.len(), MapStateMachine)
             }),

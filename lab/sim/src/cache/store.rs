@@ -14,6 +14,8 @@ use crate::trace::fingerprint;
 pub const KEYS: u8 = 32;
 /// Keys from this number on have a TTL.
 const FIRST_EXPIRING_KEY: u8 = 28;
+const REPLACE_LIST: &str =
+    "redis.call('del', KEYS[1]) return redis.call('rpush', KEYS[1], ARGV[1])";
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
 
@@ -47,6 +49,11 @@ pub fn slot_of(number: u8) -> u16 {
 /// Whether a key has a short TTL.
 pub fn expires(number: u8) -> bool {
     number >= FIRST_EXPIRING_KEY
+}
+
+/// Whether a key holds a list, whose elements together are its value.
+fn is_list(number: u8) -> bool {
+    !expires(number) && number.is_multiple_of(3)
 }
 
 impl Store {
@@ -89,6 +96,8 @@ impl Store {
         let ttl = (ttl / 1000).to_string();
         let args: Vec<&str> = match (expires(number), appends) {
             (true, _) => vec!["SET", &key, &value, "PX", &ttl],
+            (_, true) if is_list(number) => vec!["RPUSH", &key, &value],
+            (_, false) if is_list(number) => vec!["EVAL", REPLACE_LIST, "1", &key, &value],
             (false, true) => vec!["APPEND", &key, &value],
             (false, false) => vec!["SET", &key, &value],
         };
@@ -97,9 +106,15 @@ impl Store {
 
     /// Reads a key. Returns `None` if the slot is not served here.
     pub fn read(&mut self, number: u8, now: Time) -> Option<Value> {
-        let reply = self.run(&["GET", &key(number)], now)?;
-        let mut lines = reply.split("\r\n").skip(1);
-        let value = lines.next().filter(|value| !value.is_empty());
+        let reply = match is_list(number) {
+            true => self.run(&["LRANGE", &key(number), "0", "-1"], now)?,
+            false => self.run(&["GET", &key(number)], now)?,
+        };
+        let value: String = reply
+            .lines()
+            .filter(|line| !line.starts_with(['$', '*']))
+            .collect();
+        let value = Some(value).filter(|value| !value.is_empty());
         Some(value.map_or_else(Value::default, |value| {
             let latest = value.trim_end_matches(';').rsplit(';').next();
             Value {
@@ -120,6 +135,10 @@ impl Store {
             .engine
             .execute(&mut session, request.args(), now, &mut out);
         let reply = String::from_utf8_lossy(&out).into_owned();
+        // Lists are refused until the node has learnt the feature level.
+        if reply.starts_with("-TRYAGAIN") && !self.engine.has_level_2() {
+            return None;
+        }
         assert!(
             !reply.starts_with('-'),
             "unexpected reply to {args:?}: {reply}"

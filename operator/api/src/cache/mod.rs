@@ -1,8 +1,10 @@
 //! The Cache custom resource: an in-memory cache that speaks the Redis protocol.
 
+mod backends;
 mod spec;
 mod status;
 
+pub use backends::*;
 pub use spec::*;
 pub use status::*;
 

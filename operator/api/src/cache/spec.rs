@@ -5,6 +5,7 @@ use quorate_wire::cache as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::backends::{CacheOrigin, CacheTier};
 use crate::rules::{Rule, attach_bounds};
 use crate::spec::custom_resource;
 use crate::{Auth, Storage};
@@ -52,6 +53,21 @@ pub const TLS_IMMUTABLE: Rule = (
      may change)",
 );
 
+/// A standalone member has a volume only for its tier, and a StatefulSet's volumes cannot change.
+pub const TIER_IMMUTABLE: Rule = (
+    "self.mode == 'Cluster' || has(self.tier) == has(oldSelf.tier)",
+    "tier cannot be added to or removed from an existing cache in mode Standalone: create a new cache (tier.size may change)",
+);
+/// Only evicted values reach the tier.
+pub const TIER_NEEDS_EVICTION: Rule = (
+    "!has(self.tier) || self.eviction != 'NoEviction'",
+    "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier",
+);
+/// The event classes of Redis.
+pub const KEYSPACE_EVENTS: Rule = (
+    "self.matches('^[KEAg$lshzxetdmn]*$')",
+    "notifyKeyspaceEvents must consist of the letters KEAg$lshzxetdmn, such as Egx",
+);
 /// Separate from the minimum, so that a wrong unit is not reported as too little memory.
 pub const MEMORY_IS_A_QUANTITY: Rule = (
     "isQuantity(self)",
@@ -113,7 +129,9 @@ custom_resource! {
         validation = REPLICA_ACK_NEEDS_REPLICAS,
         validation = REPLICAS_NEED_CLUSTER_MODE,
         validation = MODE_IMMUTABLE,
-        validation = TLS_IMMUTABLE
+        validation = TLS_IMMUTABLE,
+        validation = TIER_IMMUTABLE,
+        validation = TIER_NEEDS_EVICTION
     )]
     pub struct CacheSpec {
         /// Whether members run independently or as a Redis Cluster.
@@ -132,7 +150,7 @@ custom_resource! {
         /// When a write is acknowledged, in mode `Cluster`.
         #[serde(default)]
         pub replication: Replication,
-        /// The volume of each member in mode `Cluster`. It holds the slot map and no keys.
+        /// The volume of each member in mode `Cluster` or with `tier`. It holds the slot map and the tier.
         /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
         #[serde(default = "Storage::disposable")]
         pub storage: Storage,
@@ -157,9 +175,24 @@ custom_resource! {
         /// Per-member limits.
         #[serde(default)]
         pub limits: CacheLimits,
-        /// The password that clients must send with `AUTH`. Without it, any client that can reach a member has full access.
+        /// The password that clients must send with `AUTH`. Without it or `acl`, every client has full access.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub auth: Option<Auth>,
+        /// ACL users, with their passwords, commands, keys and channels.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub acl: Option<CacheAcl>,
+        /// The keyspace notifications to publish, as in Redis's `notify-keyspace-events`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(length(max = 32))]
+        #[x_kube(validation = KEYSPACE_EVENTS)]
+        pub notify_keyspace_events: Option<String>,
+        /// A second tier on each member's volume. Evicted strings move there, and return to memory when they are read.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub tier: Option<CacheTier>,
+        /// HTTP services from which missing keys are read, by key prefix.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 16))]
+        pub origins: Vec<CacheOrigin>,
     }
     slo_classes = SLO_CLASSES;
     describe {
@@ -176,6 +209,15 @@ pub enum CacheMode {
     Standalone,
     /// Redis Cluster: slots are distributed over shards, and a replica is promoted when its primary fails.
     Cluster,
+}
+
+/// The source of the ACL users.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CacheAcl {
+    /// A Secret with the key `users.acl`, in the format of Redis's ACL file. A change of its content needs no restart.
+    #[schemars(length(min = 1, max = 253))]
+    pub secret_name: String,
 }
 
 /// Replication settings.
@@ -210,6 +252,8 @@ pub enum Eviction {
     Arc,
     /// SIEVE: a FIFO queue that skips accessed keys.
     Sieve,
+    /// Nothing is evicted. At the memory limit, writes get the error `OOM`. Use it for queues and locks.
+    NoEviction,
 }
 
 /// Per-member limits.

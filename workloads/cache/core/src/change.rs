@@ -6,11 +6,13 @@ use std::ops::Range;
 use thiserror::Error;
 
 use crate::Millis;
+pub use crate::collection::Edit;
+use crate::encoding::{read_byte, read_bytes, read_varint, write_bytes, write_varint};
 use crate::memory::{Entry, Kind};
 use crate::slot::{self, SLOTS, Slots};
 
 /// One change to the keyspace.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Change<'a> {
     /// Creates or replaces an entry.
     Put {
@@ -54,6 +56,22 @@ pub enum Change<'a> {
         /// The replacement.
         bytes: &'a [u8],
     },
+    /// Changes a list, set or sorted set (feature level 2). A replica that lacks the entry ignores it.
+    Edit {
+        /// Its database.
+        database: u8,
+        /// Its key.
+        key: &'a [u8],
+        /// The change.
+        edit: Edit<'a>,
+    },
+    /// Moves a value to the receiver's tier, or deletes it if that is not possible (feature level 2).
+    Demote {
+        /// Its database.
+        database: u8,
+        /// Its key.
+        key: &'a [u8],
+    },
     /// Empties a database.
     Flush {
         /// The database.
@@ -77,6 +95,8 @@ const EXPIRE: u8 = 2;
 const SPLICE: u8 = 3;
 const FLUSH: u8 = 4;
 const DROP: u8 = 5;
+const EDIT: u8 = 6;
+const DEMOTE: u8 = 7;
 
 /// The size of a frame's length prefix.
 const HEADER_LEN: usize = 4;
@@ -94,6 +114,14 @@ pub struct Journal {
     deleted: usize,
     /// The changed slots, with duplicates.
     touched: Vec<u16>,
+}
+
+/// A position to which a journal can be truncated.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct JournalMark {
+    length: usize,
+    open: Option<usize>,
+    deleted: usize,
 }
 
 impl Journal {
@@ -200,18 +228,54 @@ impl Journal {
         Some(&mut self.bytes)
     }
 
+    pub(crate) fn mark(&self) -> JournalMark {
+        JournalMark {
+            length: self.bytes.len(),
+            open: self.open,
+            deleted: self.deleted,
+        }
+    }
+
+    /// Discards the changes since a mark of the same request.
+    pub(crate) fn truncate(&mut self, mark: JournalMark) {
+        self.bytes.truncate(mark.length);
+        (self.open, self.deleted) = (mark.open, mark.deleted);
+    }
+
+    pub(crate) fn edit(&mut self, database: u8, key: &[u8], edit: Edit<'_>) {
+        if let Some(out) = self.begin(EDIT, database) {
+            write_bytes(out, key);
+            edit.encode(out);
+        }
+    }
+
     pub(crate) fn put(&mut self, entry: Entry<'_>) {
+        if self.is_enabled {
+            self.put_value(entry, entry.value());
+        }
+    }
+
+    /// Records an entry whose value is stored elsewhere.
+    pub(crate) fn put_value(&mut self, entry: Entry<'_>, value: &[u8]) {
         if let Some(out) = self.begin(PUT, entry.database()) {
             write_bytes(out, entry.key());
             out.push(entry.kind().bits());
             write_expiry(out, entry.expires());
-            write_bytes(out, entry.value());
+            write_bytes(out, value);
         }
     }
 
     pub(crate) fn delete(&mut self, database: u8, key: &[u8]) {
+        self.remove(DELETE, database, key);
+    }
+
+    pub(crate) fn demote(&mut self, database: u8, key: &[u8]) {
+        self.remove(DEMOTE, database, key);
+    }
+
+    fn remove(&mut self, tag: u8, database: u8, key: &[u8]) {
         let before = self.bytes.len();
-        if let Some(out) = self.begin(DELETE, database) {
+        if let Some(out) = self.begin(tag, database) {
             write_bytes(out, key);
             self.deleted += self.bytes.len() - before;
         }
@@ -256,20 +320,6 @@ impl Journal {
         }
         self.touch_all(slots.iter());
     }
-}
-
-/// LEB128: seven bits per byte, lowest first.
-fn write_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
-}
-
-fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    write_varint(out, bytes.len() as u64);
-    out.extend_from_slice(bytes);
 }
 
 fn write_expiry(out: &mut Vec<u8>, expires: Option<Millis>) {
@@ -332,6 +382,8 @@ pub(crate) fn touched_slots(bytes: &[u8]) -> Vec<u16> {
         Change::Put { key, .. }
         | Change::Delete { key, .. }
         | Change::Expire { key, .. }
+        | Change::Edit { key, .. }
+        | Change::Demote { key, .. }
         | Change::Splice { key, .. } => touched.push(slot::of(key)),
         Change::Flush { .. } => touched.extend(0..SLOTS),
         Change::Drop { slots } => touched.extend(slots.iter()),
@@ -350,6 +402,8 @@ pub(crate) fn filter_slots(bytes: &[u8], slots: &Slots) -> Vec<u8> {
                 Change::Put { key, .. }
                 | Change::Delete { key, .. }
                 | Change::Expire { key, .. }
+                | Change::Edit { key, .. }
+                | Change::Demote { key, .. }
                 | Change::Splice { key, .. } => {
                     if slots.contains(slot::of(key)) {
                         journal.copy(raw);
@@ -399,37 +453,21 @@ fn read_change<'a>(from: &mut &'a [u8]) -> Option<Change<'a>> {
             removed: usize::try_from(read_varint(from)?).ok()?,
             bytes: read_bytes(from)?,
         },
+        EDIT => Change::Edit {
+            database,
+            key: read_bytes(from)?,
+            edit: Edit::decode(from)?,
+        },
+        DEMOTE => Change::Demote {
+            database,
+            key: read_bytes(from)?,
+        },
         FLUSH => Change::Flush { database },
         DROP => Change::Drop {
             slots: read_slots(from)?,
         },
         _ => return None,
     })
-}
-
-fn read_byte(from: &mut &[u8]) -> Option<u8> {
-    let (byte, rest) = from.split_first()?;
-    *from = rest;
-    Some(*byte)
-}
-
-fn read_varint(from: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = read_byte(from)?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
-}
-
-fn read_bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(read_varint(from)?).ok()?;
-    let (bytes, rest) = from.split_at_checked(length)?;
-    *from = rest;
-    Some(bytes)
 }
 
 fn read_expiry(from: &mut &[u8]) -> Option<Option<Millis>> {

@@ -1,5 +1,9 @@
 //! The Cache's parameters for `CONFIG GET` and `CONFIG SET`. A value is either applied or refused.
 
+use std::time::Duration;
+
+use crate::{EventClasses, Settings};
+
 /// Requests per second from which a key counts as hot.
 pub(crate) const HOT_KEY_REQUESTS: &str = "hot-key-requests";
 /// The connection limit. The server sets it, and clients cannot.
@@ -11,12 +15,23 @@ pub(crate) const TIMEOUT: &str = "timeout";
 pub(crate) const HASH_MAX_ENTRIES: &str = "hash-max-listpack-entries";
 /// So has a hash with a longer field or value.
 pub(crate) const HASH_MAX_VALUE: &str = "hash-max-listpack-value";
+/// The same thresholds for sets and sorted sets.
+pub(crate) const SET_MAX_INTEGERS: &str = "set-max-intset-entries";
+pub(crate) const ZSET_MAX_ENTRIES: &str = "zset-max-listpack-entries";
+pub(crate) const ZSET_MAX_VALUE: &str = "zset-max-listpack-value";
+const KEYSPACE_EVENTS: &str = "notify-keyspace-events";
+const LATENCY_THRESHOLD: &str = "latency-monitor-threshold";
+const MAX_TRACKED_KEYS: &str = "tracking-table-max-keys";
+const SCRIPT_TIME_LIMIT: &str = "lua-time-limit";
+/// A longer script could cost a primary its lease, or its replicas their place in the in-sync set.
+const MAX_CLUSTER_SCRIPT_MILLIS: i64 = 500;
 
 /// The values that CONFIG SET accepts for a parameter.
 #[derive(Clone, Copy, Debug)]
 enum AllowedValues {
     /// An integer in this inclusive range.
     Integer(i64, i64),
+    EventClasses,
     /// Only the default: the parameter belongs to a Redis feature that this cache does not have.
     Default,
 }
@@ -31,7 +46,7 @@ pub(crate) enum ConfigError {
 }
 
 /// Name, default and accepted values.
-const PARAMETERS: [(&str, &str, AllowedValues); 26] = [
+const PARAMETERS: [(&str, &str, AllowedValues); 30] = [
     ("appendonly", "no", AllowedValues::Default),
     ("databases", "16", AllowedValues::Default),
     (HASH_MAX_ENTRIES, "512", NATURAL),
@@ -44,19 +59,20 @@ const PARAMETERS: [(&str, &str, AllowedValues); 26] = [
         AllowedValues::Integer(0, u32::MAX as i64),
     ),
     ("hz", "10", AllowedValues::Default),
-    ("latency-tracking", "no", AllowedValues::Default),
+    (LATENCY_THRESHOLD, "0", NATURAL),
+    ("latency-tracking", "yes", AllowedValues::Default),
     ("lazyfree-lazy-expire", "no", AllowedValues::Default),
     ("lazyfree-lazy-server-del", "no", AllowedValues::Default),
     ("lazyfree-lazy-user-del", "no", AllowedValues::Default),
     ("lazyfree-lazy-user-flush", "no", AllowedValues::Default),
     ("list-max-listpack-size", "-2", AllowedValues::Default),
-    ("lua-time-limit", "5000", AllowedValues::Default),
+    (SCRIPT_TIME_LIMIT, "5000", AllowedValues::Integer(1, 10_000)),
     (MAX_CLIENTS, "10000", AllowedValues::Default),
     ("maxmemory-samples", "5", AllowedValues::Default),
-    ("notify-keyspace-events", "", AllowedValues::Default),
+    (KEYSPACE_EVENTS, "", AllowedValues::EventClasses),
     ("proto-max-bulk-len", "536870912", AllowedValues::Default),
     ("save", "", AllowedValues::Default),
-    ("set-max-intset-entries", "512", AllowedValues::Default),
+    (SET_MAX_INTEGERS, "512", NATURAL),
     (
         "slowlog-log-slower-than",
         "10000",
@@ -64,49 +80,86 @@ const PARAMETERS: [(&str, &str, AllowedValues); 26] = [
     ),
     ("slowlog-max-len", "128", NATURAL),
     (TIMEOUT, "0", AllowedValues::Integer(0, i32::MAX as i64)),
-    ("zset-max-listpack-entries", "128", AllowedValues::Default),
-    ("zset-max-listpack-value", "64", AllowedValues::Default),
+    (MAX_TRACKED_KEYS, "1000000", NATURAL),
+    (ZSET_MAX_ENTRIES, "128", NATURAL),
+    (ZSET_MAX_VALUE, "64", NATURAL),
+    ("zset-max-ziplist-entries", "128", NATURAL),
+    ("zset-max-ziplist-value", "64", NATURAL),
 ];
 
-/// The current parameter values.
-#[derive(Clone, Debug)]
-pub(crate) struct Config(Vec<(&'static str, String)>);
-
-impl Default for Config {
-    fn default() -> Self {
-        let own = PARAMETERS
-            .iter()
-            .map(|(name, value, _)| (*name, (*value).to_owned()));
-        Self(own.collect())
-    }
+/// The current parameter values. Those that requests need are also kept parsed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Config {
+    values: Vec<(&'static str, String)>,
+    in_cluster: bool,
+    pub event_classes: EventClasses,
+    pub script_time_limit: Duration,
+    pub latency_threshold_millis: u64,
+    pub max_tracked_keys: usize,
 }
 
 impl Config {
+    pub fn new(settings: &Settings) -> Self {
+        let values = PARAMETERS
+            .iter()
+            .map(|(name, value, _)| (*name, (*value).to_owned()));
+        let mut config = Self {
+            values: values.collect(),
+            in_cluster: settings.cluster,
+            event_classes: settings.event_classes,
+            ..Self::default()
+        };
+        config.set(KEYSPACE_EVENTS, &settings.event_classes.to_string());
+        if settings.cluster {
+            config.set(SCRIPT_TIME_LIMIT, &MAX_CLUSTER_SCRIPT_MILLIS.to_string());
+        }
+        config
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        self.0.iter().map(|(name, value)| (*name, value.as_str()))
+        self.values
+            .iter()
+            .map(|(name, value)| (*name, value.as_str()))
     }
 
     /// A numeric parameter; 0 if it is missing or not a number.
     pub fn number(&self, name: &str) -> i64 {
-        let found = self.0.iter().find(|(known, _)| *known == name);
+        let found = self.values.iter().find(|(known, _)| *known == name);
         found.and_then(|(_, value)| value.parse().ok()).unwrap_or(0)
     }
 
     /// Sets a parameter without validating the value. `ziplist` in a name is Redis' old word for `listpack`.
     pub fn set(&mut self, name: &str, value: &str) {
         let canonical = |name: &str| name.replace("ziplist", "listpack");
-        for (known, own) in &mut self.0 {
+        for (known, own) in &mut self.values {
             if canonical(known) == canonical(name) {
                 value.clone_into(own);
             }
         }
+        let unlimited_if_zero = |number: i64| if number == 0 { i64::MAX } else { number };
+        self.script_time_limit = Duration::from_millis(self.number(SCRIPT_TIME_LIMIT) as u64);
+        self.latency_threshold_millis = unlimited_if_zero(self.number(LATENCY_THRESHOLD)) as u64;
+        self.max_tracked_keys = unlimited_if_zero(self.number(MAX_TRACKED_KEYS)) as usize;
     }
 
     /// Sets a parameter, named in lower case, on behalf of a client.
     pub fn try_set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let found = PARAMETERS.iter().find(|(known, ..)| *known == name);
         let (_, default, accepts) = found.ok_or(ConfigError::Unknown)?;
-        let reason = match (*accepts, value.parse::<i64>()) {
+        let accepts = match name {
+            SCRIPT_TIME_LIMIT if self.in_cluster => {
+                AllowedValues::Integer(1, MAX_CLUSTER_SCRIPT_MILLIS)
+            }
+            _ => *accepts,
+        };
+        let reason = match (accepts, value.parse::<i64>()) {
+            (AllowedValues::EventClasses, _) => {
+                self.event_classes = value
+                    .parse()
+                    .map_err(|why: &str| ConfigError::Invalid(why.into()))?;
+                self.set(name, &self.event_classes.to_string());
+                return Ok(());
+            }
             (AllowedValues::Default, _) if value.eq_ignore_ascii_case(default) => return Ok(()),
             (AllowedValues::Default, _) => {
                 format!("this cache supports only the value '{default}'")
@@ -138,9 +191,9 @@ mod tests {
             "timeout banana",
             "timeout -1",
             "appendonly yes",
-            "notify-keyspace-events Ex",
+            "notify-keyspace-events Eq",
             "slowlog-max-len many",
-            "maxmemory-policy noeviction",
+            "maxmemory-policy volatile-ttl",
         ] {
             let reply = client.request(&format!("config set {setting}"));
             assert!(reply.starts_with("-ERR CONFIG SET failed"), "{reply}");

@@ -3,35 +3,55 @@
 //! [`Engine`] executes Redis commands within one memory budget. It takes the time and request bytes, and returns replies and a
 //! journal of changes ([`change`]) for replicas. [`slot`] maps keys to hash slots, and [`cluster`] assigns slots to nodes.
 //!
-//! The layers, from the bottom up: `memory` (slab pages), `eviction`, `keyspace`, `session`, [`command`], `engine`, [`cluster`].
+//! The layers, from the bottom up: `memory` (slab pages), `collection`, `eviction`, `keyspace`, `session`, `services` (ACL,
+//! pub/sub, tracking), [`command`], `script`, `engine`, [`cluster`].
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod acl;
+mod blocking;
 pub mod change;
 pub mod cluster;
+mod collection;
 pub mod command;
+mod command_stats;
 mod config;
+mod double;
+mod encoding;
 mod engine;
+mod event_classes;
 mod eviction;
+mod hashing;
 mod hot_keys;
 mod keyspace;
 mod memory;
+mod origin;
 mod planted;
+mod pubsub;
+mod push;
+mod script;
+mod services;
 mod session;
 mod settings;
 pub mod slot;
 mod slow_log;
+mod table;
+mod tracking;
 
+pub use blocking::Block;
 pub use change::{CorruptFrame, Journal};
 pub use command::Wait;
-pub use engine::{Engine, Outcome, Prefetcher, Section, Snapshot};
+pub use engine::{Engine, Io, Outcome, Prefetcher, Section, Snapshot, render_info};
+pub use event_classes::EventClasses;
 pub use eviction::Eviction;
 pub use hot_keys::HotKey;
-pub use keyspace::{DATABASES, MemoryUsage, Statistics};
+pub use keyspace::{DATABASES, MemoryUsage, Statistics, Tier, TierLocation};
 pub use memory::Kind;
+pub use origin::{CircuitBreaker, Origin};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
-pub use session::Session;
-pub use settings::Settings;
+pub use push::{Outbox, Publication, Push};
+pub use session::{IoMode, Session};
+pub use settings::{Settings, Stopwatch};
 pub use slot::{SLOTS, Slots};
 
 /// Milliseconds since the epoch, by the wall clock.

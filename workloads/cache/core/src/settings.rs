@@ -1,6 +1,16 @@
 //! The startup settings of the Cache's storage engine. Those that clients can change are in `config`.
 
+use std::time::Duration;
+
+use crate::event_classes::EventClasses;
 use crate::eviction::Eviction;
+use crate::origin::Origin;
+
+/// The Redis version reported to clients, which use it to choose features. The commands here behave as in that version.
+pub const REDIS_VERSION: &str = "7.0.15";
+
+/// Reads a monotonic clock. A script runs within one step of the engine, so its time limit needs more than `now`.
+pub type Stopwatch = fn() -> Duration;
 
 /// The engine's configuration.
 #[derive(Clone, Debug)]
@@ -19,6 +29,14 @@ pub struct Settings {
     pub journal: bool,
     /// The password that clients must authenticate with.
     pub password: Option<Vec<u8>>,
+    /// The keyspace notifications to publish.
+    pub event_classes: EventClasses,
+    /// The size of the second tier; 0 for none.
+    pub tier_bytes: u64,
+    /// The origins of read-through keys.
+    pub origins: Vec<Origin>,
+    /// Times scripts. The default stands still.
+    pub stopwatch: Stopwatch,
 }
 
 impl Default for Settings {
@@ -31,6 +49,10 @@ impl Default for Settings {
             cluster: false,
             journal: false,
             password: None,
+            event_classes: EventClasses::default(),
+            tier_bytes: 0,
+            origins: Vec::new(),
+            stopwatch: Duration::default,
         }
     }
 }

@@ -60,6 +60,34 @@ enum LoadKind {
     Get,
     /// Cache-aside: get, and set on a miss.
     Aside,
+    /// Prepend the key's name to one of 1000 lists.
+    Lpush,
+    /// Add the key's name to one of 1000 sets.
+    Sadd,
+    /// Give the key's name a random score in one of 1000 sorted sets.
+    Zadd,
+    /// Run `SCRIPT` on the key.
+    Evalsha,
+}
+
+/// The usual release of a lock, which here belongs to another client.
+const SCRIPT: &str =
+    "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
+
+fn encode_command(to: &mut Vec<u8>, words: &[&str]) -> io::Result<()> {
+    write!(to, "*{}\r\n", words.len())?;
+    words
+        .iter()
+        .try_for_each(|word| write!(to, "${}\r\n{word}\r\n", word.len()))
+}
+
+/// Loads `SCRIPT`, and returns its SHA-1.
+async fn load_script(stream: &mut TcpStream) -> io::Result<String> {
+    let (mut request, mut reply) = (Vec::new(), [0; 47]);
+    encode_command(&mut request, &["SCRIPT", "LOAD", SCRIPT])?;
+    stream.write_all(&request).await?;
+    stream.read_exact(&mut reply).await?;
+    Ok(String::from_utf8_lossy(&reply[5..45]).into_owned())
 }
 
 fn main() -> io::Result<()> {
@@ -174,6 +202,10 @@ impl Client {
         let mut own = (self.number..load.keys).step_by(load.clients);
         let (mut request, mut sent) = (Vec::new(), Vec::new());
         let mut reply = Vec::with_capacity(1 << 16);
+        let sha = match load.what {
+            LoadKind::Evalsha => load_script(&mut self.stream).await?,
+            _ => String::new(),
+        };
         for turn in 0u64.. {
             let mut from = Instant::now();
             if load.rate > 0.0 {
@@ -197,6 +229,11 @@ impl Client {
                         Some(key) => (key, false),
                         None => break,
                     },
+                    LoadKind::Lpush | LoadKind::Sadd | LoadKind::Zadd | LoadKind::Evalsha => {
+                        self.encode_other(&mut request, &sha)?;
+                        sent.push((0, false));
+                        continue;
+                    }
                     LoadKind::Set => (self.keys.next(&mut self.rng), false),
                     LoadKind::Get => (self.keys.next(&mut self.rng), true),
                     LoadKind::Aside => match self.missed.pop_front() {
@@ -217,6 +254,24 @@ impl Client {
                 .saturating_record_n(from.elapsed().as_micros() as u64, sent.len() as u64);
         }
         Ok((self.micros, self.counts))
+    }
+
+    /// Encodes a request that memcached does not have.
+    fn encode_other(&mut self, to: &mut Vec<u8>, sha: &str) -> io::Result<()> {
+        let number = self.keys.next(&mut self.rng);
+        let (key, collection) = (
+            format!("key:{number:012}"),
+            format!("collection:{}", number % 1000),
+        );
+        match self.load.what {
+            LoadKind::Lpush => encode_command(to, &["LPUSH", &collection, &key]),
+            LoadKind::Sadd => encode_command(to, &["SADD", &collection, &key]),
+            LoadKind::Zadd => encode_command(
+                to,
+                &["ZADD", &collection, &self.rng.u32(..).to_string(), &key],
+            ),
+            _ => encode_command(to, &["EVALSHA", sha, "1", &key, "token"]),
+        }
     }
 
     async fn read_replies(
@@ -287,7 +342,7 @@ impl Protocol {
         let line = bytes[..end].trim_ascii_end();
         let unexpected = || io::Error::other(format!("answered: {}", line.escape_ascii()));
         let (length, rest) = match (self, line) {
-            (Self::Redis, b"+OK") | (Self::Memcached, b"STORED") if !is_get => {
+            (Self::Redis, b"+OK" | [b':', ..]) | (Self::Memcached, b"STORED") if !is_get => {
                 return Ok(Some((end + 1, true)));
             }
             // A full memcached sometimes replies this. The key is a miss later.

@@ -3,6 +3,7 @@
 use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
 use quorate_node::http_listeners::ADMIN_MAX_FDS;
 
+use crate::backends::OriginClient;
 use crate::settings::{MemberSettings, Mode};
 
 /// File descriptors for the health and admin listeners and the Raft member's storage.
@@ -30,6 +31,8 @@ impl ConnectionLimits {
             Mode::Cluster => CLUSTER_FDS + FDS_PER_PEER * RESERVED_PEERS,
             Mode::Standalone => ADMIN_MAX_FDS,
         };
+        let reserved = reserved
+            + settings.origins().map_or(0, |all| all.len()) * OriginClient::MAX_CONNECTIONS;
         let descriptors = FdLimit::raise();
         let http =
             MAX_HTTP_CONNECTIONS.min((settings.memory_bytes / MEMORY_PER_HTTP_CONNECTION) as usize);

@@ -56,6 +56,8 @@ mod tests {
                 output: 1024,
             },
             rss: None,
+            acl: None,
+            backends: Default::default(),
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),

@@ -5,6 +5,8 @@
 //! health listener reads its reports.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod acl_file;
+mod backends;
 mod cluster;
 mod connection_limits;
 pub mod data;
@@ -29,7 +31,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 const KIND: Kind = Kind {
     name: "Cache",
     version: VERSION,
-    feature_level: 1,
+    feature_level: quorate_cache_core::cluster::FEATURE_LEVEL,
     // The data thread ticks several times per second.
     stalled_after: Duration::from_secs(30),
     // Earlier releases accepted such certificates, and a cluster of one member has no peer to check them.

@@ -1,6 +1,7 @@
 //! Starts and stops a Cache member (one server instance): its storage engine, listeners and cluster tasks.
 
 use anyhow::Context;
+use quorate_cache_core::Engine;
 use quorate_member::Member;
 use quorate_member::metadata::MetadataGroup;
 use quorate_node::conn::ClientAuth;
@@ -8,12 +9,13 @@ use quorate_node::http_listeners::HttpListener;
 use quorate_node::patterns::Patterns;
 use quorate_node::watched_file::WatchedFile;
 
+use crate::backends::{Backends, OriginClient, TierFile};
 use crate::connection_limits::ConnectionLimits;
 use crate::data::{self, Metrics, Options, RssSampler};
 use crate::http::Api;
 use crate::settings::{MemberSettings, Mode};
 use crate::status::CacheStatusSource;
-use crate::{KIND, cluster, hot_keys};
+use crate::{KIND, acl_file, cluster, hot_keys};
 
 /// Runs the member until it receives a stop signal.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -29,7 +31,14 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
 
     let ((handle, jobs), limits) = (data::job_channel(), settings.limits(connections.redis));
+    let mut acl_file = settings.acl_file.clone().map(WatchedFile::new);
+    let acl = match &mut acl_file {
+        Some(file) => Some(read_acl(file, &settings).await.context("acl-file")?),
+        None => None,
+    };
     let options = Options {
+        acl,
+        backends: backends(&settings, &member)?,
         cluster: context,
         jobs,
         engine: settings.engine()?,
@@ -39,6 +48,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         heartbeat: member.heartbeat.clone(),
         metrics: Metrics::new(&member.registry)?,
     };
+    let has_backends = options.backends.tier.is_some() || !options.backends.origins.is_empty();
     let running = data::start(clients, options, member.stop.clone())?;
     if let Some(file) = settings.hot_key_requests_file {
         // The data thread runs until all handles are dropped.
@@ -46,6 +56,14 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         tokio::spawn(member.stop.clone().run_until_cancelled_owned(watch));
     }
 
+    if let Some(file) = acl_file {
+        tokio::spawn(
+            member
+                .stop
+                .clone()
+                .run_until_cancelled_owned(acl_file::watch(file, handle.clone())),
+        );
+    }
     let (common, hosts) = (&settings.common, &settings.allowed_hosts);
     let node_status = cluster.as_ref().map(|it| it.node_status.clone());
     let url = (common.scheme(), settings.http_port);
@@ -55,11 +73,41 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         client_auth: ClientAuth::Disabled,
         origin_policy: common.origin_policy(hosts, Patterns::default()),
         max_connections: connections.http,
-        routes: Api::new(handle, node_status.clone(), limits, url).routes(),
+        routes: Api::new(handle, node_status.clone(), limits, url)
+            .with_backends(has_backends)
+            .routes(),
     });
     let status = CacheStatusSource::new(&member, running.reports.clone(), cluster.as_ref());
     member.serve_health(health, status);
 
     let served = member.serve(running.join(), cluster::failure(node_status));
     MetadataGroup::run_until(cluster.map(|it| it.group), served).await
+}
+
+/// Reads the ACL file. A member does not start with an invalid one.
+async fn read_acl(file: &mut WatchedFile, settings: &MemberSettings) -> anyhow::Result<String> {
+    let text = file.next().await.map_err(anyhow::Error::msg)?;
+    Engine::new(settings.engine()?)
+        .load_acl(&text)
+        .map_err(anyhow::Error::msg)?;
+    Ok(text)
+}
+
+fn backends(settings: &MemberSettings, member: &Member) -> anyhow::Result<Backends> {
+    let folder = settings
+        .data_dir
+        .as_ref()
+        .filter(|_| settings.tier_bytes > 0);
+    let tier = folder
+        .map(|folder| TierFile::create(folder, settings.tier_bytes))
+        .transpose()
+        .context("cannot create the tier's file in data-dir")?;
+    let origins = settings
+        .origins()?
+        .into_iter()
+        .map(|origin| OriginClient::new(&origin, settings.max_value_bytes, &member.registry));
+    Ok(Backends {
+        tier,
+        origins: origins.collect::<Result<_, _>>()?,
+    })
 }

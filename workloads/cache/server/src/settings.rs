@@ -1,8 +1,10 @@
 //! The Cache server's command-line settings.
 
 use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::Instant;
 
-use quorate_cache_core::Eviction;
+use quorate_cache_core::{EventClasses, Eviction, Origin};
 use quorate_member::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_node::config::{ConfigErrors, Settings, check_limits};
 use quorate_node::password;
@@ -37,7 +39,7 @@ pub struct MemberSettings {
     /// Port of the cluster bus: replication, slot migration and leases
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// Directory for the cluster's Raft state; keys are never stored on disk
+    /// Directory for the cluster's Raft state and the tier
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// Host names accepted over plain HTTP in addition to the member's own: name,*.name,...
@@ -46,6 +48,18 @@ pub struct MemberSettings {
     /// File with the password that clients must give
     #[arg(long)]
     pub password_file: Option<PathBuf>,
+    /// File with ACL users, in Redis's format; reloaded when it changes
+    #[arg(long)]
+    pub acl_file: Option<PathBuf>,
+    /// Keyspace notifications to publish, such as Egx
+    #[arg(long, default_value = "")]
+    pub notify_keyspace_events: String,
+    /// Disk space in the data directory for evicted strings; 0 for no tier
+    #[arg(long, default_value_t = 0)]
+    pub tier_bytes: u64,
+    /// Origins of read-through keys, as a JSON list with every field of spec.origins
+    #[arg(long, default_value = "[]")]
+    pub origins: String,
 
     /// Whether the member runs alone or in a cluster
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
@@ -117,6 +131,8 @@ pub enum Policy {
     Arc,
     /// SIEVE: a FIFO queue that skips recently used keys.
     Sieve,
+    /// Refuse writes at the memory limit.
+    NoEviction,
 }
 
 impl From<Policy> for Eviction {
@@ -127,13 +143,20 @@ impl From<Policy> for Eviction {
             Policy::Lfu => Eviction::Lfu,
             Policy::Arc => Eviction::Arc,
             Policy::Sieve => Eviction::Sieve,
+            Policy::NoEviction => Eviction::Disabled,
         }
     }
 }
 
 impl MemberSettings {
+    /// The parsed origins.
+    pub fn origins(&self) -> serde_json::Result<Vec<Origin>> {
+        serde_json::from_str(&self.origins)
+    }
+
     /// The engine's settings. Reads the password file.
     pub fn engine(&self) -> anyhow::Result<quorate_cache_core::Settings> {
+        static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
         let password = self.password_file.as_deref().map(password::read);
         Ok(quorate_cache_core::Settings {
             memory: self.memory_bytes,
@@ -143,6 +166,13 @@ impl MemberSettings {
             cluster: self.mode == Mode::Cluster,
             journal: self.mode == Mode::Cluster,
             password: password.transpose()?,
+            event_classes: self
+                .notify_keyspace_events
+                .parse()
+                .map_err(anyhow::Error::msg)?,
+            tier_bytes: self.tier_bytes,
+            origins: self.origins()?,
+            stopwatch: || STARTED.elapsed(),
         })
     }
 
@@ -173,6 +203,22 @@ impl Settings for MemberSettings {
             if self.data_dir.is_none() {
                 errors.add("data_dir", "is required in a cluster");
             }
+        }
+        if let Err(error) = self.notify_keyspace_events.parse::<EventClasses>() {
+            errors.add("notify_keyspace_events", error);
+        }
+        if let Err(error) = self.origins() {
+            errors.add("origins", error.to_string());
+        }
+        if self.tier_bytes > 0
+            && (self.tier_bytes < 16 << 20
+                || self.data_dir.is_none()
+                || self.eviction == Policy::NoEviction)
+        {
+            errors.add(
+                "tier_bytes",
+                "must be at least 16 MiB, and needs data-dir and a policy that evicts",
+            );
         }
         if let Some(error) = self.allowed_hosts.host_error() {
             errors.add("allowed_hosts", error);

@@ -28,6 +28,7 @@ impl<'a> Args<'a> {
     }
 
     /// An argument by index.
+    #[inline]
     pub fn get(&self, at: usize) -> Option<&'a [u8]> {
         let span = self.spans.get(at)?;
         self.bytes.get(span.start as usize..span.end as usize)
@@ -94,7 +95,8 @@ impl Request {
         self.bytes.capacity() + self.spans.capacity() * size_of::<Span>()
     }
 
-    pub(crate) fn clear(&mut self) {
+    /// Removes all arguments, and keeps the memory.
+    pub fn clear(&mut self) {
         self.bytes.clear();
         self.spans.clear();
     }

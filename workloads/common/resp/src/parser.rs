@@ -204,7 +204,23 @@ impl Parser {
 }
 
 /// Parses a header such as `$12`. Returns the number and the next line's offset, or `None` if the line is incomplete.
+#[inline]
 fn header(
+    bytes: &[u8],
+    at: usize,
+    error: ProtocolError,
+) -> Result<Option<(i64, usize)>, ProtocolError> {
+    // Nearly all lengths have one or two digits.
+    match bytes[at + 1..] {
+        [ones @ b'0'..=b'9', b'\r', _, ..] => Ok(Some(((ones - b'0').into(), at + 4))),
+        [tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', _, ..] => {
+            Ok(Some((((tens - b'0') * 10 + (ones - b'0')).into(), at + 5)))
+        }
+        _ => long_header(bytes, at, error),
+    }
+}
+
+fn long_header(
     bytes: &[u8],
     at: usize,
     error: ProtocolError,

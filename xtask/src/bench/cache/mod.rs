@@ -1,4 +1,4 @@
-//! Benchmarks one Cache member against Redis and memcached, alternating on the same machine with the same clients.
+//! Benchmarks one Cache member against Valkey and memcached, alternating on the same machine with the same clients.
 
 mod system;
 
@@ -16,10 +16,10 @@ use super::{median, usage};
 use crate::tool;
 use system::System;
 
-/// Compares a Cache member with redis-server and memcached. Servers run on the first CPU, clients on the second.
+/// Compares a Cache member with Valkey and memcached. Servers run on the first CPU, clients on the second.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Requires redis-server and memcached (Debian's packages). Example:\n  cargo xtask bench cache --rounds 5 --seconds 5"
+    after_help = "Requires valkey-server (conda-forge) and memcached (Debian). Example:\n  cargo xtask bench cache --rounds 5 --seconds 5"
 )]
 pub struct Bench {
     /// Rounds per scenario and server.
@@ -28,6 +28,18 @@ pub struct Bench {
     /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
+    /// The peer's program, such as redis-server.
+    #[arg(long, default_value = "valkey-server")]
+    peer: String,
+    /// Multiplies the keys and the memory of every scenario.
+    #[arg(long, default_value_t = 1)]
+    scale: u64,
+    /// Run only the scenarios whose name contains this text.
+    #[arg(long, default_value = "")]
+    only: String,
+    /// Use `quorate-cache` and `load` from this folder instead of building them, for example to measure another version.
+    #[arg(long)]
+    bin_dir: Option<PathBuf>,
     /// Also write the report to this file.
     #[arg(long)]
     output: Option<PathBuf>,
@@ -48,6 +60,15 @@ struct Scenario {
     clients: &'static [&'static str],
     /// Whether it runs an open loop at half the slowest server's throughput in the first scenario.
     is_open_loop: bool,
+    third: Third,
+}
+
+/// The server that runs besides ours and the peer.
+#[derive(Clone, Copy)]
+enum Third {
+    None,
+    Memcached,
+    OursWithTier,
 }
 
 impl Scenario {
@@ -59,11 +80,19 @@ impl Scenario {
             bytes: 64,
             clients,
             is_open_loop: false,
+            third: Third::Memcached,
+        }
+    }
+
+    const fn redis_only(name: &'static str, clients: &'static [&'static str]) -> Self {
+        Self {
+            third: Third::None,
+            ..Self::new(name, clients)
         }
     }
 }
 
-const SCENARIOS: [Scenario; 8] = [
+const SCENARIOS: [Scenario; 14] = [
     Scenario::new("GET 64 B", &["--what", "get"]),
     Scenario::new("SET 64 B", &["--what", "set"]),
     Scenario::new(
@@ -83,6 +112,17 @@ const SCENARIOS: [Scenario; 8] = [
         "GET 64 B, 500 clients",
         &["--what", "get", "--clients", "500"],
     ),
+    Scenario::redis_only(
+        "LPUSH, 16 at once",
+        &["--what", "lpush", "--pipeline", "16"],
+    ),
+    Scenario::redis_only("SADD, 16 at once", &["--what", "sadd", "--pipeline", "16"]),
+    Scenario::redis_only("ZADD, 16 at once", &["--what", "zadd", "--pipeline", "16"]),
+    Scenario::redis_only(
+        "EVALSHA, 16 at once",
+        &["--what", "evalsha", "--pipeline", "16"],
+    ),
+    Scenario::redis_only("EVALSHA", &["--what", "evalsha"]),
     // Five times the memory limit.
     Scenario {
         megabytes: 64,
@@ -90,6 +130,16 @@ const SCENARIOS: [Scenario; 8] = [
         bytes: 160,
         ..Scenario::new(
             "Zipf 0.99, 1/5 fits",
+            &["--what", "aside", "--skew", "0.99"],
+        )
+    },
+    Scenario {
+        megabytes: 64,
+        keys: 327_680,
+        bytes: 1024,
+        third: Third::OursWithTier,
+        ..Scenario::new(
+            "Zipf, 1 KiB, 1/5 fits",
             &["--what", "aside", "--skew", "0.99"],
         )
     },
@@ -122,8 +172,10 @@ struct Row {
 impl Bench {
     /// Runs the benchmark.
     pub fn run(&self, root: &Path) -> Result<()> {
-        let release = crate::build_release()?;
-        let clients = clients(root)?;
+        let (release, clients) = match &self.bin_dir {
+            Some(folder) => (folder.clone(), folder.join(CLIENTS)),
+            None => (crate::build_release()?, clients(root)?),
+        };
         let mut out = Output::default();
         out.line(&format!(
             "one server on one core, its clients on another (50 by default), closed loop, {} alternating rounds of {} s",
@@ -143,12 +195,28 @@ impl Bench {
         ))?;
         let mut ratios = Vec::new();
         let mut rate = None;
-        for scenario in &SCENARIOS {
-            let systems = System::all(&release, scenario.megabytes)?;
+        let tier = tempfile::tempdir_in(&release)?;
+        for scenario in SCENARIOS.iter().filter(|it| it.name.contains(&self.only)) {
+            let megabytes = scenario.megabytes * self.scale;
+            let scenario = &Scenario {
+                keys: scenario.keys * self.scale,
+                ..*scenario
+            };
+            let mut systems = vec![
+                System::ours(&release, megabytes, None)?,
+                System::peer(&self.peer, megabytes)?,
+            ];
+            match scenario.third {
+                Third::None => {}
+                Third::Memcached => systems.push(System::memcached(megabytes)?),
+                Third::OursWithTier => {
+                    systems.push(System::ours(&release, megabytes, Some(tier.path()))?)
+                }
+            }
             let entries = self.fill(scenario, &clients, &systems)?;
             if rate.is_none() {
                 ratios.push(format_ratios(
-                    "memory of an entry of 64 B",
+                    &format!("memory of an entry of {} B", scenario.bytes),
                     &entries,
                     |bytes| *bytes,
                     " B",
@@ -171,7 +239,7 @@ impl Bench {
                 " us",
             ));
         }
-        out.line("\nratio of our medians to Redis and to memcached; lower is better:")?;
+        out.line("\nratio of our medians to the peer and to the third server; lower is better:")?;
         for line in ratios {
             out.line(&line)?;
         }

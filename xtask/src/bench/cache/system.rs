@@ -1,4 +1,4 @@
-//! Starts the servers that the Cache benchmark compares (Quorate, Redis and memcached), pinned to the first CPU.
+//! Starts the servers that the Cache benchmark compares (Quorate, Valkey or Redis, and memcached), pinned to the first CPU.
 
 use std::path::Path;
 
@@ -18,77 +18,51 @@ pub struct System {
 }
 
 impl System {
-    /// Starts Quorate, Redis and memcached with this memory limit.
-    pub fn all(release: &Path, megabytes: u64) -> Result<[Self; 3]> {
-        let memory = format!("{megabytes}mb");
-        let bytes = (megabytes << 20).to_string();
-        let ours = release.join("quorate-cache");
-        let ours = ours.to_str().context("non-UTF-8 path")?;
-        Ok([
-            Self::start(
-                "ours",
-                "127.0.79.1:6379",
-                "redis",
-                &[
-                    // As the operator starts it.
-                    "env",
-                    "MALLOC_MMAP_THRESHOLD_=65536",
-                    ours,
-                    "--cluster",
-                    "bench",
-                    "--name",
-                    "bench-0",
-                    "--bind-address",
-                    "127.0.79.1",
-                    "--log-filter",
-                    "error",
-                    "--memory-bytes",
-                    &bytes,
-                ],
-            )?,
-            Self::start(
-                "Redis",
-                "127.0.79.2:6379",
-                "redis",
-                &[
-                    "redis-server",
-                    "--bind",
-                    "127.0.79.2",
-                    "--port",
-                    "6379",
-                    "--save",
-                    "",
-                    "--appendonly",
-                    "no",
-                    "--maxmemory",
-                    &memory,
-                    "--maxmemory-policy",
-                    "allkeys-lru",
-                ],
-            )?,
-            Self::start(
-                "memcached",
-                "127.0.79.3:11211",
-                "memcached",
-                &[
-                    "memcached",
-                    "-l",
-                    "127.0.79.3",
-                    "-p",
-                    "11211",
-                    "-U",
-                    "0",
-                    "-t",
-                    "1",
-                    "-c",
-                    "2000",
-                    "-u",
-                    "nobody",
-                    "-m",
-                    &megabytes.to_string(),
-                ],
-            )?,
-        ])
+    /// Starts a member as the operator does. With a folder, it has a tier there of ten times its memory.
+    pub fn ours(release: &Path, megabytes: u64, tier: Option<&Path>) -> Result<Self> {
+        let (name, host) = if tier.is_some() {
+            ("with tier", "127.0.79.4")
+        } else {
+            ("ours", "127.0.79.1")
+        };
+        let (program, bytes) = (release.join("quorate-cache"), megabytes << 20);
+        let mut command = vec![
+            "env",
+            "MALLOC_MMAP_THRESHOLD_=65536",
+            program.to_str().context("non-UTF-8 path")?,
+        ];
+        let mut options = format!(
+            "--cluster bench --name bench-0 --bind-address {host} --log-filter error --memory-bytes {bytes}"
+        );
+        if let Some(folder) = tier {
+            command.extend(["--data-dir", folder.to_str().context("non-UTF-8 path")?]);
+            options += &format!(" --tier-bytes {}", 10 * bytes);
+        }
+        command.extend(options.split(' '));
+        Self::start(name, &format!("{host}:6379"), "redis", &command)
+    }
+
+    /// Starts valkey-server or redis-server.
+    pub fn peer(program: &str, megabytes: u64) -> Result<Self> {
+        let options =
+            format!("--bind 127.0.79.2 --maxmemory {megabytes}mb --maxmemory-policy allkeys-lru");
+        let command: Vec<_> = [program, "--save", ""]
+            .into_iter()
+            .chain(options.split(' '))
+            .collect();
+        Self::start("peer", "127.0.79.2:6379", "redis", &command)
+    }
+
+    /// Starts memcached with one worker thread.
+    pub fn memcached(megabytes: u64) -> Result<Self> {
+        let command =
+            format!("memcached -l 127.0.79.3 -p 11211 -U 0 -t 1 -c 2000 -u nobody -m {megabytes}");
+        Self::start(
+            "memcached",
+            "127.0.79.3:11211",
+            "memcached",
+            &command.split(' ').collect::<Vec<_>>(),
+        )
     }
 
     fn start(

@@ -16,7 +16,7 @@ const KNOWN: &str = include_str!("go_redis.txt");
 /// The other groups need unsupported data types or their own servers.
 const GROUPS: &str = "^go-redis (Commands (server|debugging|keys|scanning|strings|hashes|marshaling|json marshaling|SlowLog)\
                       |pipelining|pool|Tx|ScanIterator|races|Client|Conn)";
-/// It needs lists, and fails in goroutines that outlive it, which sometimes fails the next test.
+/// Its goroutines can outlive it, and then fail the next test.
 const SKIPPED: &str = "races should BLPop";
 
 #[test]

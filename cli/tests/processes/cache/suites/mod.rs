@@ -1,6 +1,8 @@
 //! Runs the unmodified test suites of Redis and its clients against a Cache and against Redis. A test that also fails on Redis
 //! says nothing about the Cache. A list next to each suite names its known failures.
 
+mod applications;
+mod differential;
 mod go_redis;
 mod ioredis;
 mod redis;

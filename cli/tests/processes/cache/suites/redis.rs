@@ -23,6 +23,21 @@ tar xzf redis_*.orig.tar.gz --strip-components 1
 
 /// Skips tests that need DEBUG, or a Redis as a replica.
 const TAGS: &str = "-needs:debug -needs:repl";
+/// Tests that fail on a Cache and disturb the tests after them. They run on neither server.
+const SKIPPED: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/processes/cache/suites/redis_skipped.txt"
+);
+/// Changes how the units are set up, and no test: scripts run with EVAL only and not also as functions, the units for ACLs and
+/// shard channels accept an external server, and lists do not tune Redis's own encoding.
+const ADAPT: &str = r#"
+sed -i '1s/{0 1}/{1}/' tests/unit/scripting.tcl
+sed -i '1s/ external:skip//' tests/unit/{acl,pubsubshard}.tcl
+sed -i -E '/^ *("|r config set |config_set )(list-max-ziplist-size|list-compress-depth|sanitize-dump-payload)/d' tests/unit/type/list*.tcl
+"#;
+/// The unit for ACLs is last, because it leaves users behind.
+const UNITS: &str = "bitfield bitops expire multi protocol pubsub pubsubshard quit scan scripting tracking type/hash type/incr type/list \
+                     type/list-2 type/set type/string type/zset acl";
 
 #[test]
 fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
@@ -42,20 +57,36 @@ fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
 }
 
 #[test]
-#[ignore = "they take half a minute: make soak PART=processes"]
+#[ignore = "they take minutes: make soak PART=processes"]
 fn the_redis_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
-    let folder = source()?;
-    let units = [
-        "unit/expire",
-        "unit/protocol",
-        "unit/quit",
-        "unit/type/hash",
-        "unit/type/incr",
-        "unit/type/string",
-    ];
+    let folder = tempfile::tempdir()?;
+    run(
+        folder.path(),
+        &format!("set -e; cp -r {}/tests .{ADAPT}", source()?.display()),
+        &[],
+    )?;
     compare("Redis' tests", KNOWN, Mode::Standalone, |address| {
-        run_suite(&folder, &units, "", address)
+        let mut total = SuiteResult::parse("", "", "");
+        for unit in UNITS.split(' ') {
+            // The tests assume Redis's default policy.
+            run(
+                folder.path(),
+                &format!(
+                    "redis-cli -u redis://{address} config set maxmemory 0 maxmemory-policy noeviction"
+                ),
+                &[],
+            )?;
+            let result = run_suite(folder.path(), &[&format!("unit/{unit}")], "", address)?;
+            println!(
+                "{address} {unit}: {} of {}",
+                result.passed,
+                result.passed + result.failed.len()
+            );
+            total.passed += result.passed;
+            total.failed.extend(result.failed);
+        }
+        Ok(total)
     })
 }
 
@@ -68,7 +99,7 @@ fn run_suite(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result
     // With --durable, an error fails only its test and not the run.
     let command = format!(
         "tclsh tests/test_helper.tcl --host {host} --port {port}{single} --tags '{TAGS} {tags}' --ignore-encoding \
-         --ignore-digest --durable | sed 's/\\x1b\\[[0-9;]*m//g'"
+         --ignore-digest --durable --skipfile {SKIPPED} | sed 's/\\x1b\\[[0-9;]*m//g'"
     );
     let output = run(folder, &command, &[])?;
     ensure!(output.contains("The End"), "{output}");

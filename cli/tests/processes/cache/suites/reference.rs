@@ -2,6 +2,7 @@
 
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -21,16 +22,21 @@ pub struct Redis {
 
 impl Redis {
     pub fn start(mode: Mode) -> Result<Self> {
+        // Debian's redis-check-rdb is also the server, selected by argv[0].
+        Self::start_program(Path::new("redis-check-rdb"), mode)
+    }
+
+    pub fn start_program(program: &Path, mode: Mode) -> Result<Self> {
         let mut redis = Self {
             processes: Vec::new(),
             addresses: Vec::new(),
             folder: tempfile::tempdir()?,
         };
         match mode {
-            Mode::Standalone => redis.add(&[])?,
+            Mode::Standalone => redis.add(program, &[])?,
             Mode::Cluster => {
                 for _ in 0..3 {
-                    redis.add(&["--cluster-enabled", "yes"])?;
+                    redis.add(program, &["--cluster-enabled", "yes"])?;
                 }
                 let all = redis.addresses.join(" ");
                 let command = format!("timeout 60 redis-cli --cluster create {all} --cluster-yes");
@@ -45,15 +51,14 @@ impl Redis {
         &self.addresses[0]
     }
 
-    fn add(&mut self, more: &[&str]) -> Result<()> {
+    fn add(&mut self, program: &Path, more: &[&str]) -> Result<()> {
         let host = format!("127.0.78.{}", self.processes.len() + 1);
         let folder = self.folder.path().join(&host);
         std::fs::create_dir(&folder)?;
         // Without an announced IP, a cluster node takes its peers' addresses from their connections, which are all 127.0.0.1.
         let options =
             format!("--bind {host} --cluster-announce-ip {host} --enable-debug-command yes");
-        // Debian's redis-check-rdb is also the server, selected by argv[0].
-        let process = Command::new("redis-check-rdb")
+        let process = Command::new(program)
             .arg0("redis-server")
             .args(options.split(' '))
             .args(["--save", ""])

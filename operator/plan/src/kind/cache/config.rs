@@ -4,9 +4,10 @@ use std::fmt::Write as _;
 
 use quorate_api::CacheMode;
 use quorate_wire::cache::LIMITS;
+use serde_json::json;
 
 use super::ValidCache;
-use crate::pool::LiveFile;
+use crate::pool::{LiveFile, Program, Secret};
 
 /// The kind-specific lines.
 pub(super) fn lines(valid: &ValidCache) -> String {
@@ -19,9 +20,19 @@ pub(super) fn lines(valid: &ValidCache) -> String {
         let acknowledge = valid.acknowledge;
         let _ = writeln!(file, "mode: Cluster\nacknowledge: {acknowledge:?}");
     }
-    // Earlier releases reject this key.
+    // Earlier releases reject these keys.
     if valid.ttl_jitter_percent > 0 {
         let _ = writeln!(file, "ttlJitterPercent: {}", valid.ttl_jitter_percent);
+    }
+    if let Some(events) = &valid.notify_keyspace_events {
+        let _ = writeln!(file, "notifyKeyspaceEvents: {}", json!(events));
+    }
+    if let Some(bytes) = valid.tier_bytes {
+        let _ = writeln!(file, "tierBytes: {bytes}");
+    }
+    if !valid.origins.is_empty() {
+        // The file is a flat map, so the list is a string of JSON.
+        let _ = writeln!(file, "origins: {}", json!(json!(valid.origins).to_string()));
     }
     let numbers = serde_json::to_value(&*valid.limits).unwrap_or_default();
     for limit in LIMITS {
@@ -38,4 +49,20 @@ pub(super) fn hot_keys(valid: &ValidCache) -> LiveFile {
         variable: "QUORATE_HOT_KEY_REQUESTS_FILE",
         content: valid.hot_key_requests.to_string(),
     }
+}
+
+/// Mounts the Secret with the ACL users, if there is one.
+pub(super) fn with_acl(mut program: Program, valid: &ValidCache) -> Program {
+    const FOLDER: &str = "/etc/quorate-acl";
+    if let Some(acl) = &valid.acl {
+        program
+            .environment
+            .push(("QUORATE_ACL_FILE", format!("{FOLDER}/users.acl")));
+        program.secrets.push(Secret {
+            volume: "quorate-acl",
+            name: acl.secret_name.clone(),
+            path: FOLDER,
+        });
+    }
+    program
 }

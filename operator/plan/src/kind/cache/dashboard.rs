@@ -57,7 +57,7 @@ pub(super) fn panels() -> KindPanels {
     ];
     KindPanels {
         requests: "Commands on all members.",
-        errors: "Share of commands that failed with OOM, CLUSTERDOWN, NOREPLICAS, TRYAGAIN or LOADING.",
+        errors: "Share of commands that failed with OOM, CLUSTERDOWN, NOREPLICAS, TRYAGAIN, LOADING or ORIGINDOWN.",
         latency: "Time to serve one batch of pipelined commands.",
         health: vec![Section::new("Cache", health), group::metadata_quorum()],
     }

@@ -74,7 +74,7 @@ impl Kind for Caches {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
-        let program = with_password(program, valid.auth.as_ref());
+        let program = config::with_acl(with_password(program, valid.auth.as_ref()), valid);
         vec![Pool::new(&valid.common, POOL, valid.members(), program)]
     }
 

@@ -1,7 +1,9 @@
 //! The operator's validation of a Cache spec: the CRD's CEL rules, and the checks that they cannot express.
 
 use quorate_api::spec::{CommonFields, KindSpec};
-use quorate_api::{Acknowledge, Auth, Cache, CacheLimits, CacheMode, Eviction, quantity};
+use quorate_api::{
+    Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
+};
 
 use super::constants::{NAMES, POOL};
 use crate::common::check::{Checked, ValidationErrors};
@@ -26,6 +28,10 @@ pub struct ValidCache {
     pub(super) hot_key_requests: i32,
     pub(super) limits: Checked<CacheLimits>,
     pub(super) auth: Option<Auth>,
+    pub(super) acl: Option<CacheAcl>,
+    pub(super) notify_keyspace_events: Option<String>,
+    pub(super) tier_bytes: Option<u128>,
+    pub(super) origins: Vec<CacheOrigin>,
     /// Accepted HTTP `Host` names, besides the member's own address.
     pub(super) allowed_hosts: Vec<String>,
 }
@@ -41,7 +47,7 @@ impl ValidCache {
 }
 
 /// The rules of the CRD.
-pub(super) static RULES: Rules<Cache> = Rules::new(&["/spec/memory"]);
+pub(super) static RULES: Rules<Cache> = Rules::new(&["/spec/memory", "/spec/tier/size"]);
 
 /// Explains [`required_memory`] in an error message.
 const MEMORY_BREAKDOWN: &str = "memory plus one eighth, plus 64Mi";
@@ -63,7 +69,28 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         resources: &resources,
         ..spec.common()
     };
-    let storage = (spec.mode == CacheMode::Cluster).then_some(&spec.storage);
+    let tier_bytes = spec
+        .tier
+        .as_ref()
+        .map(|tier| quantity::whole(&tier.size).unwrap_or(0));
+    if tier_bytes > Some(quantity::whole(&spec.storage.size).unwrap_or(0) * 4 / 5) {
+        errors.add(
+            "spec.tier.size",
+            "must be at most 80% of storage.size: raise storage.size",
+        );
+    }
+    for (at, origin) in spec.origins.iter().enumerate() {
+        if spec.origins[..at]
+            .iter()
+            .any(|other| other.prefix == origin.prefix)
+        {
+            errors.add(
+                format!("spec.origins[{at}].prefix"),
+                "another origin has the same prefix: remove one",
+            );
+        }
+    }
+    let storage = (spec.mode == CacheMode::Cluster || spec.tier.is_some()).then_some(&spec.storage);
     let common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
@@ -79,6 +106,10 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         hot_key_requests: spec.hot_key_requests,
         limits: Checked::new(spec.limits.clone()),
         auth: spec.auth.clone(),
+        acl: spec.acl.clone(),
+        notify_keyspace_events: spec.notify_keyspace_events.clone(),
+        tier_bytes,
+        origins: spec.origins.clone(),
         allowed_hosts,
     };
     errors.into_result(valid)

@@ -8,6 +8,10 @@ use bytes::Bytes;
 
 use super::map::{ClusterMap, Endpoint, Name, ProcessId};
 use super::wire::{Malformed, wire};
+use crate::push::Publication;
+
+/// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
+pub const FEATURE_LEVEL: u32 = 2;
 
 /// The maximum message size. It fits the largest value.
 pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);
@@ -46,8 +50,13 @@ pub enum Message {
     Response(ControllerResponse),
     /// From a node to a node.
     Replication(ReplicationMessage),
+    /// Pub/sub messages for the subscribers of another node.
+    Publish(Vec<Publication>),
+    /// The keys that a replica serves most, which its primary would otherwise evict as unused.
+    HotKeys(Vec<Bytes>),
 }
-wire!(enum Message { 1 Request(request), 2 Response(response), 3 Replication(message) });
+wire!(enum Message { 1 Request(request), 2 Response(response), 3 Replication(message), 4 Publish(messages), 5 HotKeys(keys) });
+wire!(struct Publication { is_sharded, channel, message });
 
 /// A request from a node to a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +149,8 @@ pub enum ControllerResponse {
     ReportPosition,
     /// The processes that have stopped renewing. Sent only in response to [`ControllerRequest::FAILURES`].
     Failed(BTreeSet<ProcessId>),
+    /// The cluster's feature level. Sent only from level 2 on, when every node knows this variant.
+    Level(u32),
 }
 wire!(enum ControllerResponse {
     1 Map(map),
@@ -147,6 +158,7 @@ wire!(enum ControllerResponse {
     3 Lease { to, sent, shard, epoch },
     4 ReportPosition,
     5 Failed(failed),
+    6 Level(level),
 });
 
 /// A position in a shard's replication stream, like Redis's replication ID and offset.

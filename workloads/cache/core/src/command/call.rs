@@ -4,10 +4,12 @@ use quorate_resp::{Args, Reply, integer};
 
 use super::{Command, CommandError, Stop};
 use crate::Session;
+use crate::collection::Collection;
 use crate::config::Config;
 use crate::hot_keys::HotKeys;
 use crate::keyspace::{Key, Keyspace};
 use crate::memory::{Entry, EntryAddr, Kind};
+use crate::services::Services;
 use crate::slot::Slots;
 use crate::slow_log::SlowLog;
 
@@ -22,7 +24,9 @@ pub(crate) struct Call<'a> {
     pub hot_keys: &'a HotKeys,
     pub random: &'a mut fastrand::Rng,
     pub jitter_percent: u8,
-    pub password: Option<&'a [u8]>,
+    pub services: &'a mut Services,
+    /// Whether a transaction or script runs the command, so that it cannot block.
+    pub is_nested: bool,
     pub in_cluster: bool,
     /// The slots that this node serves.
     pub served: &'a Slots,
@@ -79,6 +83,22 @@ impl<'a> Call<'a> {
         self.check_type(addr, kind)
     }
 
+    /// Makes room for a copy of a key's value, if that is a collection. This may move or evict entries.
+    pub fn reserve_copy(
+        &mut self,
+        key: &Key<'_>,
+        size: fn(&Collection) -> usize,
+    ) -> Result<(), CommandError> {
+        if let Some(addr) = self.keyspace.lookup(key)
+            && self.entry(addr).kind().is_collection()
+        {
+            self.keyspace.touch(addr);
+            self.keyspace
+                .reserve_transient(size(self.keyspace.collection(addr)))?;
+        }
+        Ok(())
+    }
+
     /// Replies with a string's value, or null.
     pub fn reply_value(&mut self, addr: Option<EntryAddr>) {
         match addr {
@@ -100,13 +120,6 @@ impl<'a> Call<'a> {
 
     /// The error for an unknown subcommand.
     pub fn unknown_subcommand(&self) -> Stop {
-        CommandError::Subcommand {
-            word: String::from_utf8_lossy(self.arg(1))
-                .chars()
-                .take(128)
-                .collect(),
-            command: self.command.name.to_ascii_uppercase(),
-        }
-        .into()
+        CommandError::subcommand(self.command.name, self.arg(1)).into()
     }
 }

@@ -1,17 +1,19 @@
 //! Redis connection commands: `PING`, `AUTH`, `HELLO`, `CLIENT`, `WAIT` and others.
 
-use quorate_resp::{Version, integer, password_matches};
+use quorate_resp::{Version, integer};
 
-use super::{Call, CommandError, Stop, Wait};
-use crate::session::ReplyMode;
-
-type Done = Result<(), Stop>;
-
-/// The Redis version reported to clients, which use it to choose features. The commands here behave as in that version.
-pub const REDIS_VERSION: &str = "7.0.15";
+use super::{Call, CommandError, Done, Stop, Wait, tracking};
+use crate::acl::Denial;
+use crate::session::{DEFAULT_USER, ReplyMode};
+use crate::settings::REDIS_VERSION;
 
 pub(super) fn ping(call: &mut Call<'_>) -> Done {
     match call.args.len() {
+        1 | 2 if call.session.is_subscribed() && call.reply.version == Version::Resp2 => {
+            call.reply.array(2);
+            call.reply.bulk(b"pong");
+            call.reply.bulk(call.arg(1));
+        }
         1 => call.reply.simple("PONG"),
         2 => call.reply.bulk(call.arg(1)),
         _ => return Err(CommandError::Arity("ping").into()),
@@ -30,26 +32,37 @@ pub(super) fn quit(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn reset(call: &mut Call<'_>) -> Done {
+    call.services.release(call.session);
     call.session.reset();
+    call.session.is_authenticated = call.services.acl.is_open();
     call.reply.version = Version::Resp2;
     call.reply.simple("RESET");
     Ok(())
 }
 
 fn log_in(call: &mut Call<'_>, user: &[u8], given: &[u8]) -> Result<(), CommandError> {
-    let is_right = call
-        .password
-        .is_none_or(|password| password_matches(given, password));
-    if user != b"default" || !is_right {
+    let (name, acl) = (&*String::from_utf8_lossy(user), &mut call.services.acl);
+    if !acl
+        .users()
+        .get(name)
+        .is_some_and(|user| user.accepts(given))
+    {
+        acl.record(
+            Denial::new("auth", b"AUTH", user),
+            "toplevel",
+            call.session,
+            call.keyspace.now,
+        );
         return Err(CommandError::WrongPass);
     }
+    call.session.user = (name != DEFAULT_USER).then(|| name.into());
     call.session.is_authenticated = true;
     Ok(())
 }
 
 pub(super) fn auth(call: &mut Call<'_>) -> Done {
     match call.args.len() {
-        2 if call.password.is_none() => {
+        2 if call.services.acl.is_open() => {
             return Err(CommandError::other(
                 "AUTH <password> called without any password configured for the default user. \
                  Are you sure your configuration is correct?",
@@ -103,7 +116,7 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
             );
         }
     }
-    if call.password.is_some() && !call.session.is_authenticated {
+    if !call.services.acl.is_open() && !call.session.is_authenticated {
         return Err(CommandError::HelloFirst.into());
     }
     if let Some(name) = name {
@@ -153,6 +166,10 @@ pub(super) fn wait(call: &mut Call<'_>) -> Done {
 pub(super) fn client(call: &mut Call<'_>) -> Done {
     let word = call.arg(1).to_ascii_lowercase();
     match (&word[..], call.args.len()) {
+        (b"tracking", 3..) => tracking::tracking(call)?,
+        (b"caching", 3) => tracking::caching(call)?,
+        (b"trackinginfo", 2) => tracking::info(call),
+        (b"getredir", 2) => call.reply.integer(tracking::redirect(call)),
         (b"id", 2) => call.reply.integer(call.session.id as i64),
         (b"getname", 2) if call.session.name.is_empty() => call.reply.null(),
         (b"getname", 2) => call.reply.bulk(&call.session.name),
@@ -184,7 +201,7 @@ pub(super) fn client(call: &mut Call<'_>) -> Done {
         (b"reply", 3) if call.arg_is(2, "off") => call.session.reply_mode = ReplyMode::Off,
         (b"reply", 3) if call.arg_is(2, "skip") => call.session.reply_mode = ReplyMode::SkipNext,
         (b"reply" | b"no-evict" | b"no-touch", 3) => return Err(CommandError::Syntax.into()),
-        (b"list" | b"info" | b"kill" | b"unblock" | b"getredir", _) => {
+        (b"list" | b"info" | b"kill" | b"unblock", _) => {
             return Err(Stop::Server(call.command));
         }
         _ => return Err(call.unknown_subcommand()),

@@ -4,6 +4,7 @@ use quorate_resp::Args;
 use thiserror::Error;
 
 use super::Command;
+use crate::blocking::Block;
 use crate::keyspace::WriteError;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -75,6 +76,45 @@ pub(crate) enum CommandError {
     ReadOnly,
     #[error("CROSSSLOT Keys in request don't hash to the same slot")]
     CrossSlot,
+    #[error(
+        "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
+    )]
+    ZeroRank,
+    #[error("ERR Number of keys can't be greater than number of args")]
+    TooManyKeys,
+    #[error(
+        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
+    )]
+    LimitByRank,
+    #[error("ERR syntax error, WITHSCORES not supported in combination with BYLEX")]
+    ScoresByLex,
+    #[error(
+        "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
+    )]
+    BitfieldType,
+    #[error("BUSYKEY Target key name already exists.")]
+    BusyKey,
+    #[error("NOSCRIPT No matching script. Please use EVAL.")]
+    NoScript,
+    #[error("NOTBUSY No scripts in execution right now.")]
+    NotBusy,
+    #[error("NOPERM this user has no permissions to run the '{0}' command")]
+    NoPermission(String),
+    #[error("NOPERM this user has no permissions to access one of the {0}s used as arguments")]
+    NoAccess(&'static str),
+    #[error(
+        "ERR Can't execute '{0}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+    )]
+    Subscribed(&'static str),
+    #[error(
+        "ERR a write-through key accepts only SET without options and DEL of one key, outside transactions, scripts and batches"
+    )]
+    WriteThrough,
+    #[error("EXECABORT Transaction discarded because of: {0}")]
+    ExecRefused(WriteError),
+    /// A text that starts with its own error code.
+    #[error("{0}")]
+    Coded(String),
     #[error("{0}")]
     Write(WriteError),
     /// An error specific to one command.
@@ -97,6 +137,13 @@ impl CommandError {
         Self::Unknown {
             name: args.get(0).map(shorten).unwrap_or_default(),
             detail,
+        }
+    }
+
+    pub fn subcommand(command: &str, word: &[u8]) -> Self {
+        Self::Subcommand {
+            word: String::from_utf8_lossy(word).chars().take(128).collect(),
+            command: command.to_ascii_uppercase(),
         }
     }
 
@@ -132,7 +179,13 @@ pub(crate) enum Stop {
     Server(&'static Command),
     /// The server replies once replicas have the client's writes.
     Wait(Wait),
+    /// The client waits for an element.
+    Block(Block),
+    /// The request needs the tier or an origin first.
+    NeedsIo,
 }
+
+pub(crate) type Done = Result<(), Stop>;
 
 impl<R: Into<CommandError>> From<R> for Stop {
     fn from(error: R) -> Self {

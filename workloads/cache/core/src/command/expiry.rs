@@ -2,10 +2,8 @@
 
 use quorate_resp::integer;
 
-use super::{Call, CommandError, Stop};
+use super::{Call, CommandError, Done};
 use crate::Millis;
-
-type Done = Result<(), Stop>;
 
 /// The unit of an expiry argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +128,7 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
 pub(super) fn ttl(call: &mut Call<'_>) -> Done {
-    let found = call.keyspace.lookup(&call.key(1));
+    let found = call.keyspace.lookup_metadata(&call.key(1));
     let now = call.keyspace.now as i64;
     let result = match found.map(|addr| call.entry(addr).expires()) {
         None => -2,

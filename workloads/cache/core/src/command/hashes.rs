@@ -3,11 +3,9 @@
 use quorate_resp::{Decimal, Version, glob, integer};
 
 use super::keys::Scan;
-use super::{Call, CommandError, Stop, numbers};
+use super::{Call, CommandError, Done, numbers};
 use crate::memory::Kind;
 use crate::memory::fields::{Field, fields, fields_from};
-
-type Done = Result<(), Stop>;
 
 /// HSET and HMSET.
 pub(super) fn hset(call: &mut Call<'_>) -> Done {

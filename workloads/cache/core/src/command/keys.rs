@@ -2,13 +2,14 @@
 
 use quorate_resp::{glob, integer};
 
-use super::{Call, CommandError, Stop};
-use crate::config::{Config, HASH_MAX_ENTRIES, HASH_MAX_VALUE};
-use crate::keyspace::{Cursor, DATABASES};
+use super::{Call, CommandError, Done};
+use crate::collection::Collection;
+use crate::config::{
+    HASH_MAX_ENTRIES, HASH_MAX_VALUE, SET_MAX_INTEGERS, ZSET_MAX_ENTRIES, ZSET_MAX_VALUE,
+};
+use crate::keyspace::{Cursor, DATABASES, WriteError};
 use crate::memory::fields::fields;
-use crate::memory::{EntryAddr, Kind};
-
-type Done = Result<(), Stop>;
+use crate::memory::{EntryAddr, EntryLayout, Kind};
 
 /// DEL and UNLINK.
 pub(super) fn del(call: &mut Call<'_>) -> Done {
@@ -17,7 +18,7 @@ pub(super) fn del(call: &mut Call<'_>) -> Done {
         let key = call.key_named(name);
         // Invalidate the lease even if the key is missing: its holder may have fetched the old value.
         call.keyspace.leases.invalidate(&key);
-        if let Some(addr) = call.keyspace.lookup(&key) {
+        if let Some(addr) = call.keyspace.lookup_metadata(&key) {
             call.keyspace.delete(addr);
             deleted += 1;
         }
@@ -30,14 +31,17 @@ pub(super) fn del(call: &mut Call<'_>) -> Done {
 pub(super) fn exists(call: &mut Call<'_>) -> Done {
     let names = call.args.from(1).iter();
     let found = names
-        .filter(|name| call.keyspace.read(&call.key_named(name)).is_some())
+        .filter(|name| {
+            let key = call.key_named(name);
+            call.keyspace.tier_location(&key).is_some() || call.keyspace.read(&key).is_some()
+        })
         .count();
     call.reply.integer(found as i64);
     Ok(())
 }
 
 pub(super) fn kind(call: &mut Call<'_>) -> Done {
-    let found = call.keyspace.lookup(&call.key(1));
+    let found = call.keyspace.lookup_metadata(&call.key(1));
     let name = found.map_or("none", |addr| call.entry(addr).kind().name());
     call.reply.simple(name);
     Ok(())
@@ -75,7 +79,7 @@ pub(super) fn keys(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// The arguments of SCAN and HSCAN.
+/// The arguments of SCAN and its relatives.
 pub(super) struct Scan<'a> {
     pub cursor: Cursor,
     pub pattern: Option<&'a [u8]>,
@@ -155,10 +159,27 @@ pub(super) fn dbsize(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// Puts a copy of an entry under another key.
+/// Puts a copy of an entry under another key. Except for COPY, a collection is moved instead.
 fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> Done {
     let entry = call.entry(from);
-    let layout = crate::memory::EntryLayout {
+    if entry.kind().is_collection() {
+        let (key, expires) = (call.keyspace.key(database, name), entry.expires());
+        // Nothing may fail once the source is taken.
+        if name.len() > EntryLayout::MAX_KEY_LEN {
+            return Err(WriteError::KeyTooLong.into());
+        }
+        if !call.keyspace.has_level_2 {
+            return Err(WriteError::FeatureLevel.into());
+        }
+        let collection = match call.command.name {
+            "copy" => call.keyspace.collection(from).clone(),
+            _ => call.keyspace.take_collection(from),
+        };
+        call.keyspace.release_transient();
+        call.keyspace.put_collection(&key, collection, expires)?;
+        return Ok(());
+    }
+    let layout = EntryLayout {
         database,
         key: name.len(),
         ..entry.layout()
@@ -177,7 +198,7 @@ pub(super) fn rename(call: &mut Call<'_>) -> Done {
     let is_kept = call.command.name == "renamenx" && call.keyspace.lookup(&new).is_some();
     if !is_kept && old.name != new.name {
         copy_to(call, found, new.database, new.name)?;
-        if let Some(addr) = call.keyspace.lookup(&old) {
+        if let Some(addr) = call.keyspace.lookup_metadata(&old) {
             call.keyspace.delete(addr);
         }
     }
@@ -217,6 +238,7 @@ pub(super) fn copy(call: &mut Call<'_>) -> Done {
         return Err(CommandError::SameObject.into());
     }
     let target = call.keyspace.key(to, name);
+    call.reserve_copy(&from, Collection::bytes)?;
     let copied = match call.keyspace.lookup(&from) {
         Some(_) if !replaces && call.keyspace.lookup(&target).is_some() => false,
         Some(addr) => {
@@ -276,7 +298,17 @@ pub(super) fn flush(call: &mut Call<'_>) -> Done {
 }
 
 /// The encoding that Redis would use for this value. Some clients query it.
-fn encoding(kind: Kind, value: &[u8], config: &Config) -> &'static str {
+fn encoding(call: &Call<'_>, addr: EntryAddr) -> &'static str {
+    let (kind, value, config) = (
+        call.entry(addr).kind(),
+        call.entry(addr).value(),
+        &call.config,
+    );
+    let is_compact = |max_entries, fits: &dyn Fn(&[u8]) -> bool| {
+        let set = call.keyspace.collection(addr);
+        set.len() as i64 <= config.number(max_entries) && set.iter().all(|(member, _)| fits(member))
+    };
+    let is_short = |member: &[u8]| member.len() as i64 <= config.number(ZSET_MAX_VALUE);
     let exceeds_listpack = || {
         let (entries, bytes) = (
             config.number(HASH_MAX_ENTRIES),
@@ -289,7 +321,12 @@ fn encoding(kind: Kind, value: &[u8], config: &Config) -> &'static str {
     match kind {
         Kind::String if integer(value).is_some() => "int",
         Kind::String if value.len() <= 44 => "embstr",
-        Kind::String => "raw",
+        Kind::String | Kind::Demoted => "raw",
+        Kind::List => "quicklist",
+        Kind::Set if is_compact(SET_MAX_INTEGERS, &|member| integer(member).is_some()) => "intset",
+        Kind::Set => "hashtable",
+        Kind::SortedSet if is_compact(ZSET_MAX_ENTRIES, &is_short) => "listpack",
+        Kind::SortedSet => "skiplist",
         Kind::Hash if exceeds_listpack() => "hashtable",
         Kind::Hash => "listpack",
     }
@@ -323,10 +360,8 @@ pub(super) fn object(call: &mut Call<'_>) -> Done {
         call.reply.null();
         return Ok(());
     };
-    let entry = call.keyspace.entry(addr);
     if call.arg_is(1, "encoding") {
-        call.reply
-            .bulk(encoding(entry.kind(), entry.value(), call.config).as_bytes());
+        call.reply.bulk(encoding(call, addr).as_bytes());
     } else if call.arg_is(1, "refcount") {
         call.reply.integer(1);
     } else if call.arg_is(1, "freq") {

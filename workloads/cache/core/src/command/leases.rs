@@ -2,12 +2,10 @@
 //! (stampede protection), and `HOTKEYS`.
 
 use super::expiry::{self, Unit};
-use super::{Call, CommandError, Stop};
+use super::{Call, CommandError, Done};
 use crate::Millis;
 use crate::keyspace::LeaseResult;
 use crate::memory::Kind;
-
-type Done = Result<(), Stop>;
 
 fn millis(call: &Call<'_>, at: usize) -> Result<Millis, CommandError> {
     Millis::try_from(call.integer(at)?).map_err(|_| CommandError::NotPositive)

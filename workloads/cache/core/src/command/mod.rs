@@ -1,25 +1,43 @@
-//! The table of the Redis commands that the Cache supports. Each command group has its own module.
+//! The metadata of Redis commands, and their lookup by name. Each command group has its own module.
 
+mod acl;
+mod bitfield;
+mod bitmaps;
 mod call;
+mod collections;
 mod connection;
+mod diagnostics;
+mod dump;
 mod error;
 mod expiry;
 mod hashes;
 mod keys;
 mod leases;
+mod lists;
 mod numbers;
+mod permissions;
+mod pops;
+mod pubsub;
 mod server;
+mod set_algebra;
+mod sets;
+mod sorted_ranges;
+mod sorted_sets;
 mod strings;
+mod table;
+mod tracking;
 mod transactions;
 
 use std::sync::LazyLock;
 
-use quorate_resp::Args;
+use quorate_resp::{Args, integer};
 
+pub use crate::settings::REDIS_VERSION;
 pub(crate) use call::Call;
-pub use connection::REDIS_VERSION;
 pub use error::Wait;
-pub(crate) use error::{CommandError, Stop};
+pub(crate) use error::{CommandError, Done, Stop};
+pub(crate) use permissions::is_command;
+use table::COMMANDS;
 
 /// A command's metadata and handler.
 #[derive(Debug)]
@@ -45,6 +63,10 @@ pub(crate) enum Handler {
     Engine(fn(&mut Call<'_>) -> Result<(), Stop>),
     /// EXEC, which the engine implements because it runs other commands.
     Exec,
+    /// EVAL and its variants, likewise.
+    Eval,
+    /// SCRIPT, which needs the interpreter.
+    Script,
     /// The server, which owns the connections and the cluster state.
     Server,
 }
@@ -58,6 +80,8 @@ pub struct Keys {
     pub last: i8,
     /// The distance between keys.
     pub step: u8,
+    /// The position of a `numkeys` argument, which that many further keys follow; 0 if there is none.
+    pub count_at: u8,
 }
 
 impl Keys {
@@ -70,7 +94,16 @@ impl Keys {
     const SECOND: Self = Self::new(2, 2, 1);
 
     const fn new(first: u8, last: i8, step: u8) -> Self {
-        Self { first, last, step }
+        Self {
+            first,
+            last,
+            step,
+            count_at: 0,
+        }
+    }
+
+    const fn counted(self, count_at: u8) -> Self {
+        Self { count_at, ..self }
     }
 }
 
@@ -96,9 +129,15 @@ impl Flags {
     /// It runs what was queued.
     pub(crate) const RUNS_QUEUE: Self = Self(1 << 7);
 
+    /// It is not allowed in a script.
+    pub const NO_SCRIPT: Self = Self(1 << 8);
+    /// It may wait for an element.
+    pub const BLOCKING: Self = Self(1 << 9);
+    /// It is a pub/sub command. Its keys, if it has any, are shard channels.
+    pub const PUBSUB: Self = Self(1 << 10);
     const NONE: Self = Self(0);
 
-    const fn and(self, other: Self) -> Self {
+    pub(crate) const fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
@@ -129,6 +168,16 @@ impl Command {
         matches!(self.handler, Handler::Server)
     }
 
+    /// Whether it runs a script.
+    pub fn is_script(&self) -> bool {
+        matches!(self.handler, Handler::Eval)
+    }
+
+    /// The position in [`all`].
+    pub(crate) fn index(&self) -> usize {
+        COMMANDS.element_offset(self).unwrap_or(0)
+    }
+
     /// The keys of a request.
     pub fn keys<'a>(&self, args: Args<'a>) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let last = match usize::try_from(self.keys.last) {
@@ -141,16 +190,30 @@ impl Command {
             0 => 0,
             first => (last + 1).saturating_sub(usize::from(first)),
         };
+        let count_at = usize::from(self.keys.count_at);
+        let counted = args
+            .get(count_at)
+            .filter(|_| count_at > 0)
+            .and_then(integer)
+            .map_or(0, |count| count.max(0) as usize);
         let from = args.from(usize::from(self.keys.first));
         from.iter()
             .take(count)
             .step_by(usize::from(self.keys.step.max(1)))
+            .chain(args.from(count_at + 1).iter().take(counted))
     }
+}
+
+/// The most memory that storing a request's arguments takes.
+pub(crate) fn memory_estimate(args: Args<'_>) -> usize {
+    args.iter()
+        .map(|word| word.len() + crate::collection::MEMORY_OVERHEAD)
+        .sum()
 }
 
 /// All commands.
 pub fn all() -> &'static [Command] {
-    &COMMANDS
+    COMMANDS
 }
 
 /// Finds a command by name, case-insensitively.
@@ -177,181 +240,24 @@ fn pack_name(name: &[u8]) -> Option<u128> {
 
 fn bucket_of(packed: u128) -> usize {
     let folded = (packed as u64) ^ ((packed >> 64) as u64).rotate_left(7);
-    (folded.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 55) as usize
+    (folded.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 54) as usize
 }
 
 /// An open-addressing index of the commands. It is at most a quarter full, so the first probe usually hits.
-static NAMES: LazyLock<[Option<(u128, u8)>; 512]> = LazyLock::new(|| {
-    let mut names = [None; 512];
+static NAMES: LazyLock<[Option<(u128, u8)>; 1024]> = LazyLock::new(|| {
+    let mut names = [None; 1024];
     for (number, command) in COMMANDS.iter().enumerate() {
         let Some(code) = pack_name(command.name.as_bytes()) else {
             continue;
         };
         let mut at = bucket_of(code);
-        while names[at % 512].is_some() {
+        while names[at % 1024].is_some() {
             at += 1;
         }
-        names[at % 512] = Some((code, number as u8));
+        names[at % 1024] = Some((code, number as u8));
     }
     names
 });
-
-const fn engine(
-    name: &'static str,
-    arity: i8,
-    flags: Flags,
-    keys: Keys,
-    group: &'static str,
-    summary: &'static str,
-    run: fn(&mut Call<'_>) -> Result<(), Stop>,
-) -> Command {
-    Command {
-        name,
-        arity,
-        flags,
-        keys,
-        group,
-        summary,
-        handler: Handler::Engine(run),
-    }
-}
-
-const fn server_command(
-    name: &'static str,
-    arity: i8,
-    group: &'static str,
-    summary: &'static str,
-) -> Command {
-    Command {
-        name,
-        arity,
-        flags: Flags::NONE,
-        keys: Keys::NONE,
-        group,
-        summary,
-        handler: Handler::Server,
-    }
-}
-
-const READ: Flags = Flags::READ;
-const READ_FAST: Flags = Flags::READ.and(Flags::FAST);
-const WRITE: Flags = Flags::WRITE;
-const WRITE_FAST: Flags = Flags::WRITE.and(Flags::FAST);
-const GROW: Flags = Flags::WRITE.and(Flags::DENY_OOM);
-const GROW_FAST: Flags = GROW.and(Flags::FAST);
-const ADMIN: Flags = Flags::NONE;
-const HANDSHAKE: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NO_MULTI);
-const RESET: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NOT_QUEUED);
-const TRANSACTION: Flags = Flags::FAST.and(Flags::NOT_QUEUED);
-
-const EXEC: Command = Command {
-    name: "exec",
-    arity: 1,
-    flags: Flags::NOT_QUEUED.and(Flags::RUNS_QUEUE),
-    keys: Keys::NONE,
-    group: "transactions",
-    summary: "Runs the queued commands",
-    handler: Handler::Exec,
-};
-
-#[rustfmt::skip]
-static COMMANDS: [Command; 95] = [
-    engine("append", 3, GROW_FAST, Keys::ONE, "string", "Appends to a string", strings::append),
-    server_command("asking", 1, "cluster", "Lets the next request use an importing slot"),
-    engine("auth", -2, HANDSHAKE, Keys::NONE, "connection", "Authenticates the connection", connection::auth),
-    engine("client", -2, ADMIN, Keys::NONE, "connection", "Inspects or configures connections", connection::client),
-    server_command("cluster", -2, "cluster", "Returns the cluster's state and slot map"),
-    engine("command", -1, ADMIN, Keys::NONE, "server", "Describes the supported commands", server::command),
-    engine("config", -2, ADMIN, Keys::NONE, "server", "Gets or sets parameters", server::config),
-    engine("copy", -3, GROW, Keys::TWO, "generic", "Copies a key's value to another key", keys::copy),
-    engine("dbsize", 1, READ_FAST, Keys::NONE, "server", "Returns the number of keys", keys::dbsize),
-    engine("decr", 2, GROW_FAST, Keys::ONE, "string", "Subtracts one", numbers::incr),
-    engine("decrby", 3, GROW_FAST, Keys::ONE, "string", "Subtracts a number", numbers::incr),
-    engine("del", -2, WRITE, Keys::ALL, "generic", "Deletes keys", keys::del),
-    engine("discard", 1, TRANSACTION, Keys::NONE, "transactions", "Discards the queued commands", transactions::discard),
-    engine("echo", 2, Flags::FAST, Keys::NONE, "connection", "Returns its argument", connection::echo),
-    EXEC,
-    engine("exists", -2, READ_FAST, Keys::ALL, "generic", "Counts how many of these keys exist", keys::exists),
-    engine("expire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in seconds", expiry::expire),
-    engine("expireat", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's expiry in Unix seconds", expiry::expire),
-    engine("expiretime", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's expiry in Unix seconds", expiry::ttl),
-    engine("fill", -4, GROW_FAST, Keys::ONE, "string", "Stores a value fetched under a LEASE", leases::fill),
-    engine("flushall", -1, WRITE, Keys::NONE, "server", "Deletes everything", keys::flush),
-    engine("flushdb", -1, WRITE, Keys::NONE, "server", "Deletes everything in this database", keys::flush),
-    engine("function", -2, ADMIN, Keys::NONE, "scripting", "Accepts LIST and FLUSH only", server::function),
-    engine("get", 2, READ_FAST, Keys::ONE, "string", "Returns a string", strings::get),
-    engine("getbit", 3, READ_FAST, Keys::ONE, "bitmap", "Returns a bit of a string", strings::getbit),
-    engine("getdel", 2, WRITE_FAST, Keys::ONE, "string", "Returns a string and deletes it", strings::getdel),
-    engine("getex", -2, WRITE_FAST, Keys::ONE, "string", "Returns a string and sets its expiry", strings::getex),
-    engine("getrange", 4, READ, Keys::ONE, "string", "Returns a substring", strings::getrange),
-    engine("getset", 3, GROW_FAST, Keys::ONE, "string", "Sets a string and returns the old one", strings::getset),
-    engine("hdel", -3, WRITE_FAST, Keys::ONE, "hash", "Deletes fields", hashes::hdel),
-    engine("hello", -1, HANDSHAKE, Keys::NONE, "connection", "Chooses the protocol", connection::hello),
-    engine("hexists", 3, READ_FAST, Keys::ONE, "hash", "Checks whether a field exists", hashes::hstrlen),
-    engine("hget", 3, READ_FAST, Keys::ONE, "hash", "Returns a field", hashes::hget),
-    engine("hgetall", 2, READ, Keys::ONE, "hash", "Returns all fields with their values", hashes::hgetall),
-    engine("hincrby", 4, GROW_FAST, Keys::ONE, "hash", "Adds a number to a field", hashes::hincrby),
-    engine("hincrbyfloat", 4, GROW_FAST, Keys::ONE, "hash", "Adds a float to a field", hashes::hincrbyfloat),
-    engine("hkeys", 2, READ, Keys::ONE, "hash", "Returns the names of all fields", hashes::hgetall),
-    engine("hlen", 2, READ_FAST, Keys::ONE, "hash", "Returns the number of fields", hashes::hlen),
-    engine("hmget", -3, READ_FAST, Keys::ONE, "hash", "Returns several fields", hashes::hmget),
-    engine("hmset", -4, GROW_FAST, Keys::ONE, "hash", "Sets fields", hashes::hset),
-    engine("hotkeys", -1, ADMIN, Keys::NONE, "server", "Returns the most requested keys", leases::hotkeys),
-    engine("hrandfield", -2, READ, Keys::ONE, "hash", "Returns random fields", hashes::hrandfield),
-    engine("hscan", -3, READ, Keys::ONE, "hash", "Iterates over the fields", hashes::hscan),
-    engine("hset", -4, GROW_FAST, Keys::ONE, "hash", "Sets fields", hashes::hset),
-    engine("hsetnx", 4, GROW_FAST, Keys::ONE, "hash", "Sets a field if it does not exist", hashes::hsetnx),
-    engine("hstrlen", 3, READ_FAST, Keys::ONE, "hash", "Returns the length of a field's value", hashes::hstrlen),
-    engine("hvals", 2, READ, Keys::ONE, "hash", "Returns the values of all fields", hashes::hgetall),
-    engine("incr", 2, GROW_FAST, Keys::ONE, "string", "Adds one", numbers::incr),
-    engine("incrby", 3, GROW_FAST, Keys::ONE, "string", "Adds a number", numbers::incr),
-    engine("incrbyfloat", 3, GROW_FAST, Keys::ONE, "string", "Adds a float", numbers::incrbyfloat),
-    server_command("info", -1, "server", "Returns server statistics"),
-    engine("keys", 2, READ, Keys::NONE, "generic", "Returns all keys that match a pattern", keys::keys),
-    engine("lease", -3, WRITE_FAST, Keys::ONE, "string", "Returns a string, or a lease to fetch it", leases::lease),
-    engine("memory", -2, READ, Keys::SECOND, "server", "Returns a key's memory usage", server::memory),
-    engine("mget", -2, READ_FAST, Keys::ALL, "string", "Returns several strings", strings::mget),
-    engine("move", 3, WRITE_FAST, Keys::ONE, "generic", "Moves a key to another database", keys::move_key),
-    engine("mset", -3, GROW, Keys::PAIRS, "string", "Sets several strings", strings::mset),
-    engine("msetnx", -3, GROW, Keys::PAIRS, "string", "Sets several strings if none of the keys exists", strings::mset),
-    engine("multi", 1, TRANSACTION, Keys::NONE, "transactions", "Starts a transaction", transactions::multi),
-    engine("object", -2, READ, Keys::SECOND, "generic", "Returns a key's encoding or usage", keys::object),
-    engine("persist", 2, WRITE_FAST, Keys::ONE, "generic", "Removes a key's expiry", expiry::persist),
-    engine("pexpire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in milliseconds", expiry::expire),
-    engine("pexpireat", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's expiry in Unix milliseconds", expiry::expire),
-    engine("pexpiretime", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's expiry in Unix milliseconds", expiry::ttl),
-    engine("ping", -1, Flags::FAST, Keys::NONE, "connection", "Tests the connection", connection::ping),
-    engine("psetex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in milliseconds", strings::setex),
-    engine("pttl", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's TTL in milliseconds", expiry::ttl),
-    engine("quit", -1, HANDSHAKE, Keys::NONE, "connection", "Closes the connection", connection::quit),
-    engine("randomkey", 1, READ, Keys::NONE, "generic", "Returns a random key", keys::randomkey),
-    server_command("readonly", 1, "cluster", "Lets this connection read from replicas"),
-    server_command("readwrite", 1, "cluster", "Ends READONLY"),
-    engine("rename", 3, GROW, Keys::TWO, "generic", "Renames a key", keys::rename),
-    engine("renamenx", 3, GROW_FAST, Keys::TWO, "generic", "Renames a key if the new name is free", keys::rename),
-    server_command("replicaof", 3, "server", "Refused: the controller assigns replicas"),
-    engine("reset", 1, RESET, Keys::NONE, "connection", "Resets the connection's state", connection::reset),
-    server_command("role", 1, "server", "Returns the replication role"),
-    engine("scan", -2, READ, Keys::NONE, "generic", "Iterates over all keys", keys::scan),
-    engine("select", 2, Flags::FAST, Keys::NONE, "connection", "Chooses a database", keys::select),
-    engine("set", -3, GROW, Keys::ONE, "string", "Sets a string", strings::set),
-    engine("setbit", 4, GROW, Keys::ONE, "bitmap", "Sets a bit of a string", strings::setbit),
-    engine("setex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in seconds", strings::setex),
-    engine("setnx", 3, GROW_FAST, Keys::ONE, "string", "Sets a string if the key does not exist", strings::setnx),
-    engine("setrange", 4, GROW, Keys::ONE, "string", "Overwrites part of a string", strings::setrange),
-    server_command("shutdown", -1, "server", "Refused: the operator stops servers"),
-    engine("slowlog", -2, ADMIN, Keys::NONE, "server", "Reads or resets the slow log", server::slowlog),
-    engine("strlen", 2, READ_FAST, Keys::ONE, "string", "Returns the length of a string", strings::strlen),
-    engine("substr", 4, READ, Keys::ONE, "string", "Returns a substring", strings::getrange),
-    engine("time", 1, Flags::FAST, Keys::NONE, "server", "Returns the server's time", server::time),
-    engine("touch", -2, READ_FAST, Keys::ALL, "generic", "Marks keys as used", keys::exists),
-    engine("ttl", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's TTL in seconds", expiry::ttl),
-    engine("type", 2, READ_FAST, Keys::ONE, "generic", "Returns a value's type", keys::kind),
-    engine("unlink", -2, WRITE_FAST, Keys::ALL, "generic", "Deletes keys", keys::del),
-    engine("unwatch", 1, TRANSACTION, Keys::NONE, "transactions", "Forgets all watched keys", transactions::unwatch),
-    engine("wait", 3, ADMIN, Keys::NONE, "generic", "Waits until replicas have the client's writes", connection::wait),
-    engine("watch", -2, TRANSACTION, Keys::ALL, "transactions", "Aborts the next EXEC if one of these keys changes", transactions::watch),
-];
 
 #[cfg(test)]
 mod tests {

@@ -2,10 +2,8 @@
 
 use quorate_resp::{Decimal, integer};
 
-use super::{Call, CommandError, Stop};
+use super::{Call, CommandError, Done};
 use crate::memory::Kind;
-
-type Done = Result<(), Stop>;
 
 /// INCR, DECR, INCRBY and DECRBY.
 pub(super) fn incr(call: &mut Call<'_>) -> Done {

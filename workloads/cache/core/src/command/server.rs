@@ -2,11 +2,10 @@
 
 use quorate_resp::{Reply, glob};
 
-use super::{Call, Command, CommandError, Flags, Keys, Stop, all, find};
+use super::{Call, Command, CommandError, Done, Flags, Keys, all, find};
+use crate::acl::CATEGORIES;
 use crate::config::{ConfigError, MAX_CLIENTS};
 use crate::eviction::Eviction;
-
-type Done = Result<(), Stop>;
 
 pub(super) fn command(call: &mut Call<'_>) -> Done {
     if call.args.len() == 1 {
@@ -62,14 +61,18 @@ fn describe(command: &Command, reply: &mut Reply<'_>) {
     reply.array(10);
     reply.bulk(command.name.as_bytes());
     reply.integer(command.arity.into());
-    let flags = command.flags.names();
+    let mut flags = command.flags.names();
+    flags.extend((command.keys.count_at > 0).then_some("movablekeys"));
     reply.set(flags.len());
     flags.iter().for_each(|flag| reply.simple(flag));
     reply.integer(command.keys.first.into());
     reply.integer(command.keys.last.into());
     reply.integer(command.keys.step.into());
-    reply.set(1);
-    reply.simple(&format!("@{}", command.group));
+    let categories = CATEGORIES
+        .iter()
+        .filter(|category| command.is_in(category, b""));
+    reply.set(categories.clone().count());
+    categories.for_each(|category| reply.simple(&format!("@{category}")));
     // Tips, key specifications and subcommands.
     (0..3).for_each(|_| reply.array(0));
 }
@@ -109,6 +112,7 @@ pub(super) fn config(call: &mut Call<'_>) -> Done {
         (b"get" | b"set", _) => return Err(CommandError::Arity(call.command.name).into()),
         (b"resetstat", 2) => {
             call.keyspace.statistics = Default::default();
+            call.services.stats = Default::default();
             call.reply.ok();
         }
         (b"rewrite", 2) => {
@@ -176,7 +180,7 @@ fn set_config(call: &mut Call<'_>) -> Done {
                 };
                 call.keyspace.set_eviction(eviction.map_err(|()| {
                     config_error(&format!(
-                        "argument must be one of: {names}, allkeys-lru, allkeys-lfu"
+                        "argument must be one of: {names}, allkeys-lru, allkeys-lfu, noeviction"
                     ))
                 })?);
             }
@@ -239,7 +243,7 @@ pub(super) fn memory(call: &mut Call<'_>) -> Done {
         }
         _ => return Err(CommandError::Syntax.into()),
     }
-    match call.keyspace.lookup(&call.key(2)) {
+    match call.keyspace.lookup_metadata(&call.key(2)) {
         Some(addr) => {
             let bytes = call.keyspace.bytes(addr);
             call.reply.integer(bytes as i64);
@@ -299,6 +303,9 @@ impl Flags {
             (Self::WRITE, "write"),
             (Self::READ, "readonly"),
             (Self::DENY_OOM, "denyoom"),
+            (Self::PUBSUB, "pubsub"),
+            (Self::NO_SCRIPT, "noscript"),
+            (Self::BLOCKING, "blocking"),
             (Self::FAST, "fast"),
             (Self::NO_AUTH, "no_auth"),
             (Self::NO_MULTI, "no_multi"),

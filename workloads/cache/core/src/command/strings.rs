@@ -1,12 +1,10 @@
 //! Redis string and bitmap commands: `GET`, `SET`, `APPEND`, `SETBIT` and others.
 
 use super::expiry::{self, Unit};
-use super::{Call, CommandError, Stop};
+use super::{Call, CommandError, Done};
 use crate::Millis;
 use crate::keyspace::MAX_VALUE_LEN;
 use crate::memory::Kind;
-
-type Done = Result<(), Stop>;
 
 pub(super) fn get(call: &mut Call<'_>) -> Done {
     let found = call.read(&call.key(1), Kind::String)?;
@@ -61,7 +59,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Done {
     let options = Options::read(call, 3, true)?;
     let found = match options.returns_old {
         true => call.read(&key, Kind::String)?,
-        false => call.keyspace.lookup(&key),
+        false => call.keyspace.lookup_metadata(&key),
     };
     let is_wanted = options
         .exists
@@ -290,7 +288,9 @@ pub(super) fn setbit(call: &mut Call<'_>) -> Done {
     };
     let old = call.entry(addr).value().get(at).copied().unwrap_or(0);
     let new = if is_set { old | mask } else { old & !mask };
-    call.keyspace.splice(&key, addr, at..at + 1, &[new])?;
+    if call.entry(addr).value().get(at) != Some(&new) {
+        call.keyspace.splice(&key, addr, at..at + 1, &[new])?;
+    }
     call.reply.integer((old & mask != 0).into());
     Ok(())
 }

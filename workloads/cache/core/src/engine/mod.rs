@@ -1,7 +1,13 @@
 //! The Cache's storage engine: executes Redis requests one at a time, each to completion.
 
+mod backends;
+mod clients;
+#[cfg(test)]
+mod collection_tests;
 #[cfg(test)]
 mod cost_tests;
+mod dispatch;
+mod events;
 mod info;
 #[cfg(test)]
 mod limit_tests;
@@ -10,27 +16,36 @@ mod model_tests;
 mod prefetch;
 mod reply;
 mod route;
+#[cfg(test)]
+mod script_tests;
+mod scripting;
 mod snapshot;
 #[cfg(test)]
 pub(crate) mod tests;
+#[cfg(test)]
+mod tier_tests;
 mod transaction;
 
-use std::net::SocketAddr;
+use std::time::Duration;
 
 use quorate_resp::{Args, Reply};
 
 use self::reply::PendingReply;
+use self::scripting::Scripting;
+use crate::blocking::Block;
 use crate::change::{CorruptFrame, Journal};
-use crate::command::{self, Call, Command, CommandError, Flags, Handler, Stop, Wait};
+use crate::command::{Call, Command, Flags, Wait};
 use crate::config::{self, Config};
 use crate::hot_keys::{HotKey, HotKeys};
 use crate::keyspace::{DATABASES, Keyspace, MemoryUsage, Statistics};
-use crate::session::ReplyMode;
+use crate::origin::Origin;
+use crate::services::Services;
 use crate::slot::Slots;
 use crate::slow_log::SlowLog;
 use crate::{Millis, Session, Settings};
 
-pub use info::Section;
+pub use backends::Io;
+pub use info::{Section, render_info};
 pub use prefetch::Prefetcher;
 pub use snapshot::Snapshot;
 
@@ -58,6 +73,10 @@ pub enum Outcome {
     Server(&'static Command),
     /// The caller must reply with the number of replicas that have the client's writes.
     Wait(Wait),
+    /// The client waits for an element. No reply is written: see [`Engine::next_ready_client`].
+    Blocked(Block),
+    /// The request has not run: see [`Engine::take_io`].
+    NeedsIo,
 }
 
 /// The keyspace with its command execution. It does no I/O.
@@ -69,7 +88,14 @@ pub struct Engine {
     hot_keys: HotKeys,
     random: fastrand::Rng,
     jitter_percent: u8,
-    password: Option<Vec<u8>>,
+    services: Services,
+    scripting: Scripting,
+    origins: Vec<Origin>,
+    needed_io: Vec<(Vec<u8>, Io)>,
+    /// Whether a transaction or script is running.
+    is_nested: bool,
+    /// The command of the latest request, if it ran.
+    last_command: Option<&'static Command>,
     in_cluster: bool,
     served: Slots,
     max_reply_bytes: usize,
@@ -79,7 +105,7 @@ pub struct Engine {
 impl Engine {
     /// An empty cache.
     pub fn new(settings: Settings) -> Self {
-        let config = Config::default();
+        let config = Config::new(&settings);
         Self {
             keyspace: Keyspace::new(&settings),
             slow_log: SlowLog::new(&config),
@@ -93,143 +119,14 @@ impl Engine {
                 Slots::all()
             },
             in_cluster: settings.cluster,
-            password: settings.password,
+            services: Services::new(settings.password.as_deref()),
+            scripting: Scripting::new(&settings),
+            origins: settings.origins,
+            needed_io: Vec::new(),
+            is_nested: false,
+            last_command: None,
             max_reply_bytes: usize::MAX,
             pending_reply: PendingReply::default(),
-        }
-    }
-
-    /// Executes one request and appends the reply to `out`. Its changes form one journal frame.
-    pub fn execute(
-        &mut self,
-        session: &mut Session,
-        args: Args<'_>,
-        now: Millis,
-        out: &mut Vec<u8>,
-    ) -> Outcome {
-        let Some(name) = args.get(0) else {
-            return Outcome::Done;
-        };
-        self.keyspace.now = now;
-        self.keyspace.statistics.commands += 1;
-        let start = out.len();
-        let end = start.saturating_add(self.max_reply_bytes);
-        self.pending_reply = PendingReply { start, end };
-        let stopped = match self.admit(session, name, args) {
-            Ok(command) => self.run(command, session, args, out),
-            Err(stop) => Err(stop),
-        };
-        let outcome = match stopped {
-            Ok(()) if self.pending_reply.is_abandoned() => {
-                out.truncate(start);
-                Outcome::Overflow
-            }
-            Ok(()) => Outcome::Done,
-            Err(stop) => self.handle_stop(stop, session, out, start),
-        };
-        self.keyspace.finish_request();
-        if session.reply_mode != ReplyMode::On {
-            session.reply_mode = match session.reply_mode {
-                ReplyMode::SkipNext => ReplyMode::Skip,
-                ReplyMode::Skip => {
-                    out.truncate(start);
-                    ReplyMode::On
-                }
-                other => {
-                    out.truncate(start);
-                    other
-                }
-            };
-        }
-        outcome
-    }
-
-    fn handle_stop(
-        &mut self,
-        stop: Stop,
-        session: &mut Session,
-        out: &mut Vec<u8>,
-        start: usize,
-    ) -> Outcome {
-        match stop {
-            Stop::Error(error) => {
-                out.truncate(start);
-                self.keyspace.statistics.errors += 1;
-                Reply::new(out, session.version).error(error);
-                Outcome::Done
-            }
-            Stop::Close => Outcome::Close,
-            Stop::Redirect(slot) => Outcome::Redirect { slot },
-            Stop::Server(command) => Outcome::Server(command),
-            Stop::Wait(wait) => Outcome::Wait(wait),
-        }
-    }
-
-    /// Resolves and validates a request. A failure aborts the open transaction.
-    fn admit(
-        &mut self,
-        session: &mut Session,
-        name: &[u8],
-        args: Args<'_>,
-    ) -> Result<&'static Command, Stop> {
-        let admitted = self.check(session, name, args);
-        if let Err(Stop::Error(_) | Stop::Redirect(_)) = admitted {
-            session.abort_transaction();
-        }
-        admitted
-    }
-
-    fn check(
-        &mut self,
-        session: &mut Session,
-        name: &[u8],
-        args: Args<'_>,
-    ) -> Result<&'static Command, Stop> {
-        let command = command::find(name).ok_or_else(|| CommandError::unknown(args))?;
-        if !command.accepts_arity(args.len()) {
-            return Err(CommandError::Arity(command.name).into());
-        }
-        if self.password.is_some()
-            && !session.is_authenticated
-            && !command.flags.has(Flags::NO_AUTH)
-        {
-            return Err(CommandError::NoAuth.into());
-        }
-        if self.in_cluster {
-            let routed = self.route(session, command, args);
-            // The client considers the transaction finished whatever EXEC replies.
-            if routed.is_err() && command.flags.has(Flags::RUNS_QUEUE) {
-                session.discard();
-            }
-            routed?;
-        }
-        if self.hot_keys.should_sample() {
-            let writes = command.is_write();
-            for name in command.keys(args) {
-                let hash = self.keyspace.key(session.database, name).hash;
-                self.hot_keys.count(session.database, name, hash, writes);
-            }
-        }
-        Ok(command)
-    }
-
-    fn run(
-        &mut self,
-        command: &'static Command,
-        session: &mut Session,
-        args: Args<'_>,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Stop> {
-        if session.transaction.is_some() && !command.flags.has(Flags::NOT_QUEUED) {
-            return self.queue(command, session, args, out);
-        }
-        match command.handler {
-            Handler::Server => Err(Stop::Server(command)),
-            Handler::Exec => self.exec(session, out),
-            Handler::Engine(run) if command.is_write() => {
-                self.run_write((command, run), session, args, out)
-            }
-            Handler::Engine(run) => self.run_read((command, run), session, args, out),
         }
     }
 
@@ -250,7 +147,8 @@ impl Engine {
             hot_keys: &self.hot_keys,
             random: &mut self.random,
             jitter_percent: self.jitter_percent,
-            password: self.password.as_deref(),
+            services: &mut self.services,
+            is_nested: self.is_nested,
             in_cluster: self.in_cluster,
             served: &self.served,
             session,
@@ -262,6 +160,9 @@ impl Engine {
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.keyspace.now = now;
         self.hot_keys.rotate_window(now);
+        self.shrink_tracking();
+        self.keyspace
+            .set_engine_bytes(self.scripting.bytes() + self.services.tracking.bytes());
         let is_done = self.keyspace.expire_due(MAX_EXPIRY_STEPS);
         self.keyspace.journal.end_frame();
         match is_done {
@@ -296,6 +197,7 @@ impl Engine {
             .changes()
             .try_for_each(|change| self.keyspace.apply_change(change?));
         self.keyspace.is_replica = was_replica;
+        self.keyspace.has_written = false;
         self.keyspace.journal.resume(was_enabled);
         applied
     }
@@ -304,6 +206,21 @@ impl Engine {
     pub fn enforce_budget(&mut self) {
         self.keyspace.enforce_budget();
         self.keyspace.journal.end_frame();
+    }
+
+    /// Allows the commands and replication formats of the cluster's feature level. The level never falls.
+    pub fn raise_feature_level(&mut self, level: u32) {
+        self.keyspace.has_level_2 |= level >= 2;
+    }
+
+    /// Whether collections, demotions and relayed messages may be sent to other members.
+    pub fn has_level_2(&self) -> bool {
+        self.keyspace.has_level_2
+    }
+
+    /// Counts a read on a replica for this primary's eviction policy.
+    pub fn touch(&mut self, name: &[u8]) {
+        self.keyspace.touch_key(&self.keyspace.key(0, name));
     }
 
     /// Sets the served slots. Keys in other slots stay until they are dropped.
@@ -403,21 +320,29 @@ impl Engine {
         self.hot_keys().iter().take_while(is_hot).count()
     }
 
-    /// Adds a request to the slow log if it was slow, unless it may contain a password.
+    /// Records how long the latest request took. A request that may contain a password stays out of the slow log.
     pub fn record_duration(
         &mut self,
         session: &Session,
         args: Args<'_>,
-        micros: u64,
+        duration: Duration,
         now: Millis,
-        from: SocketAddr,
     ) {
-        let may_log = || {
-            let command = args.get(0).and_then(command::find);
-            command.is_some_and(|command| !command.flags.has(Flags::NO_AUTH))
+        let Some(command) = self.last_command.take() else {
+            return;
         };
-        if self.slow_log.is_slow(micros) && may_log() {
-            self.slow_log.record(session, args, micros, now, from);
+        let nanos = duration.as_nanos() as u64;
+        let (micros, millis) = (nanos / 1000, nanos / 1_000_000);
+        self.services.stats.record_duration(command.index(), nanos);
+        if millis >= self.config.latency_threshold_millis {
+            self.services.spikes.record(now / 1000, millis);
+        }
+        if self.slow_log.is_slow(micros)
+            && !command.flags.has(Flags::NO_AUTH)
+            && command.name != "acl"
+        {
+            self.slow_log
+                .record(session, args, micros, now, session.peer());
         }
     }
 }

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use super::tests::{Client, contents};
 use super::*;
 use crate::change;
+use crate::session::ReplyMode;
 
 /// Keys, fields and small numbers.
 const NAMES: [&str; 5] = ["a", "b", "{a}c", "dd", "e"];
@@ -181,7 +182,7 @@ proptest! {
             let name = crate::command::all()[command].name.as_bytes().to_vec();
             let was_silent = client.session.reply_mode != ReplyMode::On;
             let (outcome, out) = client.send([name].into_iter().chain(words));
-            let is_silent = was_silent || client.session.reply_mode != ReplyMode::On || matches!(outcome, Outcome::Server(_) | Outcome::Wait(_));
+            let is_silent = was_silent || client.session.reply_mode != ReplyMode::On || matches!(outcome, Outcome::Server(_) | Outcome::Wait(_) | Outcome::Blocked(_));
             prop_assert!(is_silent || !out.is_empty());
         }
     }

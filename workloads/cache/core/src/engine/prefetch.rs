@@ -30,7 +30,11 @@ impl Prefetcher {
                 break;
             };
             // For nearly all commands this is the first key. Otherwise the lookup just misses.
-            let name = self.0.args(rest).get(1);
+            let args = self.0.args(rest);
+            let is_script = args
+                .get(0)
+                .is_some_and(|name| name.eq_ignore_ascii_case(b"evalsha"));
+            let name = args.get(if is_script { 3 } else { 1 });
             *key = name.map(|name| Key {
                 name: &[],
                 ..engine.keyspace.key(session.database, name)

@@ -4,11 +4,13 @@ use quorate_resp::Args;
 
 use super::Engine;
 use crate::Session;
-use crate::command::{Call, Command, Flags, Stop};
+use crate::command::{self, Call, Command, Flags, Stop};
 use crate::keyspace::UNRESERVED_BYTES;
 
 /// The maximum journal overhead per argument.
 const JOURNAL_BYTES_PER_ARG: usize = 8;
+/// A command with more arguments may add much more to a collection than the size of its request.
+const MAX_UNRESERVED_ARGS: usize = 1000;
 
 type Run = fn(&mut Call<'_>) -> Result<(), Stop>;
 
@@ -32,7 +34,7 @@ impl PendingReply {
 }
 
 impl Engine {
-    /// Runs a write command. Its reply has at most one value, and memory is always reserved for that.
+    /// Runs a command with side effects. Its reply has one value, for which memory is always reserved, or what it has removed.
     pub(super) fn run_write(
         &mut self,
         (command, run): (&'static Command, Run),
@@ -42,6 +44,15 @@ impl Engine {
     ) -> Result<(), Stop> {
         self.keyspace
             .check_frame_size(|| journal_estimate(command, args))?;
+        if args.len() > MAX_UNRESERVED_ARGS
+            && command.flags.has(Flags::DENY_OOM)
+            && matches!(command.group, "list" | "set" | "sorted-set")
+        {
+            // Adding to a collection does not evict, so make room first.
+            self.keyspace
+                .reserve_transient(command::memory_estimate(args) / 2)?;
+            self.keyspace.release_transient();
+        }
         let mut call = self.call(command, session, args, out, self.pending_reply.end);
         let done = run(&mut call);
         if call.reply.omitted() > 0 {

@@ -30,6 +30,8 @@ impl Engine {
             }
         }
         match slot {
+            // Replicas serve shard channels to every client.
+            Some(slot) if command.flags.has(Flags::PUBSUB) && self.served.contains(slot) => Ok(()),
             Some(slot) if !self.serves(session, writes, slot) => Err(Stop::Redirect(slot)),
             None if writes && self.keyspace.is_replica => Err(CommandError::ReadOnly.into()),
             _ => Ok(()),

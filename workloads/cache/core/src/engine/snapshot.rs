@@ -59,7 +59,7 @@ impl Engine {
             let (addrs, next) = self.keyspace.segment_within(cursor, FRAME_BYTES);
             addrs
                 .iter()
-                .for_each(|addr| journal.put(self.keyspace.entry(*addr)));
+                .for_each(|addr| self.keyspace.write_snapshot(*addr, &mut journal));
             journal.end_frame();
             cursor = next.unwrap_or(Cursor::at(cursor.slot + 1));
         }

@@ -23,7 +23,12 @@ impl Engine {
             }
             let bytes = args.iter().map(<[u8]>::len).sum();
             let mut fits = self.keyspace.reserve_transient(bytes);
+            if command.flags.has(Flags::DENY_OOM) {
+                transaction.grows = true;
+                fits = fits.and(self.keyspace.check_room(|| bytes));
+            }
             if command.is_write() {
+                transaction.writes = true;
                 let queued = transaction.requests.bytes();
                 fits = fits.and(self.keyspace.check_frame_size(|| queued));
             }
@@ -50,6 +55,13 @@ impl Engine {
             Reply::new(out, session.version).null_array();
             return Ok(());
         }
+        if transaction.grows {
+            self.keyspace
+                .check_room(|| transaction.requests.bytes())
+                .map_err(CommandError::ExecRefused)?;
+            self.keyspace.has_written = true;
+        }
+        self.is_nested = true;
         Reply::new(out, session.version).array(transaction.requests.iter().len());
         for request in transaction.requests.iter() {
             let args = request.args();
@@ -58,22 +70,12 @@ impl Engine {
                 continue;
             };
             let start = out.len();
-            match self.run(command, session, args, out) {
-                Err(Stop::Error(error)) => {
-                    out.truncate(start);
-                    self.keyspace.statistics.errors += 1;
-                    Reply::new(out, session.version).error(error);
-                }
-                // WAIT does not block inside a transaction.
-                Err(Stop::Wait(_)) => {
-                    Reply::new(out, session.version).integer(session.replicas as i64);
-                }
-                // Some CLIENT subcommands need the server. The array has promised an element for each request.
-                Err(Stop::Server(_)) => {
-                    Reply::new(out, session.version).error(CommandError::NotInTransaction);
-                }
-                _ => {}
+            // The permissions may have changed since the request was queued.
+            let allowed = self.check_access(command, session, args);
+            if let Err(stop) = allowed.and_then(|()| self.run(command, session, args, out)) {
+                self.reply_nested(stop, session, out, start);
             }
+            self.count_error(&out[start..]);
             if self
                 .keyspace
                 .reserve_transient(out.len() - self.pending_reply.start)
@@ -82,6 +84,7 @@ impl Engine {
                 self.pending_reply.abandon();
             }
         }
+        self.is_nested = false;
         Ok(())
     }
 }

@@ -14,6 +14,8 @@ use std::str::FromStr;
 
 use crate::memory::{EntryAddr, Pages};
 
+const DISABLED: &str = "noeviction";
+
 /// The eviction policy (`maxmemory-policy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Eviction {
@@ -28,10 +30,12 @@ pub enum Eviction {
     Arc,
     /// SIEVE: evicts an entry that was not accessed since the hand last passed it.
     Sieve,
+    /// `noeviction`: writes are refused at the memory limit.
+    Disabled,
 }
 
 impl Eviction {
-    /// All policies with their names.
+    /// The policies that evict, with their names.
     pub const ALL: [(Self, &'static str); 5] = [
         (Self::S3Fifo, "s3fifo"),
         (Self::Lru, "lru"),
@@ -46,7 +50,7 @@ impl Eviction {
             Self::Lru => Box::new(lru::Lru::new()),
             Self::Lfu => Box::new(lfu::Lfu::new()),
             Self::Arc => Box::new(arc::Arc::new()),
-            Self::Sieve => Box::new(sieve::Sieve::new()),
+            Self::Sieve | Self::Disabled => Box::new(sieve::Sieve::new()),
         }
     }
 }
@@ -54,7 +58,7 @@ impl Eviction {
 impl fmt::Display for Eviction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = Self::ALL.iter().find(|(eviction, _)| eviction == self);
-        f.write_str(name.map_or("", |(_, name)| name))
+        f.write_str(name.map_or(DISABLED, |(_, name)| name))
     }
 }
 
@@ -62,6 +66,9 @@ impl FromStr for Eviction {
     type Err = ();
 
     fn from_str(name: &str) -> Result<Self, ()> {
+        if name.eq_ignore_ascii_case(DISABLED) {
+            return Ok(Self::Disabled);
+        }
         let found = Self::ALL
             .iter()
             .find(|(_, own)| own.eq_ignore_ascii_case(name));

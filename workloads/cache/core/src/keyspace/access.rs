@@ -1,15 +1,22 @@
 //! Tracks accesses to the Cache's keys, for the eviction policy, `OBJECT FREQ` and `OBJECT IDLETIME`.
 
-use super::Keyspace;
+use super::{Key, Keyspace};
 use crate::Millis;
 use crate::memory::EntryAddr;
 
 impl Keyspace {
     /// Records a read or an overwrite.
     #[inline]
-    pub(super) fn touch(&mut self, addr: EntryAddr) {
+    pub fn touch(&mut self, addr: EntryAddr) {
         self.policy.touch(&mut self.pages, addr);
         self.pages.record_access(addr, self.now);
+    }
+
+    /// Records a read of a key, if its value is in memory.
+    pub fn touch_key(&mut self, key: &Key<'_>) {
+        if let Some(addr) = self.find_in_memory(key) {
+            self.touch(addr);
+        }
     }
 
     /// An entry's recent access frequency, if the policy tracks it.

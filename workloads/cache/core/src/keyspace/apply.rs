@@ -1,7 +1,8 @@
 //! Applies a Cache primary's replicated changes to a replica's keyspace.
 
-use super::{DATABASES, Key, Keyspace, MAX_VALUE_LEN};
+use super::{Cause, DATABASES, Key, Keyspace, MAX_VALUE_LEN};
 use crate::change::{Change, CorruptFrame};
+use crate::collection::Collection;
 use crate::memory::EntryLayout;
 use crate::slot::Slots;
 
@@ -9,6 +10,41 @@ impl Keyspace {
     /// Applies one replicated change.
     pub fn apply_change(&mut self, change: Change<'_>) -> Result<(), CorruptFrame> {
         let result = match change {
+            Change::Put {
+                database,
+                key,
+                kind,
+                expires,
+                value,
+            } if kind.is_collection() => {
+                let collection = Collection::decode(kind, value, self.hashing(), usize::MAX)
+                    .ok_or(CorruptFrame)?;
+                self.put_collection(&self.checked_key(database, key)?, collection, expires)
+                    .map(drop)
+            }
+            Change::Edit {
+                database,
+                key,
+                edit,
+            } => {
+                let key = self.checked_key(database, key)?;
+                if let Some(addr) = self.index.find(&self.pages, &key)
+                    && self.entry(addr).kind().is_collection()
+                {
+                    self.edit(&key, addr, edit);
+                }
+                Ok(())
+            }
+            Change::Demote { database, key } => {
+                let key = self.checked_key(database, key)?;
+                if let Some(addr) = self.index.find(&self.pages, &key) {
+                    self.dequeue(addr);
+                    if !self.demote(addr) {
+                        self.unlink(addr, Cause::Evicted);
+                    }
+                }
+                Ok(())
+            }
             Change::Put {
                 database,
                 key,
@@ -40,7 +76,7 @@ impl Keyspace {
                 expires,
             } => {
                 let key = self.checked_key(database, key)?;
-                match self.index.find(&self.pages, &key) {
+                match self.find_in_memory(&key) {
                     Some(addr) => self.expire(&key, addr, expires),
                     None => Ok(()),
                 }
@@ -57,7 +93,10 @@ impl Keyspace {
                 {
                     return Err(CorruptFrame);
                 }
-                match self.index.find(&self.pages, &key) {
+                match self
+                    .find_in_memory(&key)
+                    .filter(|addr| self.entry(*addr).kind().is_inline())
+                {
                     Some(addr) => self
                         .splice(&key, addr, offset..offset + removed, bytes)
                         .map(drop),
@@ -88,6 +127,7 @@ impl Keyspace {
     /// Deletes everything in these slots.
     pub fn drop_slots(&mut self, slots: &Slots) {
         self.journal.drop_slots(slots);
+        self.events.was_flushed = true;
         let was_enabled = self.journal.pause();
         if self.has_keys_outside(slots) {
             slots.iter().for_each(|slot| self.clear_slot(0, slot));

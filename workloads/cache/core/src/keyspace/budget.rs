@@ -1,9 +1,9 @@
 //! Enforces the Cache's memory budget (Redis's `maxmemory`). Keys are evicted before memory is allocated, for entries and for a
 //! request's temporary needs.
 
-use super::{Keyspace, WriteError};
-use crate::Settings;
+use super::{Keyspace, MAX_VALUE_LEN, WriteError};
 use crate::memory::EntryAddr;
+use crate::{Eviction, Settings};
 
 /// A request may use this much without a reservation.
 pub(crate) const UNRESERVED_BYTES: usize = 256 << 10;
@@ -15,14 +15,22 @@ const FRAME_DIVISOR: usize = 16;
 const EVICTED_KEYS_DIVISOR: usize = 32;
 /// A replica cannot evict, so it may exceed the budget by 1/N for its own clients.
 const REPLICA_CLIENTS_DIVISOR: usize = 32;
+/// With `noeviction`, writes are refused while less than 1/N is free, so that clients can still read and delete.
+const NO_EVICTION_HEADROOM_DIVISOR: usize = 16;
+/// A script cannot evict, so its writes and its undo log may exceed the budget by 1/N.
+const SCRIPT_OVERSHOOT_DIVISOR: usize = 32;
+/// The result of a command such as `SUNIONSTORE` may exceed the budget by 1/N until it is stored.
+const RESULT_OVERSHOOT_DIVISOR: usize = 16;
 
 /// The use of the memory budget, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemoryUsage {
     /// The budget (`maxmemory`).
     pub budget: u64,
-    /// The entry pages, including free chunks.
+    /// The entry pages, including free chunks, and the collections.
     pub entries: u64,
+    /// The part of `entries` that is collections, in the system allocator's heap.
+    pub collections: u64,
     /// The key index, eviction metadata and other lookup structures.
     pub index: u64,
     /// Memory outside the engine: the program, connections and the replication backlog.
@@ -48,6 +56,8 @@ pub(super) struct MemoryBudget {
     transient: usize,
     /// The number of temporary copies of a write.
     copies: usize,
+    /// The heap of the Lua interpreter, and the tables for pub/sub and tracking.
+    engine: usize,
 }
 
 impl MemoryBudget {
@@ -58,6 +68,7 @@ impl MemoryBudget {
             external: 0,
             transient: 0,
             copies: 1,
+            engine: 0,
         }
     }
 }
@@ -65,7 +76,15 @@ impl MemoryBudget {
 impl Keyspace {
     /// Allocates a chunk. This may move or evict other entries.
     pub(super) fn allocate(&mut self, size: usize) -> Result<EntryAddr, WriteError> {
-        if size > self.page_limit(size) && !self.is_replica {
+        // With `noeviction`, a command that was admitted must not fail half done.
+        let is_admitted = self.eviction == Eviction::Disabled && size <= UNRESERVED_BYTES;
+        if self.defers_eviction || is_admitted {
+            return self
+                .pages
+                .allocate(size, usize::MAX)
+                .ok_or(WriteError::OutOfMemory);
+        }
+        if size > self.data_limit(size) && !self.is_replica {
             return Err(WriteError::OutOfMemory);
         }
         loop {
@@ -85,14 +104,84 @@ impl Keyspace {
 
     /// Frees some memory, if possible. A replica never evicts: its primary decides that.
     fn reclaim(&mut self) -> bool {
+        if self.defers_eviction {
+            return false;
+        }
         let may_evict = !self.is_replica
+            && self.eviction != Eviction::Disabled
             && self.journal.deleted() <= self.budget.configured / EVICTED_KEYS_DIVISOR;
         self.pages.trim() || self.defragment() || may_evict && self.evict()
     }
 
-    /// The memory available to pages when an entry of this size is added. Headroom is kept for returning, moving or replicating
-    /// the largest value, so that reading a value never evicts it.
     fn page_limit(&self, size: usize) -> usize {
+        self.data_limit(size)
+            .saturating_sub(self.collections.bytes())
+    }
+
+    fn data_bytes(&self) -> usize {
+        self.pages.bytes() + self.collections.bytes()
+    }
+
+    /// Checks that this many more bytes may be stored. A policy that evicts makes room later, if there can be any.
+    #[inline]
+    pub fn check_room(&mut self, bytes: impl FnOnce() -> usize) -> Result<(), WriteError> {
+        if self.eviction != Eviction::Disabled {
+            return (self.budget.bytes > self.budget.external)
+                .then_some(())
+                .ok_or(WriteError::OutOfMemory);
+        }
+        let needed = bytes() + self.budget.bytes / NO_EVICTION_HEADROOM_DIVISOR;
+        while self.data_bytes() + needed > self.data_limit(0) {
+            if !self.reclaim() {
+                return Err(WriteError::OutOfMemory);
+            }
+        }
+        Ok(())
+    }
+
+    /// How large data and undo log may grow in a script that starts now.
+    pub(super) fn script_limit(&self) -> usize {
+        self.data_limit(0).max(self.data_bytes())
+            + self.budget.configured / SCRIPT_OVERSHOOT_DIVISOR
+    }
+
+    /// Whether the running script has written more than memory can hold.
+    pub fn is_script_over_budget(&self) -> bool {
+        self.data_bytes() + self.undo.bytes() > self.undo.limit
+    }
+
+    pub(super) fn max_collection_bytes(&self) -> usize {
+        (self.budget.configured / FRAME_DIVISOR)
+            .max(self.max_value_bytes)
+            .min(MAX_VALUE_LEN / 2)
+    }
+
+    /// The memory for a collection that a command builds from others, which it must not evict: what is free, and a margin.
+    pub fn max_result_bytes(&self) -> usize {
+        self.data_limit(0).saturating_sub(self.data_bytes())
+            + self.budget.configured / RESULT_OVERSHOOT_DIVISOR
+    }
+
+    pub fn configured_bytes(&self) -> usize {
+        self.budget.configured
+    }
+
+    /// Ends the reservation, when the memory has become part of an entry.
+    pub fn release_transient(&mut self) {
+        self.budget.transient = 0;
+    }
+
+    pub fn set_engine_bytes(&mut self, bytes: usize) {
+        self.budget.engine = bytes;
+    }
+
+    /// The memory available to data when an entry of this size is added. Headroom is kept for returning, moving or replicating
+    /// the largest value, so that reading a value never evicts it.
+    fn data_limit(&self, size: usize) -> usize {
+        let size = match self.journal.is_enabled() {
+            true => size.max(self.collections.largest()),
+            false => size,
+        };
         let (budget, value) = (&self.budget, self.pages.largest_dedicated().max(size));
         let temporary =
             value.max(budget.transient) + budget.copies * value.max(self.journal.written());
@@ -107,6 +196,8 @@ impl Keyspace {
             + self.versions.size()
             + self.leases.size()
             + self.large_hashes.size()
+            + self.tier.reserved_bytes()
+            + self.budget.engine
     }
 
     /// Evicts until memory is within the budget, as far as possible.
@@ -121,7 +212,9 @@ impl Keyspace {
         if self.is_replica {
             max += max / REPLICA_CLIENTS_DIVISOR;
             // The primary may send the largest value at any time.
-            unevictable += self.pages.bytes() + self.pages.largest_dedicated();
+            unevictable += self.data_bytes() + self.pages.largest_dedicated();
+        } else if self.eviction == Eviction::Disabled {
+            unevictable += self.data_bytes();
         }
         max.saturating_sub(unevictable)
     }
@@ -137,7 +230,15 @@ impl Keyspace {
         }
         self.budget.transient = bytes;
         self.enforce_budget();
-        match self.is_replica || self.pages.bytes() + held <= self.max_external_bytes() {
+        let overshoot = if self.defers_eviction {
+            self.budget.configured / SCRIPT_OVERSHOOT_DIVISOR
+        } else {
+            0
+        };
+        match self.is_replica
+            || self.eviction == Eviction::Disabled
+            || self.data_bytes() + held <= self.max_external_bytes() + overshoot
+        {
             true => Ok(()),
             false => Err(WriteError::OutOfMemory),
         }
@@ -145,6 +246,7 @@ impl Keyspace {
 
     /// Releases the reservation and ends the request's journal frame.
     pub fn finish_request(&mut self) {
+        self.has_written = false;
         self.budget.transient = 0;
         self.journal.end_frame();
     }
@@ -162,7 +264,8 @@ impl Keyspace {
     pub fn memory_usage(&self) -> MemoryUsage {
         MemoryUsage {
             budget: self.budget.bytes as u64,
-            entries: self.pages.bytes() as u64,
+            entries: self.data_bytes() as u64,
+            collections: self.collections.bytes() as u64,
             index: self.overhead() as u64,
             external: self.budget.external as u64,
         }

@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::index::Hashing;
-use super::table::Table;
+use super::Cause;
 use super::{Key, Keyspace, WriteError};
+use crate::hashing::Hashing;
 use crate::memory::fields::{Field, fields, fields_from, find, tombstone, write_name, write_value};
 use crate::memory::{EntryAddr, EntryLayout, Kind};
+use crate::table::Table;
 
 /// The maximum size of a hash that is searched linearly.
 const MAX_SMALL_HASH_BYTES: usize = 4096;
@@ -268,6 +269,7 @@ impl Keyspace {
             return Ok((false, Some(addr)));
         };
         if self.count_fields(key, addr) == 1 {
+            self.events.record(key, Cause::Written);
             self.delete(addr);
             return Ok((true, None));
         }

@@ -5,11 +5,15 @@
 mod access;
 mod apply;
 mod budget;
+mod collections;
+mod events;
 mod fields;
 mod index;
 mod lease;
+mod removal;
 mod scan;
-mod table;
+mod tier;
+mod undo;
 mod versions;
 mod watch;
 mod wheel;
@@ -20,26 +24,32 @@ use std::ops::Range;
 use thiserror::Error;
 
 use self::budget::MemoryBudget;
+use self::collections::Collections;
+use self::events::Events;
 use self::fields::LargeHashes;
-use self::index::{Hashing, Index};
+use self::index::Index;
 use self::lease::Leases;
-use self::table::Table;
+use self::undo::UndoLog;
 use self::versions::Versions;
 use self::wheel::TimingWheel;
 use crate::change::Journal;
 use crate::eviction::{Eviction, Policy};
+use crate::hashing::Hashing;
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind, PAGE, Pages};
-use crate::slot::{SLOTS, Slots};
+use crate::table::Table;
+
 use crate::{Millis, Settings};
 
+#[cfg(test)]
+pub(crate) use crate::hashing::HASHER_CALLS;
+pub(crate) use crate::hashing::Key;
 pub use budget::MemoryUsage;
 pub(crate) use budget::UNRESERVED_BYTES;
+pub(crate) use events::{Cause, KeyEvent};
 pub use index::DATABASES;
-#[cfg(test)]
-pub(crate) use index::HASHER_CALLS;
-pub(crate) use index::Key;
 pub(crate) use lease::LeaseResult;
 pub(crate) use scan::Cursor;
+pub use tier::{Tier, TierLocation};
 pub(crate) use watch::Watch;
 
 /// The maximum value length, as in Redis.
@@ -63,6 +73,14 @@ pub(crate) enum WriteError {
         "OOM command not allowed when a request or transaction writes more than a sixteenth of 'maxmemory' for replicas."
     )]
     FrameTooLarge,
+    #[error(
+        "OOM a replicated list, set or sorted set may not exceed both limits.maxValueBytes and a sixteenth of 'maxmemory'."
+    )]
+    CollectionTooLarge,
+    #[error(
+        "TRYAGAIN This command needs feature level 2, which starts once all members are upgraded and ready"
+    )]
+    FeatureLevel,
 }
 
 /// Counters for `INFO` and metrics.
@@ -80,6 +98,14 @@ pub struct Statistics {
     pub expired: u64,
     /// Evicted keys.
     pub evicted: u64,
+    /// Values moved to the tier.
+    pub demoted: u64,
+    /// Values read back from the tier.
+    pub promoted: u64,
+    /// Values that were lost to a disk error.
+    pub tier_errors: u64,
+    /// Scripts that exceeded a limit.
+    pub aborted_scripts: u64,
 }
 
 #[derive(Debug)]
@@ -90,7 +116,17 @@ pub(crate) struct Keyspace {
     pub is_replica: bool,
     /// The limit to which a value may grow. A value is copied whole when it moves, and for each replica.
     pub max_value_bytes: usize,
+    /// Whether all members can apply collections and demotions.
+    pub has_level_2: bool,
+    /// Whether the current request has changed a value.
+    pub has_written: bool,
+    /// While set, allocations neither evict nor move entries, and may exceed the budget.
+    defers_eviction: bool,
     pub journal: Journal,
+    pub events: Events,
+    pub tier: Tier,
+    collections: Collections,
+    undo: UndoLog,
     pub statistics: Statistics,
     versions: Versions,
     pub leases: Leases,
@@ -111,6 +147,13 @@ impl Keyspace {
     pub fn new(settings: &Settings) -> Self {
         Self {
             now: 0,
+            has_level_2: !settings.cluster,
+            has_written: false,
+            defers_eviction: false,
+            events: Events::default(),
+            tier: Tier::new(settings.tier_bytes),
+            collections: Collections::default(),
+            undo: UndoLog::new(),
             is_replica: false,
             max_value_bytes: MAX_VALUE_LEN,
             journal: Journal::new(settings.journal),
@@ -133,13 +176,27 @@ impl Keyspace {
         self.index.hashing.key(database, name)
     }
 
+    pub fn hashing(&self) -> &Hashing {
+        &self.index.hashing
+    }
+
+    fn without_events(&mut self, change: impl FnOnce(&mut Self)) {
+        let was_enabled = std::mem::take(&mut self.events.is_enabled);
+        change(self);
+        self.events.is_enabled = was_enabled;
+    }
+
     pub fn entry(&self, addr: EntryAddr) -> Entry<'_> {
         self.pages.entry(addr)
     }
 
-    /// The memory of an entry: its chunk and its share of the index.
+    /// The memory of an entry: its chunk, its collection and its share of the index.
     pub fn bytes(&self, addr: EntryAddr) -> usize {
-        self.pages.size(addr) + 2 * size_of::<EntryAddr>()
+        let heap = match self.entry(addr).kind().is_collection() {
+            true => self.collection(addr).bytes(),
+            false => 0,
+        };
+        heap + self.pages.size(addr) + 2 * size_of::<EntryAddr>()
     }
 
     /// The number of keys in a database, including expired ones that are not deleted yet.
@@ -168,6 +225,9 @@ impl Keyspace {
 
     /// Loads the entries of these keys into the CPU cache.
     pub fn prefetch<const N: usize>(&self, keys: &[Option<Key<'_>>; N]) {
+        for key in keys.iter().flatten() {
+            black_box(self.index.table(key.database, key.slot).map(Table::len));
+        }
         let mut addrs = [None; N];
         for (key, addr) in keys.iter().zip(&mut addrs) {
             *addr = key.and_then(|key| self.index.find_by_hash(&key));
@@ -178,8 +238,33 @@ impl Keyspace {
         }
     }
 
-    /// Finds a key's entry. An expired entry is deleted lazily and not returned.
+    /// A key's entry, if it has not expired. This has no side effects.
+    pub fn peek(&self, key: &Key<'_>) -> Option<Entry<'_>> {
+        let entry = self.entry(self.index.find(&self.pages, key)?);
+        (!entry.is_expired(self.now)).then_some(entry)
+    }
+
+    fn find_in_memory(&self, key: &Key<'_>) -> Option<EntryAddr> {
+        self.index
+            .find(&self.pages, key)
+            .filter(|addr| self.entry(*addr).kind() != Kind::Demoted)
+    }
+
+    /// Finds a key's entry with its value. A request's keys are promoted before it runs. One that is in the tier nevertheless is
+    /// evicted, so that it does not reappear after it was seen missing.
+    #[inline]
     pub fn lookup(&mut self, key: &Key<'_>) -> Option<EntryAddr> {
+        let addr = self.lookup_metadata(key)?;
+        if self.tier.keys() > 0 && self.entry(addr).kind() == Kind::Demoted {
+            self.evict_entry(addr);
+            return None;
+        }
+        Some(addr)
+    }
+
+    /// Finds a key's entry, whose value may be in the tier. An expired entry is deleted lazily and not returned.
+    #[inline]
+    pub fn lookup_metadata(&mut self, key: &Key<'_>) -> Option<EntryAddr> {
         let addr = self.index.find(&self.pages, key)?;
         if self.pages.entry(addr).is_expired(self.now) {
             self.remove_expired(addr);
@@ -193,6 +278,7 @@ impl Keyspace {
     pub fn read(&mut self, key: &Key<'_>) -> Option<EntryAddr> {
         let Some(addr) = self.lookup(key) else {
             self.statistics.misses += 1;
+            self.events.record(key, Cause::Missed);
             return None;
         };
         self.statistics.hits += 1;
@@ -210,6 +296,7 @@ impl Keyspace {
         fill: impl FnOnce(&mut [u8]),
     ) -> Result<EntryAddr, WriteError> {
         let addr = self.store(key, layout, fill)?;
+        self.events.record(key, Cause::Written);
         self.journal.touch(key.slot);
         self.journal.put(self.pages.entry(addr));
         Ok(addr)
@@ -229,7 +316,11 @@ impl Keyspace {
             value: value.len(),
             expires,
         };
-        self.put(key, layout, |to| to.copy_from_slice(value))
+        let addr = self.put(key, layout, |to| to.copy_from_slice(value))?;
+        if expires.is_some() {
+            self.events.record(key, Cause::ExpirySet);
+        }
+        Ok(addr)
     }
 
     fn store(
@@ -246,7 +337,18 @@ impl Keyspace {
         }
         self.on_write(key);
         let size = layout.size();
-        match self.index.find(&self.pages, key) {
+        let mut old = self.index.find(&self.pages, key);
+        if old.is_none() {
+            self.events.record(key, Cause::Created);
+        }
+        if let Some(addr) = old.take_if(|addr| !self.entry(*addr).kind().is_inline()) {
+            self.without_events(|keyspace| keyspace.delete(addr));
+        }
+        self.undo.record(|log| match old {
+            Some(addr) => log.put(self.pages.entry(addr)),
+            None => log.delete(key.database, key.name),
+        });
+        match old {
             Some(addr) if self.pages.fits(addr, size) => {
                 self.unschedule(addr);
                 fill(layout.write(self.pages.chunk_mut(addr), key.name));
@@ -265,6 +367,7 @@ impl Keyspace {
 
     /// Invalidates the watches, lease and field index of a key whose value changes.
     fn on_write(&mut self, key: &Key<'_>) {
+        self.has_written = true;
         self.versions.changed(key.identity());
         self.leases.invalidate(key);
         self.large_hashes.invalidate(key);
@@ -272,11 +375,16 @@ impl Keyspace {
 
     /// Makes `to` the key's entry, and frees the previous one.
     fn link(&mut self, key: &Key<'_>, to: EntryAddr) {
-        // The allocation may have evicted the previous entry.
+        // The allocation may have evicted or demoted the previous entry.
         if let Some(from) = self.index.find(&self.pages, key) {
             self.unschedule(from);
-            self.pages.copy_eviction_state(from, to);
-            self.policy.moved(&mut self.pages, from, to);
+            if self.entry(from).kind() == Kind::Demoted {
+                self.dequeue(from);
+                self.policy.insert(&mut self.pages, to, key.hash);
+            } else {
+                self.pages.copy_eviction_state(from, to);
+                self.policy.moved(&mut self.pages, from, to);
+            }
             self.touch(to);
             self.index.moved(key, from, to);
             self.pages.free(from);
@@ -313,6 +421,15 @@ impl Keyspace {
             return Err(WriteError::ValueTooLong);
         }
         let size = entry.size() - old + length;
+        self.undo.record(|log| {
+            let from = start.min(old);
+            log.splice(
+                key.database,
+                key.name,
+                &(from..start + bytes.len()),
+                &entry.value()[from..end.max(from)],
+            );
+        });
         let mut was_evicted = false;
         let addr = if self.pages.fits(addr, size) {
             self.on_write(key);
@@ -344,7 +461,7 @@ impl Keyspace {
             };
             let allocated = self.allocate(layout.size() + spare);
             if let Ok(to) = allocated {
-                was_evicted = self.index.find(&self.pages, key).is_none();
+                was_evicted = self.find_in_memory(key).is_none();
                 self.on_write(key);
                 let value = layout.write(self.pages.chunk_mut(to), key.name);
                 let (head, rest) = value.split_at_mut(start);
@@ -362,6 +479,7 @@ impl Keyspace {
             }
             allocated?
         };
+        self.events.record(key, Cause::Written);
         self.journal.touch(key.slot);
         // If the allocation evicted this very entry, replicas have deleted it and need the whole value.
         if was_evicted {
@@ -379,6 +497,8 @@ impl Keyspace {
         addr: EntryAddr,
         at: Option<Millis>,
     ) -> Result<(), WriteError> {
+        self.undo
+            .record(|log| log.expire(key.database, key.name, self.pages.entry(addr).expires()));
         self.unschedule(addr);
         if self.pages.set_expires(addr, at) {
             self.versions.changed(key.identity());
@@ -390,39 +510,23 @@ impl Keyspace {
                 ..entry.layout()
             };
             let value = entry.value().to_vec();
-            let evicted = self.statistics.evicted;
+            let evicted = self.statistics.evicted + self.statistics.demoted;
             let addr = self.store(key, layout, |to| to.copy_from_slice(&value))?;
-            if evicted != self.statistics.evicted {
+            if evicted != self.statistics.evicted + self.statistics.demoted {
                 self.journal.put(self.pages.entry(addr));
             }
         }
         self.journal.touch(key.slot);
         self.journal.expire(key.database, key.name, at);
+        self.events.record(
+            key,
+            if at.is_some() {
+                Cause::ExpirySet
+            } else {
+                Cause::Persisted
+            },
+        );
         Ok(())
-    }
-
-    /// Deletes an entry explicitly, as opposed to expiry or eviction.
-    pub fn delete(&mut self, addr: EntryAddr) {
-        if self.leases.size() > 0 {
-            let entry = self.pages.entry(addr);
-            let key = self.index.hashing.key(entry.database(), entry.key());
-            self.leases.invalidate(&key);
-        }
-        self.policy.remove(&mut self.pages, addr);
-        self.unlink(addr);
-    }
-
-    /// Removes an entry that is already out of the eviction policy's queues.
-    fn unlink(&mut self, addr: EntryAddr) {
-        self.unschedule(addr);
-        let entry = self.pages.entry(addr);
-        let key = self.index.hashing.key(entry.database(), entry.key());
-        self.versions.changed(key.identity());
-        self.large_hashes.invalidate(&key);
-        self.journal.touch(key.slot);
-        self.journal.delete(key.database, key.name);
-        self.index.remove(&self.pages, &key, addr);
-        self.pages.free(addr);
     }
 
     // Expiry.
@@ -455,8 +559,8 @@ impl Keyspace {
     fn remove_expired(&mut self, addr: EntryAddr) {
         if !self.is_replica {
             self.statistics.expired += 1;
-            self.policy.remove(&mut self.pages, addr);
-            self.unlink(addr);
+            self.dequeue(addr);
+            self.unlink(addr, Cause::Expired);
         }
     }
 
@@ -475,33 +579,6 @@ impl Keyspace {
         self.wheel.is_done(self.now)
     }
 
-    // Eviction and defragmentation.
-
-    fn evict(&mut self) -> bool {
-        let hashing = &self.index.hashing;
-        let hash = |pages: &Pages, addr: EntryAddr| hashing.hash(pages.entry(addr).key());
-        let Some(victim) = self.policy.evict(&mut self.pages, &hash) else {
-            return false;
-        };
-        self.statistics.evicted += 1;
-        self.unlink(victim);
-        true
-    }
-
-    /// Compacts entries if that frees a page.
-    fn defragment(&mut self) -> bool {
-        let (index, policy, wheel) = (&mut self.index, &mut self.policy, &mut self.wheel);
-        self.pages.defragment(|pages, from, to| {
-            let entry = pages.entry(to);
-            let key = index.hashing.key(entry.database(), entry.key());
-            index.moved(&key, from, to);
-            if entry.expires().is_some() {
-                wheel.moved(pages, to);
-            }
-            policy.moved(pages, from, to);
-        })
-    }
-
     // Settings.
 
     pub fn eviction(&self) -> Eviction {
@@ -516,66 +593,12 @@ impl Keyspace {
         self.eviction = eviction;
         let mut policy = eviction.policy();
         for addr in self.index.addrs() {
+            if self.pages.entry(addr).kind() == Kind::Demoted {
+                continue;
+            }
             let hash = self.index.hashing.hash(self.pages.entry(addr).key());
             policy.insert(&mut self.pages, addr, hash);
         }
         self.policy = policy;
-    }
-
-    /// Deletes everything in a slot.
-    pub fn clear_slot(&mut self, database: u8, slot: u16) {
-        let addrs: Vec<_> = self
-            .index
-            .table(database, slot)
-            .into_iter()
-            .flat_map(Table::iter)
-            .collect();
-        for addr in addrs {
-            self.delete(addr);
-        }
-    }
-
-    /// Deletes all keys in these slots of database 0, in bulk if there are no others.
-    pub fn clear_slots(&mut self, slots: &Slots) {
-        match self.has_keys_outside(slots) {
-            false => self.clear(0),
-            true => self.drop_slots(slots),
-        }
-    }
-
-    /// Whether database 0 has keys in other slots than these.
-    fn has_keys_outside(&self, slots: &Slots) -> bool {
-        let tables = slots.iter().filter_map(|slot| self.index.table(0, slot));
-        tables.map(Table::len).sum::<usize>() < self.len(0)
-    }
-
-    /// Deletes everything in a database.
-    pub fn clear(&mut self, database: u8) {
-        self.leases.clear();
-        if self.len(database) == 0 {
-            return;
-        }
-        let others = (0..DATABASES).filter(|other| *other != database);
-        if others.map(|other| self.len(other)).sum::<usize>() == 0 {
-            if self.versions.size() > 0 {
-                for addr in self.index.addrs() {
-                    let key = self.pages.entry(addr).key();
-                    let key = self.index.hashing.key(database, key);
-                    self.versions.changed(key.identity());
-                }
-            }
-            // No other database has keys: free all memory at once.
-            self.pages = Pages::new();
-            self.index = Index::new(self.index.hashing.clone());
-            self.large_hashes.clear();
-            self.wheel = TimingWheel::new();
-            self.expiring = Default::default();
-            self.policy = self.eviction.policy();
-        } else {
-            let was_enabled = self.journal.pause();
-            (0..SLOTS).for_each(|slot| self.clear_slot(database, slot));
-            self.journal.resume(was_enabled);
-        }
-        self.journal.flush(database);
     }
 }

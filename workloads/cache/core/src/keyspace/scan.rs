@@ -2,9 +2,9 @@
 //! hash table segment at a time. A key that exists from the start to the end of a scan is returned exactly once.
 
 use super::Keyspace;
-use super::table::position;
 use crate::memory::EntryAddr;
 use crate::slot::SLOTS;
+use crate::table::position;
 
 /// The position of a scan. Zero is the beginning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

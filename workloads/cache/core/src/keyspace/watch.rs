@@ -16,7 +16,7 @@ impl Keyspace {
     pub fn watch(&mut self, database: u8, name: &[u8]) -> Watch {
         let key = self.key(database, name);
         // Delete an already expired key now, so that its deletion does not count as a change.
-        self.lookup(&key);
+        self.lookup_metadata(&key);
         Watch {
             database,
             key: name.to_vec(),
@@ -27,7 +27,7 @@ impl Keyspace {
     /// Whether a watched key is unchanged. Expiry counts as a change.
     pub fn is_same(&mut self, watch: &Watch) -> bool {
         let key = self.key(watch.database, &watch.key);
-        self.lookup(&key);
+        self.lookup_metadata(&key);
         self.versions.is_same(watch.version)
     }
 }

@@ -28,6 +28,9 @@ const CLOCK_MASK: u32 = (1 << 17) - 1;
 
 const MAY_EXPIRE: u8 = 0x40;
 const KIND: u8 = 0x30;
+const HASH: u8 = 0x10;
+const COLLECTION: u8 = 0x20;
+const DEMOTED: u8 = 0x30;
 const DATABASE: u8 = 0x0f;
 
 /// The type of a value.
@@ -37,13 +40,24 @@ pub enum Kind {
     String,
     /// Fields and their values.
     Hash,
+    /// Elements in insertion order.
+    List,
+    /// Distinct members.
+    Set,
+    /// Distinct members, ordered by score.
+    SortedSet,
+    /// A string whose value is in the second tier.
+    Demoted,
 }
 
 impl Kind {
     /// The name that `TYPE` returns.
     pub fn name(self) -> &'static str {
         match self {
-            Self::String => "string",
+            Self::String | Self::Demoted => "string",
+            Self::List => "list",
+            Self::Set => "set",
+            Self::SortedSet => "zset",
             Self::Hash => "hash",
         }
     }
@@ -52,13 +66,42 @@ impl Kind {
         match self {
             Self::String => 0,
             Self::Hash => 1,
+            Self::List => 2,
+            Self::Set => 3,
+            Self::SortedSet => 4,
+            Self::Demoted => 5,
+        }
+    }
+
+    pub(crate) fn is_collection(self) -> bool {
+        matches!(self, Self::List | Self::Set | Self::SortedSet)
+    }
+
+    /// Whether the entry holds the value itself.
+    pub(crate) fn is_inline(self) -> bool {
+        matches!(self, Self::String | Self::Hash)
+    }
+
+    /// The `KIND` flags. Collections share theirs, and have their type in the first byte of the value.
+    fn flags(self) -> u8 {
+        match self {
+            Self::String => 0,
+            Self::Hash => HASH,
+            Self::Demoted => DEMOTED,
+            _ => COLLECTION,
         }
     }
 
     pub(crate) fn from_bits(bits: u8) -> Option<Self> {
-        [Self::String, Self::Hash]
-            .into_iter()
-            .find(|kind| kind.bits() == bits)
+        [
+            Self::String,
+            Self::Hash,
+            Self::List,
+            Self::Set,
+            Self::SortedSet,
+        ]
+        .into_iter()
+        .find(|kind| kind.bits() == bits)
     }
 }
 
@@ -78,10 +121,16 @@ impl EntryLayout {
     /// The latest representable expiry. Later ones are clamped to it.
     const MAX_EXPIRY: Millis = (1 << 48) - 1;
 
+    /// A collection's entry always has room for an expiry, so that setting one does not replace the entry.
+    fn may_expire(&self) -> bool {
+        self.expires.is_some() || self.kind.is_collection()
+    }
+
     fn header(&self) -> usize {
-        match self.expires {
-            Some(_) => HEADER_WITH_EXPIRY,
-            None => HEADER,
+        if self.may_expire() {
+            HEADER_WITH_EXPIRY
+        } else {
+            HEADER
         }
     }
 
@@ -92,16 +141,12 @@ impl EntryLayout {
 
     /// Writes the header and key, and returns the space for the value. The eviction links and metadata are preserved.
     pub fn write<'a>(&self, chunk: &'a mut [u8], key: &[u8]) -> &'a mut [u8] {
-        let may_expire = if self.expires.is_some() {
-            MAY_EXPIRE
-        } else {
-            0
-        };
-        chunk[FLAGS] = LIVE | may_expire | self.kind.bits() << 4 | self.database;
+        let may_expire = if self.may_expire() { MAY_EXPIRE } else { 0 };
+        chunk[FLAGS] = LIVE | may_expire | self.kind.flags() | self.database;
         chunk[KEY_LENGTH..][..2].copy_from_slice(&(self.key as u16).to_le_bytes());
         chunk[VALUE_LENGTH..][..4].copy_from_slice(&(self.value as u32).to_le_bytes());
-        if let Some(expires) = self.expires {
-            let word = expires.min(Self::MAX_EXPIRY) << 16;
+        if self.may_expire() {
+            let word = self.expires.unwrap_or(0).min(Self::MAX_EXPIRY) << 16;
             chunk[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
         }
         let (key_to, rest) = chunk[self.header()..].split_at_mut(self.key);
@@ -133,10 +178,13 @@ impl<'a> Entry<'a> {
         ]))
     }
 
+    #[inline]
     pub fn kind(self) -> Kind {
         match self.0[FLAGS] & KIND {
             0 => Kind::String,
-            _ => Kind::Hash,
+            HASH => Kind::Hash,
+            DEMOTED => Kind::Demoted,
+            _ => Kind::from_bits(self.value()[0]).unwrap_or(Kind::List),
         }
     }
 

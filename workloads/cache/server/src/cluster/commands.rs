@@ -19,6 +19,7 @@ pub fn execute(driver: &NodeDriver, engine: &Engine, args: Args<'_>, reply: &mut
         ("SHARDS", 2) => shards(driver, map, reply),
         ("NODES", 2) => reply.verbatim(&nodes(driver, map)),
         ("INFO", 2) => reply.verbatim(&info(driver, map)),
+        ("REPLICAS" | "SLAVES", 3) => replicas(&nodes(driver, map), &word(2).to_lowercase(), reply),
         ("MYID", 2) => reply.bulk(node_id(&driver.node().id().name).as_bytes()),
         ("KEYSLOT", 3) => reply.integer(slot::of(args.get(2).unwrap_or_default()).into()),
         ("COUNTKEYSINSLOT", 3) => match number(2) {
@@ -172,6 +173,20 @@ fn nodes(driver: &NodeDriver, map: &ClusterMap) -> String {
         }
     }
     lines
+}
+
+/// The lines of `CLUSTER NODES` that name this node as their primary.
+fn replicas(nodes: &str, id: &str, reply: &mut Reply<'_>) {
+    let has = |line: &str, column: usize, value: &str| line.split(' ').nth(column) == Some(value);
+    match nodes.lines().find(|line| has(line, 0, id)) {
+        None => reply.error(format_args!("ERR Unknown node {id}")),
+        Some(line) if !has(line, 3, "-") => reply.error("ERR The specified node is not a master"),
+        Some(_) => {
+            let lines = nodes.lines().filter(|line| has(line, 3, id));
+            reply.array(lines.clone().count());
+            lines.for_each(|line| reply.text(line));
+        }
+    }
 }
 
 fn info(driver: &NodeDriver, map: &ClusterMap) -> String {

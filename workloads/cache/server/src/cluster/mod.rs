@@ -5,6 +5,7 @@ mod admin;
 mod clock;
 pub mod commands;
 mod node_driver;
+mod relay;
 
 use std::sync::Arc;
 

@@ -7,6 +7,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use prometheus::IntCounter;
 use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::member::{
     AdmitError, Barrier, Effect, EngineHandle, Input, Node, Release, Route, WaitError,
@@ -14,11 +15,15 @@ use quorate_cache_core::cluster::member::{
 use quorate_cache_core::cluster::{
     ClusterMap, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
 };
-use quorate_cache_core::{Engine, Millis};
+use quorate_cache_core::{Engine, Millis, Publication};
 use quorate_member::bus::Bus;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::clock::Clock;
+use super::relay::Relay;
+
+/// After scripts have run for this long without a lease renewal in between, writes pause for a fifth of that time.
+const MAX_SCRIPT_TIME: Duration = Duration::from_millis(100);
 
 /// The node's status, as published to other threads.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +50,11 @@ pub struct NodeDriver {
     controller: mpsc::Sender<Event>,
     status: watch::Sender<NodeStatus>,
     effects: Vec<Effect>,
+    relay: Relay,
+    /// The time spent in slow scripts since the controller was last heard.
+    script_time: Duration,
+    /// The end of the pause after them.
+    paused_until: Option<Duration>,
     /// The connections that wait for the next round.
     waiting: Vec<Waker>,
     /// See [`Node::should_throttle_writes`]; as of the latest write or round.
@@ -63,8 +73,12 @@ impl NodeDriver {
         bus: Bus,
         controller: mpsc::Sender<Event>,
         status: watch::Sender<NodeStatus>,
+        dropped_messages: IntCounter,
     ) -> Self {
         Self {
+            relay: Relay::new(settings.backlog as usize, dropped_messages),
+            script_time: Duration::ZERO,
+            paused_until: None,
             node: Node::new(id, endpoint, settings, clock.now()),
             clock,
             bus,
@@ -78,8 +92,50 @@ impl NodeDriver {
         }
     }
 
+    /// Queues pub/sub messages for the other members.
+    pub fn relay(&mut self, publications: Vec<Publication>) {
+        for publication in publications {
+            match self.relay.push(publication) {
+                true => self.relay.flush(&self.node, &mut self.bus),
+                false => self.flush_needed.notify_one(),
+            }
+        }
+    }
+
+    /// On a replica, tells the primary which keys are read most here.
+    pub fn report_hot_keys(&mut self, engine: &Engine) {
+        if let Some(primary) = self.node.shard().and_then(|shard| shard.primary.as_ref())
+            && primary != self.node.id()
+            && engine.has_level_2()
+            && !engine.hot_keys().is_empty()
+        {
+            let keys = engine.hot_keys().iter().map(|hot| hot.key.clone().into());
+            self.effects.push(Effect::Send {
+                to: primary.name.clone(),
+                message: Message::HotKeys(keys.collect()),
+            });
+            self.flush_needed.notify_one();
+        }
+    }
+
+    /// Keeps a series of slow scripts from starving lease renewals and replication.
+    pub fn on_slow_script(&mut self, duration: Duration) {
+        self.script_time += duration;
+        if self.script_time >= MAX_SCRIPT_TIME {
+            self.paused_until = Some(self.clock.now() + std::mem::take(&mut self.script_time) / 5);
+            self.flush_needed.notify_one();
+        }
+    }
+
     /// Handles one input and flushes.
     pub fn step(&mut self, input: Input, engine: &mut Engine, now: Millis) {
+        if let Input::Message {
+            message: Message::Response(_),
+            ..
+        } = input
+        {
+            self.script_time = Duration::ZERO;
+        }
         let data = &mut EngineHandle { engine, now };
         self.node
             .step(input, self.clock.now(), data, &mut self.effects);
@@ -116,6 +172,9 @@ impl NodeDriver {
         engine: &mut Engine,
         now: Millis,
     ) {
+        if to == self.node.id().name {
+            self.script_time = Duration::ZERO;
+        }
         self.effects.push(Effect::Send { to, message });
         self.flush(engine, now);
     }
@@ -131,7 +190,12 @@ impl NodeDriver {
             }
         }
         self.publish();
-        if self.throttles_writes {
+        self.relay.flush(&self.node, &mut self.bus);
+        let was_paused = self
+            .paused_until
+            .take_if(|until| *until <= self.clock.now())
+            .is_some();
+        if self.throttles_writes || was_paused {
             // The first connection to wake may use all the backlog's room, so vary the order for fairness.
             fastrand::shuffle(&mut self.waiting);
         }
@@ -196,7 +260,10 @@ impl NodeDriver {
 
     /// The time until the next tick.
     pub fn until_deadline(&self) -> Duration {
-        self.node.deadline().saturating_sub(self.clock.now())
+        self.node
+            .deadline()
+            .min(self.paused_until.unwrap_or(Duration::MAX))
+            .saturating_sub(self.clock.now())
     }
 
     /// Checks whether a request with keys may run now.
@@ -246,9 +313,9 @@ impl NodeDriver {
         self.node.count_acked_replicas(wrote, self.clock.now())
     }
 
-    /// Whether writes wait, for slow replicas or for the end of a failover.
+    /// Whether writes wait: for slow replicas, for the end of a failover, or after slow scripts.
     pub fn pauses_writes(&self) -> bool {
-        self.throttles_writes || self.is_failing_over
+        self.throttles_writes || self.is_failing_over || self.paused_until.is_some()
     }
 
     /// Whether reads wait too: a failover is in progress and this node has no lease.

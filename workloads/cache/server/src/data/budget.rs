@@ -10,6 +10,8 @@ use super::server::{READ_BUFFER_BYTES, Server};
 
 /// Connections may always use 1/N of the budget, even if nothing can be evicted, as on a replica.
 const GUARANTEED_DIVISOR: u64 = 64;
+/// The same, if `CONFIG SET maxmemory` has left almost no budget.
+const MIN_GUARANTEED_BYTES: u64 = 64 << 10;
 /// External memory may grow by this much before the engine is told ahead of the next tick.
 const MAX_UNREPORTED_BYTES: u64 = 256 << 10;
 
@@ -65,7 +67,7 @@ impl Server {
         let held = (self.external.client_bytes() + more) as u64;
         let can_evict_enough =
             self.external_bytes() + more as u64 <= self.engine.max_external_bytes();
-        held <= budget / GUARANTEED_DIVISOR
+        held <= (budget / GUARANTEED_DIVISOR).max(MIN_GUARANTEED_BYTES)
             || held <= budget / CONNECTIONS_DIVISOR && can_evict_enough
     }
 
@@ -102,7 +104,7 @@ impl Server {
         let usage = self.engine.memory_usage();
         let known = usage.entries + usage.index + self.tracked_bytes();
         if let Some(rss) = &mut self.external.rss {
-            rss.sample(known, usage.budget, now);
+            rss.sample(known, &usage, now);
         }
         self.report_growth();
     }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use quorate_cache_core::Session;
 use quorate_resp::{Args, integer};
 
 use super::clients::Client;
@@ -13,8 +14,11 @@ pub struct ClientFilter {
     addr: Option<String>,
     /// `LADDR`.
     local_addr: Option<String>,
-    /// A `TYPE` other than `normal`, which matches no client.
+    /// A `TYPE` for replication links, which matches no client.
     is_other_type: bool,
+    /// `TYPE pubsub` or `TYPE normal`.
+    is_subscribed: Option<bool>,
+    pub user: Option<String>,
     /// `SKIPME`: the calling client's id.
     skip_id: Option<u64>,
 }
@@ -55,8 +59,7 @@ impl ClientFilter {
                 ("ADDR", _) => filter.addr = Some(value),
                 ("LADDR", _) => filter.local_addr = Some(value),
                 ("TYPE", kind) => filter.set_type(kind)?,
-                ("USER", "default") => {}
-                ("USER", user) => return Err(format!("ERR No such user '{user}'")),
+                ("USER", _) => filter.user = Some(value),
                 ("SKIPME", word) if word.eq_ignore_ascii_case("yes") => filter.skip_id = Some(own),
                 ("SKIPME", word) if word.eq_ignore_ascii_case("no") => filter.skip_id = None,
                 _ => return Err("ERR syntax error".to_owned()),
@@ -75,15 +78,20 @@ impl ClientFilter {
 
     fn set_type(&mut self, kind: &str) -> Result<(), String> {
         self.is_other_type = match kind.to_ascii_lowercase().as_str() {
-            "normal" => false,
-            "master" | "replica" | "slave" | "pubsub" => true,
+            kind @ ("normal" | "pubsub") => {
+                self.is_subscribed = Some(kind == "pubsub");
+                false
+            }
+            "master" | "replica" | "slave" => true,
             _ => return Err(format!("ERR Unknown client type '{kind}'")),
         };
         Ok(())
     }
 
-    /// Whether a client matches.
-    pub fn matches(&self, client: &Client) -> bool {
+    /// Whether a client matches. `own` is the caller's session, which is already borrowed.
+    pub fn matches(&self, client: &Client, own: &Session) -> bool {
+        let session = client.session.try_borrow();
+        let session = session.as_deref().unwrap_or(own);
         let is = |wanted: &Option<String>, own: SocketAddr| {
             let wanted = wanted.as_ref();
             wanted.is_none_or(|wanted| *wanted == own.to_string())
@@ -91,6 +99,13 @@ impl ClientFilter {
         let has_id = self.ids.is_empty() || self.ids.contains(&(client.id as i64));
         has_id
             && !self.is_other_type
+            && self
+                .is_subscribed
+                .is_none_or(|wanted| wanted == session.is_subscribed())
+            && self
+                .user
+                .as_ref()
+                .is_none_or(|wanted| wanted == session.user())
             && self.skip_id != Some(client.id)
             && is(&self.addr, client.from)
             && is(&self.local_addr, client.to)

@@ -9,7 +9,8 @@ use std::task::{Context, Waker};
 
 use quorate_cache_core::cluster::member::Barrier;
 use quorate_cache_core::{Millis, Session};
-use quorate_resp::Version;
+use quorate_resp::{Request, Version};
+use tokio::time::Instant;
 
 /// The part of a connection's state that other connections can see.
 pub struct Client {
@@ -22,22 +23,43 @@ pub struct Client {
     pub last_active: Cell<Millis>,
     /// The epoch and replication offset of its latest write.
     pub last_write: Cell<Barrier>,
-    /// The state of its WAIT.
+    /// What its current request waits for.
     pub wait_state: Cell<WaitState>,
     /// Borrowed by its own connection during a request.
     pub session: RefCell<Session>,
+    pub mailbox: RefCell<Mailbox>,
+    pub blocked: RefCell<Option<BlockedRequest>>,
     is_closing: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
-/// Whether a client is blocked in WAIT.
+/// Output that other tasks have for a connection: pushes, and the reply to its suspended request.
+#[derive(Default)]
+pub struct Mailbox {
+    pub bytes: Vec<u8>,
+    pub accounted_bytes: usize,
+    /// The condition for sending that reply, and whether its request wrote.
+    pub barrier: Option<(Barrier, bool)>,
+    /// The connection has ended, or must end because output was dropped.
+    pub is_closed: bool,
+}
+
+/// A blocking pop that waits for an element.
+pub struct BlockedRequest {
+    pub request: Request,
+    pub deadline: Option<Instant>,
+}
+
+/// Whether a client's request is suspended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WaitState {
     /// Not blocked.
     #[default]
     None,
-    /// Blocked.
+    /// Blocked in WAIT or a blocking pop.
     Blocked,
+    /// Waiting for the tier or an origin.
+    Io,
     /// Ended by `CLIENT UNBLOCK ... TIMEOUT`.
     TimedOut,
     /// Ended by `CLIENT UNBLOCK ... ERROR`.
@@ -46,6 +68,8 @@ pub enum WaitState {
 
 impl Client {
     fn new(id: u64, from: SocketAddr, to: SocketAddr, now: Millis, is_closing: bool) -> Self {
+        let mut session = Session::new(id);
+        session.address = Some(from);
         Self {
             id,
             from,
@@ -54,7 +78,9 @@ impl Client {
             last_active: Cell::new(now),
             last_write: Cell::default(),
             wait_state: Cell::default(),
-            session: RefCell::new(Session::new(id)),
+            session: RefCell::new(session),
+            mailbox: RefCell::default(),
+            blocked: RefCell::default(),
             is_closing: Cell::new(is_closing),
             waker: RefCell::default(),
         }
@@ -72,7 +98,7 @@ impl Client {
         self.wake();
     }
 
-    /// Ends its WAIT. Returns false if it is not blocked.
+    /// Ends its blocking command. Returns false if it is not blocked.
     pub fn unblock(&self, outcome: WaitState) -> bool {
         let is_blocked = self.wait_state.get() == WaitState::Blocked;
         if is_blocked {
@@ -82,17 +108,19 @@ impl Client {
         is_blocked
     }
 
-    fn wake(&self) {
+    /// Whether the connection has ended, or is about to.
+    pub fn is_closed(&self) -> bool {
+        self.is_closing.get() || self.mailbox.borrow().is_closed
+    }
+
+    pub fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
         }
     }
 
-    /// Whether the connection should close. If not, `cx` is woken by a close or an unblock.
+    /// Whether the connection should close. `cx` is woken by a close, an unblock or mail.
     pub fn is_closing(&self, cx: &Context<'_>) -> bool {
-        if self.is_closing.get() {
-            return true;
-        }
         let mut waker = self.waker.borrow_mut();
         if !waker
             .as_ref()
@@ -100,15 +128,36 @@ impl Client {
         {
             *waker = Some(cx.waker().clone());
         }
-        false
+        self.is_closing.get()
     }
 
     /// The client's line in `CLIENT LIST`. `session` must be its own.
     pub fn info_line(&self, session: &Session, now: Millis) -> String {
         let seconds = |since: Millis| now.saturating_sub(since) / 1000;
+        let flags = [
+            (session.is_monitor, 'O'),
+            (session.is_subscribed(), 'P'),
+            (session.is_in_transaction(), 'x'),
+            (self.wait_state.get() != WaitState::None, 'b'),
+            (session.is_tracking, 't'),
+            (session.readonly, 'r'),
+        ];
+        let mut flags: String = flags
+            .iter()
+            .filter_map(|(is_set, letter)| is_set.then_some(letter))
+            .collect();
+        if flags.is_empty() {
+            flags.push('N');
+        }
+        let ([sub, psub, ssub], command, user) = (
+            session.count_subscriptions(),
+            session.last_command,
+            session.user(),
+        );
         let [library, version] = session.library.each_ref();
         format!(
-            "id={} addr={} laddr={} name={} age={} idle={} flags=N db={} user=default resp={} lib-name={} lib-ver={}",
+            "id={} addr={} laddr={} name={} age={} idle={} flags={flags} db={} sub={sub} psub={psub} ssub={ssub} \
+             cmd={command} user={user} resp={} lib-name={} lib-ver={}",
             self.id,
             self.from,
             self.to,
@@ -148,6 +197,15 @@ impl Clients {
         client
     }
 
+    pub fn get(&self, id: u64) -> Option<Rc<Client>> {
+        self.by_id.get(&id).cloned()
+    }
+
+    /// The number of connections so far.
+    pub fn total(&self) -> u64 {
+        self.last_id
+    }
+
     pub fn remove(&mut self, id: u64) {
         self.by_id.remove(&id);
     }
@@ -158,10 +216,14 @@ impl Clients {
         self.by_id.values().for_each(|client| client.close());
     }
 
-    /// Disconnects the clients that have been idle for longer than `timeout`. A client blocked in WAIT is not idle.
+    /// Disconnects the clients that have been idle for longer than `timeout`. A blocked or listening client is not idle.
     pub fn close_idle(&self, timeout: Millis, now: Millis) {
         for client in self.iter() {
-            if client.wait_state.get() != WaitState::None {
+            let session = client.session.borrow();
+            if client.wait_state.get() != WaitState::None
+                || session.is_subscribed()
+                || session.is_monitor
+            {
                 client.last_active.set(now);
             } else if now.saturating_sub(client.last_active.get()) > timeout {
                 client.close();

@@ -12,8 +12,8 @@ use quorate_wire::cache::MAX_MEMBERS;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
-use super::now;
 use super::server::Server;
+use super::{delivery, now};
 use crate::cluster::{ClusterContext, NodeDriver, NodeStatus};
 
 /// Two per member: its connection, and a stale one from its previous process.
@@ -39,13 +39,19 @@ pub fn start(server: &Shared, context: ClusterContext) -> watch::Receiver<NodeSt
     let status_receiver = node_status.subscribe();
     let (bus, receiver) = (Bus::new(peer_config, lost), Rc::clone(server));
     bus.listen(listener, MAX_CONNECTIONS, MAX_FRAME, move |message| {
-        let server = &mut *receiver.borrow_mut();
-        match &mut server.driver {
-            Some(driver) => driver.on_bus_message(message, &mut server.engine, now()),
-            None => Ok(()),
-        }
+        with_driver(&receiver, |driver, engine| {
+            driver.on_bus_message(message, engine, now()).err()
+        })
+        .map_or(Ok(()), Err)
     });
-    let driver = NodeDriver::new((id, endpoint, settings), clock, bus, requests, node_status);
+    let driver = NodeDriver::new(
+        (id, endpoint, settings),
+        clock,
+        bus,
+        requests,
+        node_status,
+        server.borrow().metrics.dropped_messages.clone(),
+    );
     let flush_needed = Rc::clone(&driver.flush_needed);
     server.borrow_mut().driver = Some(driver);
 
@@ -91,5 +97,9 @@ fn with_driver<T: Default>(
 ) -> T {
     let server = &mut *server.borrow_mut();
     let driver = server.driver.as_mut();
-    driver.map_or_else(T::default, |driver| act(driver, &mut server.engine))
+    let result = driver.map_or_else(T::default, |driver| act(driver, &mut server.engine));
+    let now = now();
+    delivery::follow_topology(server, now);
+    delivery::deliver(server, now);
+    result
 }

@@ -2,6 +2,8 @@
 //!
 //! Many clients write a whole pipeline before they read any reply, so the connection keeps reading while replies are unsent.
 
+mod execute;
+
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -9,7 +11,7 @@ use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_cache_core::cluster::member::{Barrier, Release};
 use quorate_node::conn::Conn;
@@ -19,8 +21,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::clients::Client;
 use super::server::{READ_BUFFER_BYTES, Server};
-use super::wait::BlockedWait;
-use super::{now, requests};
+use super::wait::Waiting;
 
 /// A client that reads none of its replies for this long is disconnected. Tests use a shorter time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
@@ -30,7 +31,7 @@ const FLUSH_THRESHOLD: usize = 256 << 10;
 const RETAINED_OUTPUT_CAPACITY: usize = 2 * FLUSH_THRESHOLD;
 /// This much session state is included in the fixed cost of a connection.
 const BASE_SESSION_BYTES: usize = 512;
-/// The maximum input buffered behind a WAIT. The rest stays in the socket.
+/// The maximum input buffered behind a suspended request. The rest stays in the socket.
 const READ_AHEAD_BYTES: usize = 256 << 10;
 
 pub struct Connection {
@@ -45,8 +46,8 @@ pub struct Connection {
     has_buffered_requests: bool,
     /// Whether the first of them waits for slow replicas or a failover.
     is_paused: bool,
-    /// The WAIT that blocks them.
-    waiting: Option<BlockedWait>,
+    /// The suspended request that blocks them.
+    waiting: Option<Waiting>,
     /// The condition for sending the latest replies.
     barrier: Barrier,
     /// Unsent replies, from `sent` on.
@@ -96,6 +97,13 @@ impl Connection {
 
     fn poll(&mut self, cx: &mut Context<'_>, server: &RefCell<Server>) -> Poll<io::Result<()>> {
         loop {
+            let is_killed = self.client.is_closing(cx);
+            if self.client.mailbox.borrow().is_closed {
+                return Poll::Ready(Err(io::Error::other(
+                    "the output buffer limit was exceeded",
+                )));
+            }
+            self.is_closing |= is_killed && self.client.blocked.borrow().is_some();
             ready!(self.poll_release(cx, server))?;
             if self.poll_send(cx)?.is_pending() {
                 ready!(self.poll_read_ahead(cx, &mut server.borrow_mut()))?;
@@ -105,7 +113,11 @@ impl Connection {
                 return Pin::new(&mut self.conn).poll_shutdown(cx);
             }
             let server = &mut *server.borrow_mut();
-            if self.waiting.is_some() {
+            if self.take_mail(server) {
+                // A steady stream of messages must not keep a killed connection open.
+                self.is_closing =
+                    is_killed && self.waiting.is_none() && !self.has_buffered_requests;
+            } else if self.waiting.is_some() {
                 ready!(self.poll_wait(cx, server))?;
             } else if self.has_buffered_requests {
                 if self.is_paused {
@@ -196,7 +208,7 @@ impl Connection {
         self.output.len() - self.sent + self.queued_bytes
     }
 
-    /// Polls a blocking WAIT. It keeps reading, because that is the only way to notice a disconnect.
+    /// Polls a suspended request. It keeps reading, because that is the only way to notice a disconnect.
     fn poll_wait(&mut self, cx: &mut Context<'_>, server: &mut Server) -> Poll<io::Result<()>> {
         let waiting = self.waiting.as_mut();
         if waiting.is_none_or(|waiting| waiting.poll(cx, &self.client, server).is_ready()) {
@@ -231,101 +243,12 @@ impl Connection {
         read.map_ok(|()| buffer.filled().len())
     }
 
-    /// Executes the received requests and buffers the remainder.
-    fn on_input(&mut self, server: &mut Server, received: &[u8]) {
-        if self.input.is_empty() {
-            let taken = self.execute(server, received);
-            self.input.extend_from_slice(&received[taken..]);
-            return;
-        }
-        self.input.extend_from_slice(received);
-        self.execute_buffered(server);
-    }
-
-    /// Executes buffered requests. The buffer is compacted only when half of it is consumed, to keep copying linear.
-    fn execute_buffered(&mut self, server: &mut Server) {
-        let mut input = std::mem::take(&mut self.input);
-        let mut consumed = std::mem::take(&mut self.consumed);
-        consumed += self.execute(server, &input[consumed..]);
-        if consumed == input.len() {
-            return;
-        }
-        if consumed >= input.len() / 2 {
-            input.drain(..std::mem::take(&mut consumed));
-        }
-        (self.input, self.consumed) = (input, consumed);
-    }
-
-    /// Executes complete requests while the output has room. Returns the number of consumed bytes.
-    fn execute(&mut self, server: &mut Server, input: &[u8]) -> usize {
-        let (now, mut at) = (now(), 0);
-        let received = Instant::now();
-        let mut begun = received;
-        self.client.last_active.set(now);
-        server.sample_rss(now);
-        let session = &mut *self.client.session.borrow_mut();
-        (self.has_buffered_requests, self.is_paused) = (false, false);
-        let mut prefetched = 0;
-        while !self.is_closing && self.waiting.is_none() {
-            if server.output.len() >= FLUSH_THRESHOLD {
-                self.has_buffered_requests = true;
-                break;
-            }
-            let rest = &input[at..];
-            match self.parser.read(rest) {
-                Ok(Some(taken)) => {
-                    let is_pipeline = taken < rest.len();
-                    if is_pipeline && at >= prefetched && !server.needs_auth(session) {
-                        prefetched = at + server.prefetcher.prefetch(&server.engine, session, rest);
-                    }
-                    let args = self.parser.args(rest);
-                    if requests::must_wait(server, args) {
-                        (self.has_buffered_requests, self.is_paused) = (true, true);
-                        break;
-                    }
-                    if !args.is_empty() {
-                        let was_authenticated = session.is_authenticated;
-                        let executed =
-                            requests::execute(server, &self.client, session, args, taken, now);
-                        // One request's end is the next one's start, so the clock is read once per request.
-                        let ended = Instant::now();
-                        let micros = ended.duration_since(begun).as_micros() as u64;
-                        let from = self.client.from;
-                        server
-                            .engine
-                            .record_duration(session, args, micros, now, from);
-                        begun = ended;
-                        self.is_closing = executed.closes;
-                        let waits = executed.wait;
-                        self.waiting = waits.map(|wait| BlockedWait::new(wait, &self.client));
-                        if executed.wrote || self.barrier == Barrier::default() {
-                            self.barrier = executed.barrier;
-                        }
-                        if session.is_authenticated != was_authenticated {
-                            self.parser.set_limits(server.parser_limits(session));
-                        }
-                    }
-                    at += taken;
-                }
-                Ok(None) => break,
-                Err(error) => {
-                    server.reply(session).error(error);
-                    self.is_closing = true;
-                }
-            }
-        }
-        if begun > received {
-            let seconds = begun.duration_since(received).as_secs_f64();
-            server.metrics.seconds.observe(seconds);
-        }
-        at
-    }
-
     /// Sends the new replies if replication and the lease allow it, and buffers what the socket does not accept.
     fn reply(&mut self, cx: &mut Context<'_>, server: &mut Server) -> io::Result<()> {
         // Take the shared buffer, so that no error path leaves these replies to the next client.
         let mut output = std::mem::take(&mut server.output);
         let is_next = self.unsent() == 0;
+        server.traffic.output_bytes += output.len();
         let sent = match self.release(cx, server) {
             Release::Send if is_next => self.send_at_once(cx, &output)?,
             Release::Send | Release::Wait => 0,
@@ -417,7 +340,9 @@ impl Connection {
 
     /// Counts the connection's memory against the budget. A client that uses too much is disconnected, as in Redis.
     fn account_memory(&mut self, server: &mut Server) {
-        let state = self.client.session.borrow().size() + self.parser.size();
+        let state = self.client.session.borrow().size()
+            + self.parser.size()
+            + self.waiting.as_ref().map_or(0, Waiting::bytes);
         let buffers = self.input.capacity() + self.output.capacity() + self.queued_bytes;
         let held = buffers + state.saturating_sub(BASE_SESSION_BYTES);
         if held != self.accounted_bytes

@@ -1,84 +1,155 @@
 //! The Cache server's `INFO` command. Its field names are Redis's, because tools parse them.
 
-use std::fmt::Write as _;
-
 use quorate_cache_core::cluster::Role;
-use quorate_cache_core::{Millis, Section};
+use quorate_cache_core::cluster::member::{Health, Node};
+use quorate_cache_core::{Millis, render_info};
+use rustix::param::{clock_ticks_per_second, page_size};
 
 use super::server::Server;
 use crate::cluster::NodeDriver;
 
-/// The reported Redis version. Clients choose features by it.
-const REDIS_VERSION: &str = "7.0.15";
+type Field = (String, String);
 
-/// Renders the requested sections, named in lower case, or all if none is named.
-pub fn render(server_state: &Server, requested: &[String], now: Millis) -> String {
-    let is_general =
-        |requested: &String| ["all", "default", "everything"].contains(&requested.as_str());
-    let is_all = requested.is_empty() || requested.iter().any(is_general);
-    let sections = server_sections(server_state, now)
-        .into_iter()
-        .chain(server_state.engine.info());
-    let mut text = String::new();
-    for (name, fields) in sections {
-        if !is_all && !requested.contains(&name.to_lowercase()) {
-            continue;
-        }
-        if !text.is_empty() {
-            text += "\r\n";
-        }
-        let _ = write!(text, "# {name}\r\n");
-        for (field, value) in fields {
-            let _ = write!(text, "{field}:{value}\r\n");
-        }
-    }
-    text
+fn field(name: &str, value: impl ToString) -> Field {
+    (name.to_owned(), value.to_string())
 }
 
-/// The sections that do not come from the engine.
-fn server_sections(server_state: &Server, now: Millis) -> Vec<Section> {
-    let field = |name: &str, value: &dyn ToString| (name.to_owned(), value.to_string());
-    let seconds = now.saturating_sub(server_state.started_at) / 1000;
-    let node = server_state.driver.as_ref().map(NodeDriver::node);
-    let server = vec![
-        field("redis_version", &REDIS_VERSION),
-        field("quorate_version", &crate::VERSION),
+/// Renders the requested sections, named in lower case, or the default ones if none is named.
+pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
+    let seconds = now.saturating_sub(server.started_at) / 1000;
+    let node = server.driver.as_ref().map(NodeDriver::node);
+    let [user_ticks, system_ticks, resident_pages] = process_usage();
+    let cpu_seconds = |ticks: u64| format!("{:.6}", ticks as f64 / clock_ticks_per_second() as f64);
+    let about = vec![
+        field("quorate_version", crate::VERSION),
         field(
             "redis_mode",
-            &if node.is_some() {
+            if node.is_some() {
                 "cluster"
             } else {
                 "standalone"
             },
         ),
-        field("os", &std::env::consts::OS),
-        field("arch_bits", &usize::BITS),
-        field("process_id", &std::process::id()),
-        field("tcp_port", &server_state.address.port()),
-        field("uptime_in_seconds", &seconds),
-        field("uptime_in_days", &(seconds / 86_400)),
+        field("os", std::env::consts::OS),
+        field("arch_bits", usize::BITS),
+        field("process_id", std::process::id()),
+        field("run_id", format!("{:040x}", server.run_id)),
+        field("tcp_port", server.address.port()),
+        field("uptime_in_seconds", seconds),
+        field("uptime_in_days", seconds / 86_400),
     ];
-    let persistence = vec![field("loading", &0), field("rdb_bgsave_in_progress", &0)];
-    let is_replica = node.is_some_and(|node| matches!(node.role(), Role::Replica { .. }));
-    let replication = vec![
-        field("role", &if is_replica { "slave" } else { "master" }),
+    let network = vec![
+        field("total_connections_received", server.clients.total()),
+        field("rejected_connections", server.metrics.refused.get()),
+        field("total_net_input_bytes", server.traffic.input_bytes),
+        field("total_net_output_bytes", server.traffic.output_bytes),
         field(
-            "connected_slaves",
-            &node.map_or(0, |node| node.replicas().count()),
+            "instantaneous_ops_per_sec",
+            server.traffic.commands_per_second,
         ),
-        field("master_repl_offset", &node.map_or(0, |node| node.offset())),
     ];
-    vec![
-        ("Server", server),
+    let mut sections = server.engine.info();
+    sections.extend([
+        ("Server", about),
         (
             "Clients",
-            vec![field("connected_clients", &server_state.clients.len())],
+            vec![
+                field("connected_clients", server.clients.len()),
+                field("maxclients", server.limits.clients),
+            ],
         ),
-        ("Persistence", persistence),
-        ("Replication", replication),
+        (
+            "Memory",
+            vec![field(
+                "used_memory_rss",
+                resident_pages * page_size() as u64,
+            )],
+        ),
+        (
+            "Persistence",
+            vec![
+                field("loading", 0),
+                field("rdb_bgsave_in_progress", 0),
+                field("aof_enabled", 0),
+            ],
+        ),
+        ("Stats", network),
+        ("Replication", replication(node)),
+        (
+            "CPU",
+            vec![
+                field("used_cpu_sys", cpu_seconds(system_ticks)),
+                field("used_cpu_user", cpu_seconds(user_ticks)),
+            ],
+        ),
         (
             "Cluster",
-            vec![field("cluster_enabled", &u8::from(node.is_some()))],
+            vec![field("cluster_enabled", u8::from(node.is_some()))],
         ),
-    ]
+    ]);
+    render_info(sections, requested)
+}
+
+/// The fields `utime`, `stime` and `rss` of proc_pid_stat(5).
+fn process_usage() -> [u64; 3] {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let after_name = stat.rsplit(") ").next().unwrap_or_default();
+    [14, 15, 24].map(|number| {
+        after_name
+            .split(' ')
+            .nth(number - 3)
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(0)
+    })
+}
+
+fn replication(node: Option<&Node>) -> Vec<Field> {
+    let is_replica = node.is_some_and(|node| matches!(node.role(), Role::Replica { .. }));
+    let mut fields = vec![
+        field("role", if is_replica { "slave" } else { "master" }),
+        field(
+            "connected_slaves",
+            node.map_or(0, |node| node.replicas().count()),
+        ),
+        field("master_repl_offset", node.map_or(0, Node::offset)),
+    ];
+    let Some((node, shard)) = node.zip(node.and_then(Node::shard)) else {
+        return fields;
+    };
+    let endpoint = |name| {
+        node.map()
+            .nodes
+            .get(name)
+            .map(|member| member.endpoint.clone())
+            .unwrap_or_default()
+    };
+    for (number, (name, offset)) in node.replicas().enumerate() {
+        let state = match node.health(shard, name) {
+            Health::Online => "online",
+            Health::Loading => "send_bulk",
+            Health::Failed => "offline",
+        };
+        let to = endpoint(name);
+        fields.push(field(
+            &format!("slave{number}"),
+            format!(
+                "ip={},port={},state={state},offset={offset}",
+                to.host, to.client
+            ),
+        ));
+    }
+    if let Some(primary) = shard.primary.as_ref().filter(|_| is_replica) {
+        let is_up = [&primary.name, &node.id().name]
+            .iter()
+            .all(|name| node.health(shard, name) == Health::Online);
+        let from = endpoint(&primary.name);
+        fields.extend([
+            field("master_host", from.host),
+            field("master_port", from.client),
+            field("master_link_status", if is_up { "up" } else { "down" }),
+            field("master_sync_in_progress", u8::from(!node.is_complete())),
+            field("slave_repl_offset", node.offset()),
+        ]);
+    }
+    fields
 }

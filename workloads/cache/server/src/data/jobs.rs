@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Instant;
 
 use quorate_cache_core::cluster::member::{Barrier, Release};
-use quorate_cache_core::{Millis, Session};
+use quorate_cache_core::{IoMode, Millis, Session};
 use quorate_resp::Request;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
@@ -17,7 +17,7 @@ use super::clients::Client;
 use super::external_memory::{Reservation, ReserveError};
 use super::resp_value::RespValue;
 use super::server::Server;
-use super::{now, requests};
+use super::{deferred, delivery, now, requests};
 
 /// The capacity of the job queue. Further callers wait.
 const QUEUE_CAPACITY: usize = 1024;
@@ -112,6 +112,36 @@ impl JobContext<'_> {
         self.execute(&Request::of(args))
     }
 
+    /// Starts a command if it needs the tier or an origin. Otherwise it does not run.
+    pub fn start_if_deferred(&mut self, request: Request) -> Option<oneshot::Receiver<RespValue>> {
+        let client = Client::internal(self.now);
+        client.session.replace(self.session.clone());
+        let (probed, _) =
+            delivery::execute(self.server, &client, &request, IoMode::Probe, self.now);
+        if !probed.needs_io || self.server.engine.take_io().is_empty() {
+            return None;
+        }
+        let (server, (sender, receiver)) = (self.server.this.upgrade()?, oneshot::channel());
+        spawn_local(async move {
+            let (executed, reply) = deferred::run(&server, &client, &request).await;
+            delivery::deliver(&mut server.borrow_mut(), now());
+            if wait_for_barrier(&server, executed.barrier).await {
+                // The caller may have been cancelled.
+                let _ =
+                    sender.send(RespValue::parse(&mut reply.into()).unwrap_or(RespValue::TooLarge));
+            }
+        });
+        Some(receiver)
+    }
+
+    /// Replaces the ACL users.
+    ///
+    /// # Errors
+    /// The file is invalid.
+    pub fn load_acl(&mut self, file: &str) -> Result<(), String> {
+        self.server.engine.load_acl(file)
+    }
+
     /// Sets the requests per second from which a key is hot.
     pub fn set_hot_key_requests(&mut self, requests: u32) {
         self.server.engine.set_hot_key_requests(requests);
@@ -135,12 +165,14 @@ impl JobReceiver {
                     barrier: Barrier::default(),
                     server,
                 };
+                context.session.io = IoMode::Unavailable;
                 let complete = job(&mut context);
                 let barrier = context.barrier;
                 let seconds = begun.elapsed().as_secs_f64();
                 context.server.metrics.seconds.observe(seconds);
                 context.server.sample_rss(context.now);
                 context.server.report_growth();
+                delivery::deliver(context.server, context.now);
                 (complete, barrier)
             };
             if barrier == Barrier::default() {

@@ -10,7 +10,14 @@ use quorate_node::metrics::register;
 use super::Report;
 
 /// The error codes that are the server's fault. All others are client errors.
-const UNSERVED: [&str; 5] = ["OOM", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN", "LOADING"];
+const UNSERVED: [&str; 6] = [
+    "ORIGINDOWN",
+    "OOM",
+    "CLUSTERDOWN",
+    "NOREPLICAS",
+    "TRYAGAIN",
+    "LOADING",
+];
 
 /// The data thread's metrics.
 #[derive(Clone)]
@@ -21,6 +28,10 @@ pub struct Metrics {
     pub refused: IntCounter,
     /// Connections closed for exceeding their buffer limit.
     pub overflowed: IntCounter,
+    /// Pub/sub messages that were not forwarded to a slow member.
+    pub dropped_messages: IntCounter,
+    aborted_scripts: IntCounter,
+    tier: IntCounterVec,
     unserved: IntCounterVec,
     requests: IntCounter,
     errors: IntCounter,
@@ -67,6 +78,19 @@ impl Metrics {
             overflowed: counter(
                 "quorate_cache_overflowed_connections_total",
                 "Connections closed for exceeding their buffer limit",
+            )?,
+            dropped_messages: counter(
+                "quorate_cache_dropped_messages_total",
+                "Pub/sub messages that were not forwarded to a slow member",
+            )?,
+            aborted_scripts: counter(
+                "quorate_cache_aborted_scripts_total",
+                "Scripts that exceeded a limit and were undone",
+            )?,
+            tier: counters(
+                "quorate_cache_tier_values_total",
+                "Values demoted to the tier, promoted from it, or lost to a disk error",
+                "event",
             )?,
             unserved: counters(
                 "quorate_cache_unserved_total",
@@ -135,6 +159,14 @@ impl Metrics {
         );
         raise(&self.evicted, statistics.evicted);
         raise(&self.expired, statistics.expired);
+        raise(&self.aborted_scripts, statistics.aborted_scripts);
+        for (event, count) in [
+            ("demoted", statistics.demoted),
+            ("promoted", statistics.promoted),
+            ("lost", statistics.tier_errors),
+        ] {
+            raise(&self.tier.with_label_values(&[event]), count);
+        }
         self.keys.set(report.keys as i64);
         self.hot_keys.set(report.hot_keys as i64);
         self.clients.set(report.clients as i64);

@@ -5,7 +5,10 @@ mod client_filter;
 mod clients;
 mod cluster;
 mod connection;
+mod deferred;
+mod delivery;
 mod external_memory;
+mod heap;
 mod info;
 mod jobs;
 mod metrics;
@@ -44,6 +47,7 @@ pub use metrics::Metrics;
 pub use resp_value::RespValue;
 pub use rss::RssSampler;
 
+pub use crate::backends::Backends;
 pub use crate::limits::Limits;
 
 use crate::cluster::ClusterContext;
@@ -63,6 +67,10 @@ pub struct Options {
     pub jobs: JobReceiver,
     /// The engine's settings.
     pub engine: quorate_cache_core::Settings,
+    /// The initial content of the ACL file.
+    pub acl: Option<String>,
+    /// The tier's file and the origins.
+    pub backends: Backends,
     /// The client limits.
     pub limits: Limits,
     /// Samples the resident set size. `None` if the process is shared, as in tests.
@@ -157,6 +165,8 @@ async fn serve(
     let listener = TcpListener::from_std(listener)?;
     let address = listener.local_addr()?;
     let Options {
+        acl,
+        backends,
         cluster,
         jobs,
         tls,
@@ -168,6 +178,10 @@ async fn serve(
     } = options;
     let mut server = Server::new(engine, limits, address, metrics);
     server.external.rss = rss;
+    server.backends = backends;
+    if let Some(acl) = acl {
+        server.engine.load_acl(&acl).map_err(io::Error::other)?;
+    }
     let refused = server.metrics.refused.clone();
     let acceptor = Acceptor {
         serves_overflow: true,
@@ -176,6 +190,8 @@ async fn serve(
         ..Acceptor::new("client", listener, tls, server.limits.clients)
     };
     let server = Rc::new(RefCell::new(server));
+    server.borrow_mut().this = Rc::downgrade(&server);
+    spawn_local(deferred::write_tier(Rc::clone(&server)));
     let node_status = cluster.map(|cluster| cluster::start(&server, cluster));
     let jobs = spawn_local(jobs.run(Rc::clone(&server)));
     spawn_local(tick(Rc::clone(&server), reports, heartbeat));
@@ -204,15 +220,22 @@ async fn connection(server: Rc<RefCell<Server>>, incoming: Incoming) -> io::Resu
     // The client is added first, so that its memory is accounted for during the handshake.
     let to = incoming.local_addr().unwrap_or(server.borrow().address);
     let client = server.borrow_mut().clients.add(incoming.from, to, now());
-    let id = client.id;
+    server
+        .borrow_mut()
+        .engine
+        .connect(&mut client.session.borrow_mut());
     let served = match incoming.handshake().await {
         Ok(conn) => {
-            let connection = Connection::new(conn, client, &server.borrow());
+            let connection = Connection::new(conn, Rc::clone(&client), &server.borrow());
             connection.serve(&server).await
         }
         Err(error) => Err(error),
     };
-    server.borrow_mut().clients.remove(id);
+    let (server, mailbox) = (&mut *server.borrow_mut(), &mut *client.mailbox.borrow_mut());
+    mailbox.is_closed = true;
+    server.account_connection(&mut mailbox.accounted_bytes, 0);
+    server.engine.disconnect(&mut client.session.borrow_mut());
+    server.clients.remove(client.id);
     served
 }
 
@@ -222,8 +245,12 @@ async fn tick(server: Rc<RefCell<Server>>, reports: watch::Sender<Report>, heart
     loop {
         heartbeat.touch();
         let next = server.borrow_mut().tick(now());
+        delivery::deliver(&mut server.borrow_mut(), now());
         if report_at <= tokio::time::Instant::now() {
-            let server = server.borrow();
+            let server = &mut *server.borrow_mut();
+            if let Some(driver) = &mut server.driver {
+                driver.report_hot_keys(&server.engine);
+            }
             if let Some(timeout) = server.engine.idle_timeout() {
                 server.clients.close_idle(timeout, now());
             }

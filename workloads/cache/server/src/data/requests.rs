@@ -3,7 +3,7 @@
 
 use quorate_cache_core::cluster::member::{Barrier, Route};
 use quorate_cache_core::command::{self, Command};
-use quorate_cache_core::{Millis, Outcome, Session, Wait};
+use quorate_cache_core::{Block, Millis, Outcome, Session, Wait};
 use quorate_resp::Args;
 
 use super::clients::Client;
@@ -24,6 +24,10 @@ pub struct Executed {
     pub wrote: bool,
     /// Block this and later requests until enough replicas have the client's writes.
     pub wait: Option<Wait>,
+    /// Block them until the request finds an element.
+    pub block: Option<Block>,
+    /// The request has not run, because it needs the tier or an origin.
+    pub needs_io: bool,
 }
 
 /// Executes a request of `length` bytes.
@@ -71,6 +75,8 @@ pub fn execute(
                 server_commands::execute(server, command, client, session, args, now)
             }
             Outcome::Wait(wait) => executed.wait = Some(wait),
+            Outcome::Blocked(block) => executed.block = Some(block),
+            Outcome::NeedsIo => executed.needs_io = true,
         }
         if let Some(driver) = &mut server.driver {
             let (barrier, wrote) = driver.on_executed(&mut server.engine, now);
@@ -112,7 +118,9 @@ pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
         return false;
     };
     let command = args.get(0).and_then(command::find);
-    command.is_some_and(|it| may_write(it) || is_for_keys(it, args) && driver.pauses_reads())
+    command.is_some_and(|it| {
+        may_write(it) || it.is_script() || is_for_keys(it, args) && driver.pauses_reads()
+    })
 }
 
 fn looks_like_http(name: &[u8]) -> bool {
@@ -138,7 +146,11 @@ fn reject(
     let runs = !session.is_in_transaction() || command.name == EXEC;
     let needs_check = is_for_keys && runs && !server.needs_auth(session);
     let driver = server.driver.as_ref().filter(|_| needs_check);
-    let Some(error) = driver.and_then(|driver| driver.admits(may_write(command)).err()) else {
+    let Some(error) = driver.and_then(|driver| {
+        driver
+            .admits(command.is_write() || session.has_queued_writes())
+            .err()
+    }) else {
         return false;
     };
     if command.name == EXEC {
@@ -149,7 +161,7 @@ fn reject(
 }
 
 fn is_for_keys(command: &Command, args: Args<'_>) -> bool {
-    may_write(command) || command.keys(args).next().is_some()
+    may_write(command) || command.is_script() || command.keys(args).next().is_some()
 }
 
 /// EXEC counts as a write, because its queued commands may write.

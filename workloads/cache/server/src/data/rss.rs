@@ -5,8 +5,10 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use quorate_cache_core::Millis;
+use quorate_cache_core::{MemoryUsage, Millis};
 use rustix::param::page_size;
+
+use super::heap::HeapHoles;
 
 /// A sample takes a few microseconds.
 const SAMPLE_INTERVAL: Millis = 10;
@@ -14,6 +16,8 @@ const SAMPLE_INTERVAL: Millis = 10;
 const SLACK_DIVISOR: u64 = 50;
 /// At most 1/N of the budget is charged. If eviction returned no memory to the kernel, all keys would be evicted otherwise.
 const MAX_DIVISOR: u64 = 2;
+/// Holes in the heap are charged on top of that, but leave 1/N of the budget for data.
+const MIN_DATA_DIVISOR: u64 = 16;
 
 /// Reads the resident set size from `/proc/self/statm`.
 #[derive(Debug)]
@@ -21,6 +25,7 @@ pub struct RssSampler {
     file: File,
     sampled_at: Millis,
     untracked: u64,
+    holes: HeapHoles,
 }
 
 impl RssSampler {
@@ -33,6 +38,7 @@ impl RssSampler {
             file: File::open("/proc/self/statm")?,
             sampled_at: 0,
             untracked: 0,
+            holes: HeapHoles::default(),
         })
     }
 
@@ -47,10 +53,16 @@ impl RssSampler {
     }
 
     /// Takes a sample. `tracked` is the memory that is already accounted for.
-    pub fn sample(&mut self, tracked: u64, budget: u64, now: Millis) {
+    pub fn sample(&mut self, tracked: u64, usage: &MemoryUsage, now: Millis) {
         self.sampled_at = now;
         if let Some((resident, file_backed)) = self.read() {
-            self.untracked = untracked_bytes(resident, file_backed, tracked, budget);
+            let (budget, slack) = (usage.budget, usage.budget / SLACK_DIVISOR);
+            let unexplained = resident.saturating_sub(file_backed + tracked + slack);
+            let (holes, charged) = self.holes.estimate(usage, unexplained, resident);
+            let other = untracked_bytes(resident, file_backed, tracked + holes, budget);
+            let available = (budget - budget / MIN_DATA_DIVISOR)
+                .saturating_sub(other + tracked.saturating_sub(usage.entries));
+            self.untracked = other + charged.min(available);
         }
     }
 
@@ -87,7 +99,14 @@ mod tests {
     fn touched_memory_appears_in_the_sample() {
         let mut resident = RssSampler::open().unwrap();
         let taken = std::hint::black_box(vec![1_u8; 40 << 20]);
-        resident.sample(0, 1 << 28, 1000);
+        resident.sample(
+            0,
+            &MemoryUsage {
+                budget: 1 << 28,
+                ..MemoryUsage::default()
+            },
+            1000,
+        );
         assert!((32 << 20..1 << 28).contains(&resident.untracked()));
         assert!(!resident.is_due(1001) && resident.is_due(1010) && resident.is_due(0));
         drop(taken);

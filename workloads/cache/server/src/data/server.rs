@@ -1,15 +1,20 @@
 //! The state that all Redis connections of a Cache server share: the storage engine, and the buffers of the connection being
 //! served.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::rc::Weak;
 use std::task::{Context, Poll};
 
 use quorate_cache_core::{DATABASES, Engine, Millis, Prefetcher, Session, Settings};
 use quorate_resp::Reply;
+use tokio::sync::watch;
 
 use super::clients::Clients;
 use super::external_memory::{CONNECTIONS_DIVISOR, ExternalMemory, IDLE_CONNECTION_BYTES};
 use super::{Limits, Metrics, Report};
+use crate::backends::Backends;
 use crate::cluster::NodeDriver;
 
 /// The size of one socket read.
@@ -31,12 +36,29 @@ pub struct Server {
     pub output: Vec<u8>,
     pub limits: Limits,
     pub external: ExternalMemory,
-    has_password: bool,
+    pub backends: Backends,
+    /// The requests to origins that are in flight, by key.
+    pub fetches: HashMap<Vec<u8>, watch::Receiver<Result<(), String>>>,
+    /// For starting tasks that use the server.
+    pub this: Weak<RefCell<Server>>,
+    /// The map version, and whether the lease was missing, when waiting clients were last checked.
+    pub topology: (u64, bool),
+    pub traffic: Traffic,
+    pub run_id: u128,
+}
+
+/// The clients' traffic, for `INFO`.
+#[derive(Default)]
+pub struct Traffic {
+    pub input_bytes: usize,
+    pub output_bytes: usize,
+    pub commands_per_second: u64,
+    /// The start of the current second, and the number of commands until then.
+    sample: (Millis, u64),
 }
 
 impl Server {
     pub fn new(engine: Settings, limits: Limits, address: SocketAddr, metrics: Metrics) -> Self {
-        let has_password = engine.password.is_some();
         // No single client may buffer more than all connections together.
         let connection_budget = (engine.memory / CONNECTIONS_DIVISOR) as usize;
         let limits = Limits {
@@ -50,7 +72,12 @@ impl Server {
         engine.set_size_limits(limits.value, limits.output);
         engine.set_max_clients(limits.clients);
         Self {
-            has_password,
+            backends: Backends::default(),
+            fetches: HashMap::new(),
+            this: Weak::new(),
+            topology: (0, false),
+            traffic: Traffic::default(),
+            run_id: fastrand::u128(..),
             engine,
             prefetcher: Prefetcher::default(),
             driver: None,
@@ -79,7 +106,7 @@ impl Server {
 
     /// Whether the session still has to authenticate.
     pub fn needs_auth(&self, session: &Session) -> bool {
-        self.has_password && !session.is_authenticated
+        self.engine.needs_auth(session)
     }
 
     /// Waits until writes are no longer paused.
@@ -101,6 +128,11 @@ impl Server {
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.report_external_bytes(now);
         let next = self.engine.tick(now);
+        let ((since, before), commands) = (self.traffic.sample, self.engine.statistics().commands);
+        if let elapsed @ 1000.. = now.abs_diff(since) {
+            self.traffic.commands_per_second = commands.saturating_sub(before) * 1000 / elapsed;
+            self.traffic.sample = (now, commands);
+        }
         if let Some(driver) = &mut self.driver {
             driver.on_executed(&mut self.engine, now);
         }

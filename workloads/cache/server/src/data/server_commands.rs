@@ -77,7 +77,7 @@ fn client_command(
     match subcommand.as_slice() {
         b"list" => match ClientFilter::parse_list(args) {
             Ok(filter) => {
-                let is_match = |client: &Client| filter.matches(client);
+                let is_match = |client: &Client| filter.matches(client, session);
                 let lines = server.clients.info_lines(is_match, session, now);
                 server.reply(session).verbatim(&lines);
             }
@@ -89,8 +89,6 @@ fn client_command(
         }
         b"kill" => kill(server, session, args),
         b"unblock" => unblock(server, session, args),
-        // Client tracking is not supported, so there is no redirection.
-        b"getredir" => server.reply(session).integer(-1),
         other => {
             let message = format!(
                 "ERR unknown subcommand '{}'. Try CLIENT HELP.",
@@ -139,8 +137,17 @@ fn kill(server: &mut Server, session: &Session, args: Args<'_>) {
         Ok(filter) => filter,
         Err(error) => return server.reply(session).error(error),
     };
+    if let Some(user) = filter
+        .user
+        .as_ref()
+        .filter(|user| !server.engine.has_user(user))
+    {
+        return server
+            .reply(session)
+            .error(format_args!("ERR No such user '{user}'"));
+    }
     let all = server.clients.iter();
-    let matching = all.filter(|client| filter.matches(client));
+    let matching = all.filter(|client| filter.matches(client, session));
     let killed = matching.map(Client::close).count();
     match (is_legacy_form, killed) {
         (true, 0) => server.reply(session).error("ERR No such client"),

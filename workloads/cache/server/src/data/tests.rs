@@ -49,6 +49,8 @@ impl Member {
             },
             limits,
             rss: None,
+            acl: None,
+            backends: Default::default(),
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),

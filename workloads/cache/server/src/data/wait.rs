@@ -1,14 +1,81 @@
-//! Redis's `WAIT`: blocks one client until enough replicas have its writes, or until the timeout.
+//! A connection's suspended request: `WAIT`, a blocking pop, or one that waits for I/O.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use quorate_cache_core::Wait;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Sleep, sleep, sleep_until};
 
 use super::clients::{Client, WaitState};
 use super::server::Server;
+
+const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+/// What a connection waits for before it runs its next request.
+pub enum Waiting {
+    Replicas(BlockedWait),
+    /// A reply that another task puts into the mailbox. `bytes` is the memory of the saved request.
+    Reply {
+        timer: Option<Pin<Box<Sleep>>>,
+        bytes: usize,
+    },
+}
+
+impl Waiting {
+    /// A blocked request is kept with two more copies of its keys, in the engine's tables.
+    pub fn for_reply(request_bytes: usize, blocked_keys: u32) -> Self {
+        const BYTES_PER_KEY: usize = 400;
+        Self::Reply {
+            timer: None,
+            bytes: if blocked_keys == 0 {
+                request_bytes
+            } else {
+                3 * request_bytes + blocked_keys as usize * BYTES_PER_KEY
+            },
+        }
+    }
+
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Replicas(_) => 0,
+            Self::Reply { bytes, .. } => *bytes,
+        }
+    }
+
+    /// Ready once the reply is in the output buffer or the mailbox.
+    pub fn poll(&mut self, cx: &mut Context<'_>, client: &Client, server: &mut Server) -> Poll<()> {
+        let timer = match self {
+            Self::Replicas(wait) => return wait.poll(cx, client, server),
+            Self::Reply { timer, .. } => timer,
+        };
+        let deadline = client
+            .blocked
+            .borrow()
+            .as_ref()
+            .and_then(|blocked| blocked.deadline);
+        let is_late = deadline.is_some_and(|at| {
+            timer
+                .get_or_insert_with(|| Box::pin(sleep_until(at)))
+                .as_mut()
+                .poll(cx)
+                .is_ready()
+        });
+        let session = &mut *client.session.borrow_mut();
+        match client.wait_state.get() {
+            WaitState::None => return Poll::Ready(()),
+            WaitState::Io => return Poll::Pending,
+            WaitState::Blocked if !is_late => return Poll::Pending,
+            _ if session.is_silent() => session.advance_reply_mode(),
+            WaitState::Unblocked => server.reply(session).error(UNBLOCKED),
+            _ => server.reply(session).null_array(),
+        }
+        server.engine.unblock(session);
+        client.blocked.take();
+        client.wait_state.set(WaitState::None);
+        Poll::Ready(())
+    }
+}
 
 /// A WAIT in progress.
 pub struct BlockedWait {
@@ -42,7 +109,7 @@ impl BlockedWait {
         let mut reply = server.reply(&client.session.borrow());
         match acked {
             _ if wait_state == WaitState::Unblocked => {
-                reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+                reply.error(UNBLOCKED);
             }
             Ok(acked) if is_over || acked as u64 >= self.replicas => {
                 reply.integer(acked as i64);

@@ -128,6 +128,13 @@ pub async fn batch(
     let operations = api.operations(&bytes)?;
     drop(bytes);
     let keys: Vec<Bytes> = operations.iter().map(|one| one.key.clone()).collect();
+    let mut load_errors = Vec::new();
+    for Operation { key, request } in &operations {
+        load_errors.push(match request {
+            None if api.has_backends => api.load(&path(key), &headers, key).await.err(),
+            _ => None,
+        });
+    }
     // With base64 and JSON overhead, the values must fit the admission limit for responses.
     let max_bytes = api.limits.output.min(api.limits.request / 2);
     let key_bytes = COPIES_OF_KEY * keys.iter().map(Bytes::len).sum::<usize>();
@@ -139,13 +146,15 @@ pub async fn batch(
         ))
     };
     let (outcome, reservation) = api.run(&uri, &headers, job).await?;
-    let results = keys
-        .iter()
-        .zip(outcome)
-        .map(|(key, outcome)| match outcome {
-            Ok(result) => result,
-            Err(stop) => ResultBody::refused(api.to_http_error(stop, &path(key))),
-        });
+    let results =
+        keys.iter().zip(outcome).zip(load_errors).map(
+            |((key, outcome), load_error)| match outcome {
+                Ok(result) => result,
+                Err(stop) => ResultBody::refused(
+                    load_error.unwrap_or_else(|| api.to_http_error(stop, &path(key))),
+                ),
+            },
+        );
     let results = results.collect();
     let json = serde_json::to_vec(&BatchResponse { results });
     let json = json.map_err(|_| internal("The response cannot be encoded."))?;

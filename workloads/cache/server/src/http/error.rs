@@ -87,6 +87,8 @@ impl Api {
             )
             .retry_after(RETRY_AFTER)
             .into(),
+            "NOPERM" => problem(StatusCode::FORBIDDEN, "no-permission", "No permission").into(),
+            "ORIGINDOWN" => problem(StatusCode::BAD_GATEWAY, "origin-down", "Origin down").into(),
             "OOM" => problem(StatusCode::INSUFFICIENT_STORAGE, "no-room", "No room").into(),
             "WRONGTYPE" => problem(StatusCode::CONFLICT, "wrong-type", "Wrong value type").into(),
             _ => problem(StatusCode::BAD_REQUEST, "bad-request", "Bad request").into(),

@@ -105,6 +105,16 @@ pub async fn put(
     let request = write_request(&key, &value, ttl, token.as_deref());
     let tag = etag(&value);
     drop(value);
+    if !conditions.is_empty() {
+        api.load(&uri, &headers, &key).await?;
+    } else if token.is_none()
+        && api
+            .run_deferred(&uri, &headers, || request.clone())
+            .await?
+            .is_some()
+    {
+        return Ok((StatusCode::NO_CONTENT, [(ETAG, tag)]).into_response());
+    }
     let job = move |context: &mut JobContext<'_>| {
         let _reservation = reservation;
         check_preconditions(context, &key, &conditions)?;
@@ -132,6 +142,15 @@ pub async fn delete(
     let key = key(&uri, KEYS, api.limits.key)?;
     Parameters::of(&uri, &[])?;
     let conditions = Conditions::of(&headers)?;
+    if !conditions.is_empty() {
+        api.load(&uri, &headers, &key).await?;
+    } else if api
+        .run_deferred(&uri, &headers, || Request::of([b"DEL", &key[..]]))
+        .await?
+        .is_some()
+    {
+        return Ok(StatusCode::NO_CONTENT);
+    }
     let job = move |context: &mut JobContext<'_>| {
         check_preconditions(context, &key, &conditions)?;
         checked(context.command([b"DEL", &key]))
@@ -221,6 +240,7 @@ pub async fn get(
     let key = key(&uri, KEYS, api.limits.key)?;
     let lease = lease(&key, &Parameters::of(&uri, &[LEASE_MS, EARLY_MS, COST_MS])?)?;
     let conditions = Conditions::of(&headers)?;
+    api.load(&uri, &headers, &key).await?;
     let job = move |context: &mut JobContext<'_>| Lookup::read(context, &key, lease.as_ref());
     let found = api.run(&uri, &headers, job).await?;
     let lease_status = match found.lease_status {

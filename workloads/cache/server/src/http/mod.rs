@@ -23,12 +23,13 @@ use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
 };
+use quorate_resp::Request;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use self::error::{JobError, checked, outcome_unknown};
 use crate::cluster::NodeStatus;
-use crate::data::{DataHandle, JobContext, Limits};
+use crate::data::{DataHandle, JobContext, Limits, RespValue};
 
 /// The maximum number of requests in flight.
 const MAX_PENDING: usize = 4096;
@@ -45,6 +46,7 @@ pub struct Api {
     /// The scheme and port for redirects. All members have the same.
     scheme: &'static str,
     port: u16,
+    has_backends: bool,
 }
 
 impl Api {
@@ -63,7 +65,52 @@ impl Api {
             admission: Admission::new(MAX_PENDING, pending),
             scheme,
             port,
+            has_backends: false,
         }
+    }
+
+    /// States whether there is a tier or an origin.
+    pub fn with_backends(self, has_backends: bool) -> Self {
+        Self {
+            has_backends,
+            ..self
+        }
+    }
+
+    /// Runs a command if it needs the tier or an origin, which a job cannot wait for. Otherwise it returns `None`.
+    async fn run_deferred(
+        &self,
+        uri: &Uri,
+        headers: &HeaderMap,
+        request: impl FnOnce() -> Request,
+    ) -> Result<Option<RespValue>, HttpError> {
+        if !self.has_backends {
+            return Ok(None);
+        }
+        let request = request();
+        let Some(reply) = self
+            .run(uri, headers, |context| {
+                Ok(context.start_if_deferred(request))
+            })
+            .await?
+        else {
+            return Ok(None);
+        };
+        let reply = timeout(2 * REQUEST_TIMEOUT, reply)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or_else(outcome_unknown)?;
+        checked(reply)
+            .map(Some)
+            .map_err(|stop| self.to_http_error(stop, uri))
+    }
+
+    /// Brings a key's value into memory, for the job that follows.
+    async fn load(&self, uri: &Uri, headers: &HeaderMap, key: &[u8]) -> Result<(), HttpError> {
+        self.run_deferred(uri, headers, || Request::of([b"GET", key]))
+            .await
+            .map(drop)
     }
 
     /// The routes of the listener.

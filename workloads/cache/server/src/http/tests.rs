@@ -41,6 +41,8 @@ impl Member {
             },
             limits: LIMITS,
             rss: None,
+            acl: None,
+            backends: Default::default(),
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),

@@ -100,7 +100,14 @@ impl metadata::Controller for Controller {
         match input {
             Input::Tick | Input::Members(_) => {}
             Input::Leader(leader) => self.leader = leader.map(Name::from),
-            Input::Level(level) => self.level = level,
+            Input::Level(level) => {
+                if std::mem::replace(&mut self.level, level) != level {
+                    self.map
+                        .nodes
+                        .keys()
+                        .for_each(|name| self.announce_level(name, out));
+                }
+            }
             Input::State(map) => self.update_map(map, now, out),
             Input::Read { id, state } => self.on_read(id, state, now, out),
             Input::Proposed { id, outcome } => self.on_proposed(id, outcome),
@@ -152,6 +159,12 @@ impl Controller {
 
     fn is_leader(&self) -> bool {
         self.leader.as_ref() == Some(&self.id.name)
+    }
+
+    fn announce_level(&self, to: &Name, out: &mut Vec<Effect>) {
+        if self.level > FIRST_LEVEL {
+            send_response(to, ControllerResponse::Level(self.level), out);
+        }
     }
 
     fn next_number(&mut self) -> u64 {
@@ -294,6 +307,7 @@ impl Controller {
             position,
         };
         self.heartbeats.insert(from.name.clone(), heartbeat);
+        self.announce_level(&from.name, out);
         send_response(
             &from.name,
             ControllerResponse::ActiveController(self.leader.clone()),

@@ -198,6 +198,10 @@ impl Node {
             }
             Input::Message { from, message } => match message {
                 Message::Request(_) => {}
+                Message::Publish(messages) => messages
+                    .iter()
+                    .for_each(|message| data.engine.deliver(message)),
+                Message::HotKeys(keys) => keys.iter().for_each(|key| data.engine.touch(key)),
                 Message::Response(response) => {
                     self.handle_response(&from, response, now, data, out)
                 }
@@ -292,6 +296,7 @@ impl Node {
                 self.controller
                     .on_active_controller(&from.name, active, now);
             }
+            ControllerResponse::Level(level) => data.engine.raise_feature_level(level),
             ControllerResponse::Failed(failed) => self.failures.failed = failed,
             ControllerResponse::ReportPosition => self.controller.renew_now(),
             ControllerResponse::Lease {

@@ -19,7 +19,7 @@ fn selector(hash: u64) -> u32 {
 }
 
 /// Where an item with this hash comes in scan order.
-pub(super) fn position(hash: u64) -> u32 {
+pub(crate) fn position(hash: u64) -> u32 {
     selector(hash).reverse_bits()
 }
 

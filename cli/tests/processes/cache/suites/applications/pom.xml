@@ -1,0 +1,13 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.quorate</groupId>
+  <artifactId>redis-applications</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>org.redisson</groupId><artifactId>redisson</artifactId><version>3.45.1</version></dependency>
+    <dependency><groupId>io.lettuce</groupId><artifactId>lettuce-core</artifactId><version>6.4.2.RELEASE</version></dependency>
+    <dependency>
+      <groupId>org.springframework.session</groupId><artifactId>spring-session-data-redis</artifactId><version>3.4.3</version>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,79 @@
+//! The parts of the Cache spec that say where a value comes from if it is not in memory: the disk tier and HTTP origins.
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::rules::Rule;
+
+const TIER_SIZE: Rule = (
+    "isQuantity(self) && quantity(self).compareTo(quantity('16Mi')) >= 0",
+    "tier.size must be a quantity of at least 16Mi, such as 10Gi",
+);
+/// The key is appended to the URL, so the URL must end in its path.
+const ORIGIN_URL: Rule = (
+    "self.matches('^https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?/([A-Za-z0-9._~%:=-]+/)*$')",
+    "origins.url must be an http or https URL that ends in a slash, without credentials or a query, such as http://catalog:8080/products/",
+);
+const ORIGIN_TTL: Rule = (
+    "self >= 1",
+    "origins.ttlSeconds must be at least 1: it is how long a value is fresh",
+);
+const ORIGIN_STALE: Rule = (
+    "self >= 0",
+    "origins.staleSeconds must not be negative: use 0 to serve no stale values",
+);
+const ORIGIN_TIMEOUT: Rule = (
+    "self >= 1 && self <= 10000",
+    "origins.timeoutMs must be 1 to 10000: clients wait for this long",
+);
+
+/// A second tier for strings that are evicted from memory.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CacheTier {
+    /// The disk space that each member uses. It may be up to 80% of `storage.size`.
+    #[schemars(schema_with = "crate::quantity::size_schema")]
+    #[x_kube(validation = TIER_SIZE)]
+    pub size: Quantity,
+}
+
+/// An HTTP service that owns the values of some keys.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CacheOrigin {
+    /// The keys that start with this text belong to the origin. The longest matching prefix wins.
+    #[schemars(length(min = 1, max = 256))]
+    pub prefix: String,
+    /// The base URL. The rest of the key is appended as one percent-encoded path segment.
+    #[schemars(length(max = 1024))]
+    #[x_kube(validation = ORIGIN_URL)]
+    pub url: String,
+    /// How long a value is served without asking the origin again.
+    #[serde(default = "default_ttl_seconds")]
+    #[x_kube(validation = ORIGIN_TTL)]
+    pub ttl_seconds: i32,
+    /// For how much longer it is served if the origin fails.
+    #[serde(default = "default_stale_seconds")]
+    #[x_kube(validation = ORIGIN_STALE)]
+    pub stale_seconds: i32,
+    /// The time limit of one request to the origin.
+    #[serde(default = "default_timeout_ms")]
+    #[x_kube(validation = ORIGIN_TIMEOUT)]
+    pub timeout_ms: i32,
+    /// Whether `SET` and `DEL` are sent to the origin, as `PUT` and `DELETE`, before they are acknowledged.
+    #[serde(default)]
+    pub write_through: bool,
+}
+
+fn default_ttl_seconds() -> i32 {
+    60
+}
+
+fn default_stale_seconds() -> i32 {
+    300
+}
+
+fn default_timeout_ms() -> i32 {
+    2000
+}

@@ -1,0 +1,76 @@
+//! The changes to lists, sets and sorted sets. Commands, replication and the undo log of scripts all use them.
+
+use crate::encoding::{read_byte, read_bytes, read_score, read_varint, write_bytes, write_varint};
+
+/// One change to a collection.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Edit<'a> {
+    /// Adds a member to a set, or sets its score in a sorted set.
+    Add(&'a [u8], f64),
+    /// Removes a member of a set or sorted set.
+    Remove(&'a [u8]),
+    /// Inserts an element into a list at an index.
+    Insert(usize, &'a [u8]),
+    /// Replaces a range of a list, or removes a range of ranks from a sorted set.
+    Splice {
+        /// The start of the range.
+        start: usize,
+        /// Its length.
+        removed: usize,
+        /// The new elements, each after its length.
+        packed: &'a [u8],
+    },
+}
+
+impl<'a> Edit<'a> {
+    pub(crate) fn remove_range(range: std::ops::Range<usize>) -> Self {
+        Self::Splice {
+            start: range.start,
+            removed: range.len(),
+            packed: &[],
+        }
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Self::Add(member, score) => {
+                out.push(0);
+                write_bytes(out, member);
+                out.extend_from_slice(&score.to_le_bytes());
+            }
+            Self::Remove(member) => {
+                out.push(1);
+                write_bytes(out, member);
+            }
+            Self::Insert(index, value) => {
+                out.push(2);
+                write_varint(out, index as u64);
+                write_bytes(out, value);
+            }
+            Self::Splice {
+                start,
+                removed,
+                packed,
+            } => {
+                out.push(3);
+                write_varint(out, start as u64);
+                write_varint(out, removed as u64);
+                write_bytes(out, packed);
+            }
+        }
+    }
+
+    pub(crate) fn decode(from: &mut &'a [u8]) -> Option<Self> {
+        Some(match read_byte(from)? {
+            0 => Self::Add(read_bytes(from)?, read_score(from)?),
+            1 => Self::Remove(read_bytes(from)?),
+            2 => Self::Insert(read_varint(from)? as usize, read_bytes(from)?),
+            3 => Self::Splice {
+                start: read_varint(from)? as usize,
+                removed: read_varint(from)? as usize,
+                packed: read_bytes(from)?,
+            },
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,57 @@
+//! The value of a Redis set: a dense array of members with a hash index.
+//!
+//! A removal moves the last member into the gap. Members therefore only move down, so a scan from the top misses none.
+
+use super::element::{Element, Sizes, growth};
+use crate::hashing::Hashing;
+use crate::table::Table;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Set {
+    members: Vec<Element>,
+    index: Table<u32>,
+    pub(super) sizes: Sizes,
+}
+
+impl Set {
+    pub fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub fn get(&self, position: usize) -> &[u8] {
+        &self.members[position]
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.members.capacity() * size_of::<Element>() + self.index.bytes() + self.sizes.heap
+    }
+
+    pub fn position(&self, member: &[u8], hashing: &Hashing) -> Option<usize> {
+        let found = self
+            .index
+            .find(hashing.hash(member), |at| self.get(*at as usize) == member);
+        found.map(|at| at as usize)
+    }
+
+    /// Appends a member that is not in the set.
+    pub fn push(&mut self, member: &[u8], hashing: &Hashing) {
+        let position = self.len() as u32;
+        self.members
+            .reserve_exact(growth(self.len(), self.members.capacity()));
+        self.members.push(Element::new(member));
+        self.sizes.add(member);
+        let hash = |at: &u32| hashing.hash(&self.members[*at as usize]);
+        self.index.insert(hashing.hash(member), position, hash);
+    }
+
+    pub fn swap_remove(&mut self, position: usize, hashing: &Hashing) {
+        let (gap, last) = (position as u32, self.len() as u32 - 1);
+        let hash = |at: &u32| hashing.hash(&self.members[*at as usize]);
+        self.index.remove(hash(&gap), gap, hash);
+        self.index.replace(hash(&last), last, gap);
+        self.sizes.remove(&self.members.swap_remove(position));
+        if self.len() + 4 < self.members.capacity() / 2 {
+            self.members.shrink_to(self.len() + self.len() / 4);
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! What the commands for lists, sets and sorted sets share: creation, index ranges, length, removal, sampling and scans.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use quorate_resp::{Reply, Version, glob};
+
+use super::keys::Scan;
+use super::{Call, CommandError, Done};
+use crate::collection::{Collection, ENCODED_OVERHEAD, Edit};
+use crate::double;
+use crate::keyspace::Key;
+use crate::memory::{EntryAddr, Kind};
+
+/// The limit for a negative count of random members. With repetition, the set's size does not bound the reply.
+const MAX_REPEATED: i64 = 1 << 20;
+/// A scan returns a collection of up to this size whole, as Redis does.
+const MAX_WHOLE_SCAN: usize = 128;
+
+impl Call<'_> {
+    /// The type that the command works on.
+    pub(super) fn kind(&self) -> Kind {
+        match self.command.group {
+            "list" => Kind::List,
+            "set" => Kind::Set,
+            _ => Kind::SortedSet,
+        }
+    }
+
+    pub(super) fn len(&self, addr: Option<EntryAddr>) -> usize {
+        addr.map_or(0, |addr| self.keyspace.collection(addr).len())
+    }
+
+    /// Checks that the journal has room for this many edits, each of which repeats the key.
+    pub(super) fn check_edits(&self, key: &Key<'_>, count: usize) -> Done {
+        Ok(self
+            .keyspace
+            .check_frame_size(|| count * (key.name.len() + ENCODED_OVERHEAD))?)
+    }
+
+    /// Checks that these elements can be added, and creates the collection if it is missing.
+    pub(super) fn prepare<'e>(
+        &mut self,
+        key: &Key<'_>,
+        found: Option<EntryAddr>,
+        elements: impl IntoIterator<Item = &'e [u8]>,
+    ) -> Result<EntryAddr, super::Stop> {
+        if self.keyspace.journal.is_enabled() {
+            let before = found.map_or(0, |addr| self.keyspace.collection(addr).encoded_bytes());
+            let (count, bytes) = elements
+                .into_iter()
+                .fold((0, before), |(count, bytes), it| {
+                    (count + 1, bytes + it.len() + ENCODED_OVERHEAD)
+                });
+            self.check_edits(key, count)?;
+            self.keyspace.check_collection_size(bytes)?;
+        }
+        match found {
+            Some(addr) => Ok(addr),
+            None => Ok(self
+                .keyspace
+                .put_collection(key, Collection::new(self.kind()), None)?),
+        }
+    }
+
+    /// Stores a command's result at its first key, and replies with its size. An empty result deletes the key.
+    pub(super) fn store_result(&mut self, result: Collection) -> Done {
+        let key = self.key(1);
+        self.reply.integer(result.len() as i64);
+
+        if result.len() > 0 {
+            self.keyspace
+                .check_collection_size(result.encoded_bytes())?;
+            self.keyspace.put_collection(&key, result, None)?;
+        } else if let Some(addr) = self.keyspace.lookup_metadata(&key) {
+            self.keyspace.delete(addr);
+        }
+        Ok(())
+    }
+
+    /// An integer argument of at least `min`. Anything else gives `error`.
+    pub(super) fn at_least(&self, at: usize, min: i64, error: &str) -> Result<usize, CommandError> {
+        let number = self.integer(at).ok().filter(|number| *number >= min);
+        number
+            .map(|number| number as usize)
+            .ok_or_else(|| CommandError::other(error))
+    }
+
+    /// The optional count of a pop, which follows the key.
+    pub(super) fn pop_count(&self) -> Result<Option<usize>, CommandError> {
+        match self.args.len() {
+            2 => Ok(None),
+            3 => self
+                .at_least(2, 0, "value is out of range, must be positive")
+                .map(Some),
+            _ if self.kind() == Kind::List => Err(CommandError::Arity(self.command.name)),
+            _ => Err(CommandError::Syntax),
+        }
+    }
+
+    /// Whether an argument is the second of two allowed words.
+    pub(super) fn choice(&self, at: usize, words: [&str; 2]) -> Result<bool, CommandError> {
+        let found = words.iter().position(|word| self.arg_is(at, word));
+        found.map(|index| index == 1).ok_or(CommandError::Syntax)
+    }
+}
+
+/// Resolves inclusive indexes, which count from the end if they are negative.
+pub(super) fn index_range(start: i64, stop: i64, len: usize) -> Range<usize> {
+    let len = len as i64;
+    let absolute = |index: i64| if index < 0 { index + len } else { index };
+    let (start, stop) = (absolute(start).max(0), absolute(stop).min(len - 1));
+    if start > stop {
+        0..0
+    } else {
+        start as usize..stop as usize + 1
+    }
+}
+
+/// A range, forwards or backwards.
+pub(super) fn directed(range: Range<usize>, is_reversed: bool) -> impl Iterator<Item = usize> {
+    (0..range.len()).map(move |step| {
+        if is_reversed {
+            range.end - 1 - step
+        } else {
+            range.start + step
+        }
+    })
+}
+
+/// Replies with `count` members. With scores they are pairs in RESP3, and a flat array in RESP2.
+pub(super) fn reply_members<'m>(
+    reply: &mut Reply<'_>,
+    count: usize,
+    members: impl Iterator<Item = (&'m [u8], f64)>,
+    with_scores: bool,
+) {
+    let in_pairs = with_scores && reply.version == Version::Resp3;
+    reply.array(if with_scores && !in_pairs {
+        2 * count
+    } else {
+        count
+    });
+    for (member, score) in members {
+        if in_pairs {
+            reply.array(2);
+        }
+        reply.bulk(member);
+        if with_scores {
+            double::reply(reply, Some(score));
+        }
+    }
+}
+
+/// LLEN, SCARD and ZCARD.
+pub(super) fn len(call: &mut Call<'_>) -> Done {
+    let found = call.read(&call.key(1), call.kind())?;
+    call.reply.integer(call.len(found) as i64);
+    Ok(())
+}
+
+/// SREM and ZREM.
+pub(super) fn remove(call: &mut Call<'_>) -> Done {
+    let (key, members) = (call.key(1), call.args.from(2));
+    let mut removed = 0;
+    if let Some(addr) = call.lookup(&key, call.kind())? {
+        call.check_edits(&key, members.len())?;
+        for member in members.iter() {
+            if call.keyspace.score(Some(addr), member).is_some() {
+                call.keyspace.edit(&key, addr, Edit::Remove(member));
+                removed += 1;
+            }
+        }
+        call.keyspace.delete_if_empty(addr);
+    }
+    call.reply.integer(removed);
+    Ok(())
+}
+
+/// SRANDMEMBER and ZRANDMEMBER. A negative count allows repetition.
+pub(super) fn random(call: &mut Call<'_>) -> Done {
+    let with_scores = call.kind() == Kind::SortedSet && call.arg_is(3, "withscores");
+    if call.args.len() > 3 + usize::from(with_scores) {
+        return Err(CommandError::Syntax.into());
+    }
+    let count = (call.args.len() > 2).then(|| call.integer(2)).transpose()?;
+    if count.is_some_and(|count| count < -MAX_REPEATED) {
+        return Err(CommandError::other("value is out of range").into());
+    }
+    let found = call.read(&call.key(1), call.kind())?;
+    let len = call.len(found);
+    match (found.map(|addr| call.keyspace.collection(addr)), count) {
+        (None, None) => call.reply.null(),
+        (None, Some(_)) => call.reply.array(0),
+        (Some(set), None) => call.reply.bulk(set.get(call.random.usize(..len)).0),
+        (Some(set), Some(count @ ..0)) => {
+            let members = (count..0).map(|_| set.get(call.random.usize(..len)));
+            reply_members(&mut call.reply, -count as usize, members, with_scores);
+        }
+        (Some(set), Some(count)) if count as usize >= len => {
+            reply_members(&mut call.reply, len, set.iter(), with_scores)
+        }
+        (Some(set), Some(count)) => {
+            // The first steps of a Fisher-Yates shuffle, storing only the swapped positions.
+            let mut swapped = BTreeMap::new();
+            let members = (0..count as usize).map(|step| {
+                let chosen = call.random.usize(step..len);
+                let displaced = swapped.get(&step).copied().unwrap_or(step);
+                set.get(swapped.insert(chosen, displaced).unwrap_or(chosen))
+            });
+            reply_members(&mut call.reply, count as usize, members, with_scores);
+        }
+    }
+    Ok(())
+}
+
+/// SSCAN and ZSCAN. The cursor is the number of positions that remain.
+pub(super) fn scan(call: &mut Call<'_>) -> Done {
+    let (scan, kind) = (Scan::read(call, 2)?, call.kind());
+    let found = call.read(&call.key(1), kind)?;
+    let len = call.len(found);
+    let end = match scan.cursor.number() as usize {
+        0 => len,
+        cursor => cursor.min(len),
+    };
+    let start = if len <= MAX_WHOLE_SCAN {
+        0
+    } else {
+        end.saturating_sub(scan.count)
+    };
+    let mut members: Vec<_> = match found.map(|addr| call.keyspace.collection(addr)) {
+        Some(Collection::SortedSet(sorted)) if end - start == len => {
+            sorted.at_ranks(0..len).collect()
+        }
+        Some(set) => (start..end).map(|position| set.get(position)).collect(),
+        None => Vec::new(),
+    };
+    members.retain(|(member, _)| {
+        scan.pattern
+            .is_none_or(|pattern| glob::matches(pattern, member))
+    });
+    call.reply.array(2);
+    call.reply.text(start);
+    call.reply
+        .array(members.len() * if kind == Kind::Set { 1 } else { 2 });
+    for (member, score) in members {
+        call.reply.bulk(member);
+        if kind == Kind::SortedSet {
+            call.reply.bulk(double::format(score).as_bytes());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,191 @@
+//! Redis list commands, except for the pops.
+
+use super::collections::{directed, index_range};
+use super::{Call, CommandError, Done};
+use crate::collection::Edit;
+use crate::encoding::pack;
+use crate::memory::Kind;
+
+/// LPUSH, RPUSH, LPUSHX and RPUSHX.
+pub(super) fn push(call: &mut Call<'_>) -> Done {
+    let (key, values, name) = (call.key(1), call.args.from(2), call.command.name);
+    let found = call.lookup(&key, Kind::List)?;
+    let mut len = call.len(found);
+    if found.is_some() || !name.ends_with('x') {
+        let addr = call.prepare(&key, found, values.iter())?;
+        for value in values.iter() {
+            let index = if name.starts_with('l') { 0 } else { len };
+            call.keyspace.edit(&key, addr, Edit::Insert(index, value));
+            len += 1;
+        }
+    }
+    call.reply.integer(len as i64);
+    Ok(())
+}
+
+pub(super) fn lrange(call: &mut Call<'_>) -> Done {
+    let (start, stop) = (call.integer(2)?, call.integer(3)?);
+    let found = call.read(&call.key(1), Kind::List)?;
+    let range = index_range(start, stop, call.len(found));
+    call.reply.array(range.len());
+    if let Some(list) = found.map(|addr| call.keyspace.collection(addr)) {
+        range.for_each(|index| call.reply.bulk(list.get(index).0));
+    }
+    Ok(())
+}
+
+/// The index argument of LINDEX and LSET, if it is in the list.
+fn index(call: &Call<'_>, len: usize) -> Result<Option<usize>, CommandError> {
+    let index = call.integer(2)?;
+    Ok(index_range(index, index, len).next())
+}
+
+pub(super) fn lindex(call: &mut Call<'_>) -> Done {
+    if let Some(addr) = call.read(&call.key(1), Kind::List)?
+        && let Some(index) = index(call, call.len(Some(addr)))?
+    {
+        call.reply.bulk(call.keyspace.collection(addr).get(index).0);
+    } else {
+        call.reply.null();
+    }
+    Ok(())
+}
+
+pub(super) fn lset(call: &mut Call<'_>) -> Done {
+    let (key, value) = (call.key(1), call.arg(3));
+    let addr = call
+        .lookup(&key, Kind::List)?
+        .ok_or(CommandError::NoSuchKey)?;
+    let start = index(call, call.len(Some(addr)))?
+        .ok_or_else(|| CommandError::other("index out of range"))?;
+    call.prepare(&key, Some(addr), [value])?;
+    call.keyspace.edit(
+        &key,
+        addr,
+        Edit::Splice {
+            start,
+            removed: 1,
+            packed: &pack([value]),
+        },
+    );
+    call.reply.ok();
+    Ok(())
+}
+
+pub(super) fn linsert(call: &mut Call<'_>) -> Done {
+    let (key, pivot, value) = (call.key(1), call.arg(3), call.arg(4));
+    let is_after = call.choice(2, ["before", "after"])?;
+    let found = call.lookup(&key, Kind::List)?;
+    match found.map(|addr| {
+        call.keyspace
+            .collection(addr)
+            .iter()
+            .position(|(element, _)| element == pivot)
+    }) {
+        None => call.reply.integer(0),
+        Some(None) => call.reply.integer(-1),
+        Some(Some(index)) => {
+            let addr = call.prepare(&key, found, [value])?;
+            call.keyspace.edit(
+                &key,
+                addr,
+                Edit::Insert(index + usize::from(is_after), value),
+            );
+            call.reply.integer(call.len(found) as i64);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn ltrim(call: &mut Call<'_>) -> Done {
+    let (key, start, stop) = (call.key(1), call.integer(2)?, call.integer(3)?);
+    if let Some(addr) = call.lookup(&key, Kind::List)? {
+        let len = call.len(Some(addr));
+        let kept = index_range(start, stop, len);
+        call.keyspace
+            .edit(&key, addr, Edit::remove_range(kept.end..len));
+        call.keyspace
+            .edit(&key, addr, Edit::remove_range(0..kept.start));
+        call.keyspace.delete_if_empty(addr);
+    }
+    call.reply.ok();
+    Ok(())
+}
+
+/// One splice replaces the span from the first to the last match. Removing the matches one by one would be quadratic.
+pub(super) fn lrem(call: &mut Call<'_>) -> Done {
+    let (key, count, value) = (call.key(1), call.integer(2)?, call.arg(3));
+    let mut removed = 0;
+    if let Some(addr) = call.lookup(&key, Kind::List)? {
+        let list = call.keyspace.collection(addr);
+        let matches =
+            directed(0..list.len(), count < 0).filter(|index| list.get(*index).0 == value);
+        let (mut start, mut end) = (usize::MAX, 0);
+        for index in matches.take(unlimited_if_zero(count.unsigned_abs() as usize)) {
+            (start, end, removed) = (start.min(index), end.max(index + 1), removed + 1);
+        }
+        if removed > 0 {
+            let packed = &pack(
+                (start..end)
+                    .map(|index| list.get(index).0)
+                    .filter(|element| *element != value),
+            );
+            call.keyspace.edit(
+                &key,
+                addr,
+                Edit::Splice {
+                    start,
+                    removed: end - start,
+                    packed,
+                },
+            );
+            call.keyspace.delete_if_empty(addr);
+        }
+    }
+    call.reply.integer(removed);
+    Ok(())
+}
+
+fn unlimited_if_zero(count: usize) -> usize {
+    if count == 0 { usize::MAX } else { count }
+}
+
+pub(super) fn lpos(call: &mut Call<'_>) -> Done {
+    let (mut rank, mut count, mut max_len) = (1, None, 0);
+    for at in (3..call.args.len()).step_by(2) {
+        match () {
+            () if at + 1 == call.args.len() => return Err(CommandError::Syntax.into()),
+            () if call.arg_is(at, "rank") => rank = call.integer(at + 1)?,
+            () if call.arg_is(at, "count") => {
+                count = Some(call.at_least(at + 1, 0, "COUNT can't be negative")?)
+            }
+            () if call.arg_is(at, "maxlen") => {
+                max_len = call.at_least(at + 1, 0, "MAXLEN can't be negative")?
+            }
+            () => return Err(CommandError::Syntax.into()),
+        }
+        if rank == 0 {
+            return Err(CommandError::ZeroRank.into());
+        }
+    }
+    let mut indexes = Vec::new();
+    if let Some(addr) = call.read(&call.key(1), Kind::List)? {
+        let list = call.keyspace.collection(addr);
+        let searched = directed(0..list.len(), rank < 0).take(unlimited_if_zero(max_len));
+        let matches = searched.filter(|index| list.get(*index).0 == call.arg(2));
+        indexes.extend(
+            matches
+                .skip(rank.unsigned_abs() as usize - 1)
+                .take(count.map_or(1, unlimited_if_zero)),
+        );
+    }
+    match count {
+        Some(_) => call.reply.array(indexes.len()),
+        None if indexes.is_empty() => call.reply.null(),
+        None => {}
+    }
+    indexes
+        .into_iter()
+        .for_each(|index| call.reply.integer(index as i64));
+    Ok(())
+}

@@ -1,0 +1,184 @@
+//! What a request needs from an ACL user: its command's categories, and access to its keys and channels.
+
+use quorate_resp::Args;
+
+use super::{Command, Flags, find};
+use crate::acl::{Acl, Denial};
+
+/// Redis commands that this cache lacks, and that ACL files commonly name.
+const ABSENT: [&str; 24] = [
+    "bgrewriteaof",
+    "bgsave",
+    "debug",
+    "failover",
+    "fcall",
+    "fcall_ro",
+    "lastsave",
+    "migrate",
+    "module",
+    "pfadd",
+    "pfcount",
+    "psync",
+    "replconf",
+    "save",
+    "slaveof",
+    "sort",
+    "sort_ro",
+    "swapdb",
+    "sync",
+    "xadd",
+    "xinfo",
+    "xlen",
+    "xrange",
+    "xread",
+];
+
+/// Redis's subcommands besides HELP, so that a misspelt rule is refused instead of restricting nothing.
+fn subcommands(command: &str) -> Option<&'static str> {
+    Some(match command {
+        "acl" => "cat deluser dryrun genpass getuser list load log save setuser users whoami",
+        "client" => {
+            "caching getname getredir id info kill list no-evict no-touch pause reply setinfo setname tracking trackinginfo \
+             unblock unpause"
+        }
+        "cluster" => {
+            "countkeysinslot failover getkeysinslot info keyslot myid nodes replicas reset shards slaves slots"
+        }
+        "command" => "count docs getkeys getkeysandflags info list",
+        "config" => "get resetstat rewrite set",
+        "function" => "delete dump flush kill list load restore stats",
+        "latency" => "doctor graph histogram history latest reset",
+        "memory" => "doctor malloc-stats purge stats usage",
+        "object" => "encoding freq idletime refcount",
+        "pubsub" => "channels numpat numsub shardchannels shardnumsub",
+        "script" => "debug exists flush kill load",
+        "slowlog" => "get len reset",
+        _ => return None,
+    })
+}
+
+/// Whether a rule may name this `command` or `command|argument`.
+pub(crate) fn is_command(name: &str) -> bool {
+    let (command, argument) = name.split_once('|').unwrap_or((name, "help"));
+    match subcommands(command) {
+        Some(known) => known.split(' ').chain(["help"]).any(|it| it == argument),
+        None => find(command.as_bytes()).is_some() || ABSENT.contains(&command),
+    }
+}
+
+impl Command {
+    /// Whether the command, with this first argument, is in an ACL category.
+    pub(crate) fn is_in(&self, category: &str, subcommand: &[u8]) -> bool {
+        let is_any = |words: &[&str]| {
+            words
+                .iter()
+                .any(|word| subcommand.eq_ignore_ascii_case(word.as_bytes()))
+        };
+        match category {
+            "read" => self.flags.has(Flags::READ) && !self.is_script(),
+            "write" => self.is_write() && !self.is_script(),
+            "fast" => self.flags.has(Flags::FAST),
+            "slow" => !self.flags.has(Flags::FAST),
+            "blocking" => self.flags.has(Flags::BLOCKING),
+            "admin" => match self.name {
+                "acl" => !is_any(&["whoami", "cat", "help"]),
+                "client" => is_any(&["kill", "list", "unblock", "no-evict"]),
+                name => matches!(
+                    name,
+                    "config"
+                        | "hotkeys"
+                        | "latency"
+                        | "monitor"
+                        | "replicaof"
+                        | "role"
+                        | "shutdown"
+                        | "slowlog"
+                ),
+            },
+            "dangerous" => {
+                self.is_in("admin", subcommand)
+                    || matches!(
+                        self.name,
+                        "flushall" | "flushdb" | "info" | "keys" | "restore"
+                    )
+            }
+            _ => {
+                category
+                    == match (self.name, self.group) {
+                        ("wait" | "command" | "asking" | "readonly" | "readwrite", _) => {
+                            "connection"
+                        }
+                        ("dbsize" | "flushall" | "flushdb", _) | (_, "generic") => "keyspace",
+                        (_, "sorted-set") => "sortedset",
+                        (_, "transactions") => "transaction",
+                        (_, group) => group,
+                    }
+            }
+        }
+    }
+
+    /// Whether the request reveals the value of its key number `index`, and whether it changes it.
+    fn key_access(&self, args: Args<'_>, index: usize) -> (bool, bool) {
+        match self.name {
+            _ if !self.is_write() => (true, false),
+            "set" => (
+                args.from(3)
+                    .iter()
+                    .any(|option| option.eq_ignore_ascii_case(b"get")),
+                true,
+            ),
+            "copy" => (index == 0, index > 0),
+            name if name.ends_with("store") || name == "bitop" => (index > 0, index == 0),
+            name if name.contains("move")
+                || name.contains("rename")
+                || name.ends_with("poplpush") =>
+            {
+                (index == 0, true)
+            }
+            name => (
+                ["get", "pop", "incr", "decr", "bit", "eval", "lease"]
+                    .iter()
+                    .any(|part| name.contains(part)),
+                true,
+            ),
+        }
+    }
+
+    /// Checks a request against a user's rules. A user that was deleted may do nothing.
+    pub(crate) fn authorize(&self, args: Args<'_>, acl: &Acl, name: &str) -> Result<(), Denial> {
+        if self.flags.has(Flags::NO_AUTH) {
+            return Ok(());
+        }
+        let deny = |reason, object: &[u8]| Err(Denial::new(reason, object, name.as_bytes()));
+        let first = args.get(1).unwrap_or_default();
+        let Some(user) = acl.users().get(name).filter(|user| {
+            user.allows_command(self.name, first, |category| self.is_in(category, first))
+        }) else {
+            return match subcommands(self.name).is_some() && !first.is_empty() {
+                true => deny(
+                    "command",
+                    &[self.name.as_bytes(), b"|", &first.to_ascii_lowercase()].concat(),
+                ),
+                false => deny("command", self.name.as_bytes()),
+            };
+        };
+        if !self.flags.has(Flags::PUBSUB) {
+            let refused = self
+                .keys(args)
+                .enumerate()
+                .find(|(index, key)| !user.allows_key(key, self.key_access(args, *index)));
+            return refused.map_or(Ok(()), |(_, key)| deny("key", key));
+        }
+        let channels = match self.name {
+            "publish" | "spublish" => 1,
+            "subscribe" | "psubscribe" | "ssubscribe" => args.len(),
+            _ => 0,
+        };
+        let refused = args
+            .from(1)
+            .iter()
+            .take(channels)
+            .find(|channel| !user.allows_channel(channel, self.name == "psubscribe"));
+        refused.map_or(Ok(()), |channel| deny("channel", channel))
+    }
+}

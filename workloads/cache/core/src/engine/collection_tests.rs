@@ -1,0 +1,173 @@
+//! Tests of lists, sets and sorted sets where Redis is no reference: replication, undo, memory and feature levels.
+
+use fastrand::Rng;
+
+use super::script_tests::{eval, stopwatch};
+use super::tests::Client;
+use crate::{Eviction, Settings, Slots, Snapshot, change};
+
+const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+const WRITES: &str = "lpush K N N,rpush K N N N,lpop K,rpop K N,lrem K 0 N,ltrim K 1 N,lset K 1 N,linsert K after N N,lmove K K left right,\
+    sadd K N N,srem K N,spop K,smove K K N,sunionstore K K K,zadd K N N N N,zincrby K N N,zpopmax K,zremrangebyscore K N N,zrem K N,\
+    set K N,append K N,setrange K N N,hset K N N,hdel K N,del K,del K K,rename K K,copy K K replace,expire K 99,persist K";
+
+fn random_write(random: &mut Rng) -> Vec<String> {
+    let template = if random.u8(..) == 0 {
+        "flushall"
+    } else {
+        random
+            .choice(WRITES.split(',').collect::<Vec<_>>())
+            .unwrap()
+    };
+    let word = |word: &str| match word {
+        "K" => KEYS[random.usize(..KEYS.len())].into(),
+        "N" => random.u8(..6).to_string(),
+        _ => word.into(),
+    };
+    template.split(' ').map(word).collect()
+}
+
+fn contents(client: &mut Client) -> Vec<String> {
+    let reads = [
+        "get K",
+        "hgetall K",
+        "lrange K 0 -1",
+        "smembers K",
+        "zrange K 0 -1 withscores",
+        "pttl K",
+    ];
+    KEYS.iter()
+        .flat_map(|key| reads.map(|read| client.request(&read.replace('K', key))))
+        .collect()
+}
+
+pub fn replicate(primary: &mut Client, replica: &mut Client) {
+    change::frames(primary.engine.journal().bytes())
+        .for_each(|frame| replica.engine.apply(frame, primary.now).unwrap());
+    primary.engine.journal().clear();
+}
+
+#[test]
+fn a_replica_converges_through_a_snapshot_and_aborted_scripts_change_nothing() {
+    for seed in 0..40 {
+        let mut random = Rng::with_seed(seed);
+        let [mut primary, mut replica] = [(); 2].map(|()| {
+            Client::new(Settings {
+                journal: true,
+                stopwatch,
+                ..Settings::default()
+            })
+        });
+        primary.request("config set lua-time-limit 50");
+        let mut snapshot = Snapshot::of(&Slots::all());
+        for round in 0..40 {
+            (0..8).for_each(|_| drop(primary.send(random_write(&mut random))));
+            let before = contents(&mut primary);
+            let calls: Vec<_> = (0..8)
+                .map(|_| format!("redis.pcall('{}')", random_write(&mut random).join("','")))
+                .collect();
+            assert!(
+                eval(&mut primary, &(calls.join(" ") + " while true do end"))
+                    .contains("time limit")
+            );
+            assert_eq!(contents(&mut primary), before, "seed {seed}: {calls:?}");
+            replicate(&mut primary, &mut replica);
+            let mut chunk = Vec::new();
+            let is_copying =
+                round >= 20 && primary.engine.snapshot_next(&mut snapshot, 1, &mut chunk);
+            change::frames(&chunk)
+                .for_each(|frame| replica.engine.apply(frame, primary.now).unwrap());
+            assert!(
+                is_copying || contents(&mut replica) == before,
+                "seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn restore_takes_what_dump_gives_and_nothing_damaged() {
+    let (mut random, [mut source, mut target]) = (
+        Rng::with_seed(1),
+        [(); 2].map(|()| Client::new(Settings::default())),
+    );
+    for write in [
+        "set a 1",
+        "hset b f v",
+        "rpush c 1 1",
+        "sadd d 1 2",
+        "zadd e 0.5 m",
+    ] {
+        source.request(write);
+    }
+    for key in &KEYS[..5] {
+        let reply = source.send(["dump", key]).1;
+        let mut payload = reply
+            [reply.iter().position(|byte| *byte == b'\n').unwrap() + 1..reply.len() - 2]
+            .to_vec();
+        assert_eq!(
+            target.send([b"restore", key.as_bytes(), b"0", &payload]).1,
+            b"+OK\r\n"
+        );
+        *random.choice(&mut payload).unwrap() ^= 1;
+        assert!(
+            target
+                .send([&b"restore"[..], b"x", b"0", &payload])
+                .1
+                .starts_with(b"-ERR DUMP")
+        );
+    }
+    assert_eq!(contents(&mut target), contents(&mut source));
+}
+
+#[test]
+fn collections_are_evicted_or_refused_at_the_memory_limit() {
+    for eviction in [Eviction::S3Fifo, Eviction::Disabled] {
+        let mut client = Client::new(Settings {
+            memory: 4 << 20,
+            eviction,
+            ..Settings::default()
+        });
+        let mut refused = 0;
+        for number in 0..9000 {
+            let write = ["rpush lK", "sadd sK", "zadd zK 1"][number % 3]
+                .replace('K', &(number / 90).to_string());
+            refused += usize::from(
+                client
+                    .request(&format!("{write} {number:01000}"))
+                    .starts_with("-OOM"),
+            );
+            assert!(client.engine.memory_usage().used() <= 4 << 20);
+        }
+        let evicts = eviction != Eviction::Disabled;
+        assert_eq!(
+            (client.engine.statistics().evicted > 0, refused == 0),
+            (evicts, evicts)
+        );
+        assert!(evicts || client.request("lpop l0 30").starts_with("*30"));
+        client.check(&[("rpush l1000 more", ":1")]);
+    }
+}
+
+#[test]
+fn nothing_new_is_replicated_below_feature_level_2() {
+    let mut client = Client::new(Settings {
+        cluster: true,
+        journal: true,
+        ..Settings::default()
+    });
+    client.engine.set_served_slots(&Slots::all());
+    for request in [
+        "lpush a 1",
+        "publish a 1",
+        "eval redis.call('set','a',1)redis.call('sadd','b',1) 0",
+    ] {
+        assert!(
+            client.request(request).starts_with("-TRYAGAIN"),
+            "{request}"
+        );
+    }
+    assert_eq!(client.engine.journal().bytes(), b"");
+    client.engine.raise_feature_level(2);
+    client.check(&[("lpush a 1", ":1")]);
+}

@@ -1,0 +1,142 @@
+//! Tests of the sandbox and the limits of scripts. Redis's own suite covers their interface.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use super::tests::Client;
+use crate::Settings;
+
+/// Advances by a millisecond with each reading, so that the time limit is a number of checks.
+pub fn stopwatch() -> Duration {
+    thread_local!(static READINGS: Cell<u64> = const { Cell::new(0) });
+    Duration::from_millis(READINGS.replace(READINGS.get() + 1))
+}
+
+pub fn eval(client: &mut Client, script: &str) -> String {
+    String::from_utf8_lossy(&client.send(["eval", script, "0"]).1).into_owned()
+}
+
+#[test]
+fn a_script_past_a_limit_is_aborted_and_undone() {
+    let mut client = Client::new(Settings {
+        stopwatch,
+        memory: 16 << 20,
+        ..Settings::default()
+    });
+    client.check(&[
+        ("config set lua-time-limit 400", "+OK"),
+        ("set kept old", "+OK"),
+    ]);
+    for (limit, body) in [
+        ("time", "while true do end"),
+        (
+            "time",
+            "while true do pcall(function() while true do end end) end",
+        ),
+        (
+            "time",
+            "xpcall(function() while true do end end, function() while true do end end)",
+        ),
+        (
+            "time",
+            "pcall(string.find, ('a'):rep(100), ('a*'):rep(30) .. 'b')",
+        ),
+        (
+            "time",
+            "local t = {} for i = 1, 60 do t = {t, t} end return t",
+        ),
+        ("memory", "pcall(string.rep, 'x', 1e9)"),
+        (
+            "memory",
+            "pcall(function() local s = 'x' while true do s = s .. s end end)",
+        ),
+        (
+            "memory",
+            "local s = ('x'):rep(1e5) pcall(cjson.encode, {s, s, s, s, s, s, s, s, s, s, s})",
+        ),
+        (
+            "memory",
+            "for i = 1, 100 do redis.pcall('setrange', i, 1e6, 'x') end",
+        ),
+    ] {
+        let reply = eval(
+            &mut client,
+            &format!("redis.call('set', 'kept', 'new') {body}"),
+        );
+        assert!(reply.contains(&format!("{limit} limit")), "{body}: {reply}");
+        client.check(&[
+            ("get kept", "$3 old"),
+            ("dbsize", ":1"),
+            ("eval return(7) 0", ":7"),
+        ]);
+    }
+}
+
+#[test]
+fn a_script_that_fails_keeps_its_earlier_writes_as_in_redis() {
+    let mut client = Client::new(Settings::default());
+    let reply = eval(
+        &mut client,
+        "redis.call('set', 'a', 'x')\nredis.call('lpop', 'a')",
+    );
+    assert!(
+        reply.starts_with("-WRONGTYPE") && reply.contains("@user_script:2"),
+        "{reply}"
+    );
+    client.check(&[("get a", "$1 x")]);
+}
+
+#[test]
+fn scripts_reach_neither_the_host_nor_each_other() {
+    let mut client = Client::new(Settings::default());
+    for name in
+        "io os debug package require load loadstring dofile getfenv newproxy coroutine".split(' ')
+    {
+        assert!(
+            eval(&mut client, &format!("return {name}")).contains("nonexistent global"),
+            "{name}"
+        );
+    }
+    for script in [
+        "x = 1",
+        "redis.call = nil",
+        "rawset(_G, 'x', 1)",
+        "table.insert(math, 1)",
+        "getmetatable('').__index = {}",
+    ] {
+        assert!(
+            eval(&mut client, script).contains("readonly table"),
+            "{script}"
+        );
+    }
+    assert!(eval(&mut client, "\x1bLuaQ\0").contains("binary chunk"));
+    assert!(
+        eval(&mut client, "return ('a'):rep(9999):find(('a?'):rep(9999))").contains("too complex")
+    );
+    // Around the size of Lua's stack, a call either works or fails cleanly.
+    for count in (7950..8005).chain([7000]) {
+        let reply = eval(
+            &mut client,
+            &format!(
+                "local t = {{}} for i = 1, {count} do t[i] = 'k' end return redis.call('del', unpack(t))"
+            ),
+        );
+        assert!(
+            reply == ":0\r\n" || count > 7000 && reply.starts_with('-'),
+            "{count}: {reply}"
+        );
+    }
+}
+
+#[test]
+fn generated_scripts_are_evicted_and_loaded_ones_stay() {
+    let mut client = Client::new(Settings {
+        memory: 16 << 20,
+        ..Settings::default()
+    });
+    let sha = client.request("script load return(1)").split_off(4);
+    for number in 0..10_000 {
+        client.check(&[(&format!("eval return({number}) 0"), &format!(":{number}"))]);
+    }
+    client.check(&[(&format!("evalsha {sha} 0"), ":1")]);
+}

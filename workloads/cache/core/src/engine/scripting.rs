@@ -1,0 +1,314 @@
+//! `EVAL` and `SCRIPT`. A script's writes form one journal frame, so replicas apply its effects atomically and never run it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use quorate_resp::{Args, Reply, Version, integer};
+
+use super::Engine;
+use super::reply::PendingReply;
+use crate::command::{self, Command, CommandError, Done, Flags, Stop};
+use crate::keyspace::WriteError;
+use crate::push::Push;
+use crate::script::{Abort, Host, Interpreter, Script};
+use crate::settings::Stopwatch;
+use crate::{Session, Settings};
+
+/// The Lua heap may take 1/N of the memory.
+const HEAP_DIVISOR: u64 = 16;
+/// One Lua instruction can copy half of the heap, so a larger one would let a script overrun its time limit by seconds.
+const MAX_HEAP_BYTES: u64 = 64 << 20;
+
+#[derive(Debug)]
+pub(super) struct Scripting {
+    /// Started by the first script.
+    pub interpreter: Option<Rc<Interpreter>>,
+    /// When the scripts of the current request must end. Those of a transaction share the time limit.
+    pub deadline: Option<Duration>,
+    pub is_running: bool,
+    stopwatch: Stopwatch,
+    max_bytes: usize,
+}
+
+impl Scripting {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            interpreter: None,
+            deadline: None,
+            is_running: false,
+            stopwatch: settings.stopwatch,
+            max_bytes: (settings.memory / HEAP_DIVISOR).min(MAX_HEAP_BYTES) as usize,
+        }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.interpreter
+            .as_ref()
+            .map_or(0, |interpreter| interpreter.bytes())
+    }
+}
+
+impl Engine {
+    fn interpreter(&mut self) -> Result<Rc<Interpreter>, CommandError> {
+        let Scripting {
+            interpreter,
+            stopwatch,
+            max_bytes,
+            ..
+        } = &mut self.scripting;
+        Ok(Rc::clone(match interpreter {
+            Some(interpreter) => interpreter,
+            None => interpreter.insert(
+                Interpreter::new(*max_bytes, *stopwatch, self.random.u64(..))
+                    .map_err(CommandError::Coded)?
+                    .into(),
+            ),
+        }))
+    }
+
+    pub(super) fn script(&mut self, args: Args<'_>, mut reply: Reply<'_>) -> Done {
+        let option = args
+            .get(2)
+            .filter(|word| word.len() < 8)
+            .map(<[u8]>::to_ascii_lowercase);
+        match (
+            &args[1].to_ascii_lowercase()[..],
+            args.len(),
+            option.as_deref(),
+        ) {
+            (b"load", 3, _) => reply.text(
+                &self
+                    .interpreter()?
+                    .load(&args[2], true)
+                    .map_err(CommandError::Coded)?
+                    .sha,
+            ),
+            (b"exists", 3.., _) => {
+                let interpreter = self.interpreter()?;
+                reply.array(args.len() - 2);
+                args.from(2)
+                    .iter()
+                    .for_each(|sha| reply.integer(interpreter.find(sha).is_some().into()));
+            }
+            (b"flush", 2, _) | (b"flush", 3, Some(b"sync" | b"async")) => {
+                self.scripting.interpreter = None;
+                reply.ok();
+            }
+            // No request runs beside a script.
+            (b"kill", 2, _) => return Err(CommandError::NotBusy.into()),
+            (b"help", 2, _) => {
+                reply.array(4);
+                for line in [
+                    "EXISTS <sha1> ...",
+                    "FLUSH [ASYNC|SYNC]",
+                    "KILL",
+                    "LOAD <script>",
+                ] {
+                    reply.simple(line);
+                }
+            }
+            _ => return Err(CommandError::subcommand("script", &args[1]).into()),
+        }
+        Ok(())
+    }
+
+    /// EVAL, EVALSHA and their read-only forms.
+    pub(super) fn eval(
+        &mut self,
+        command: &Command,
+        session: &mut Session,
+        args: Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Done {
+        let keys = match integer(&args[2]).ok_or(CommandError::NotInteger)? {
+            ..0 => return Err(CommandError::other("Number of keys can't be negative").into()),
+            keys if keys as usize > args.len() - 3 => return Err(CommandError::TooManyKeys.into()),
+            keys => keys as usize,
+        };
+        let interpreter = self.interpreter()?;
+        let script = match command.name.starts_with("evalsha") {
+            true => interpreter.find(&args[1]).ok_or(CommandError::NoScript)?,
+            false => interpreter
+                .load(&args[1], false)
+                .map_err(CommandError::Coded)?,
+        };
+        self.check_script_flags(command, &script)?;
+        // A script cannot evict, so make room for storing its arguments first.
+        self.keyspace
+            .reserve_transient(args.from(3).iter().map(<[u8]>::len).sum())?;
+        self.keyspace.release_transient();
+        self.publish_events(None);
+        let deadline = *self
+            .scripting
+            .deadline
+            .get_or_insert_with(|| (self.scripting.stopwatch)() + self.config.script_time_limit);
+        let sent = (
+            self.services.outbox.pushes.len(),
+            self.services.outbox.publications.len(),
+        );
+        let saved = (
+            self.pending_reply,
+            self.is_nested,
+            session.version,
+            session.database,
+        );
+        let end = self
+            .pending_reply
+            .end
+            .min(out.len() + self.scripting.max_bytes);
+        let mut reply = Reply::new(out, session.version).with_limit(end);
+        (self.is_nested, self.scripting.is_running) = (true, true);
+        self.keyspace.begin_undo();
+        let mut host = ScriptHost {
+            engine: self,
+            session,
+            has_read: false,
+            may_write: command.is_write() && !script.flags.no_writes,
+        };
+        let ran = interpreter.run(
+            &script,
+            (keys, args.from(3)),
+            deadline,
+            &mut host,
+            &mut reply,
+        );
+        // Clients cache the result under the declared keys.
+        if host.has_read && session.is_tracking {
+            self.services
+                .tracking
+                .on_read(session.id, session.has_opted, command.keys(args));
+        }
+        (
+            self.pending_reply,
+            self.is_nested,
+            session.version,
+            session.database,
+        ) = saved;
+        self.scripting.is_running = false;
+        match ran {
+            Ok(()) => self.keyspace.commit(),
+            Err(_) => self.undo_script(sent),
+        }
+        if reply.omitted() > 0 && ran.is_ok() {
+            self.pending_reply.abandon();
+        }
+        self.keyspace.enforce_budget();
+        ran.map_err(|abort| CommandError::Coded(abort.to_string()).into())
+    }
+
+    fn check_script_flags(&mut self, command: &Command, Script { flags, .. }: &Script) -> Done {
+        if flags.no_cluster && self.in_cluster {
+            return Err(CommandError::other(
+                "Can not run script on cluster, 'no-cluster' flag is set.",
+            )
+            .into());
+        }
+        if flags.is_declared && !flags.no_writes {
+            if !command.is_write() {
+                return Err(CommandError::other(
+                    "Can not execute a script with write flag using *_ro command.",
+                )
+                .into());
+            }
+            if !flags.allow_oom {
+                self.keyspace.check_room(|| 0)?;
+            }
+            self.keyspace.has_written = true;
+        }
+        Ok(())
+    }
+
+    /// Takes back an aborted script's writes and messages. Its invalidations stay, because their keys are no longer tracked.
+    fn undo_script(&mut self, (pushes, publications): (usize, usize)) {
+        self.keyspace.roll_back();
+        self.keyspace.statistics.aborted_scripts += 1;
+        let outbox = &mut self.services.outbox;
+        outbox
+            .pushes
+            .extract_if(pushes.., |(_, push)| matches!(push, Push::Message(..)))
+            .for_each(drop);
+        outbox.publications.truncate(publications);
+    }
+}
+
+struct ScriptHost<'a> {
+    engine: &'a mut Engine,
+    session: &'a mut Session,
+    may_write: bool,
+    has_read: bool,
+}
+
+impl ScriptHost<'_> {
+    fn run(&mut self, args: Args<'_>, out: &mut Vec<u8>) -> Done {
+        let name = args.get(0).ok_or_else(|| {
+            CommandError::other("Please specify at least one argument for this redis lib call")
+        })?;
+        let command = command::find(name)
+            .ok_or_else(|| CommandError::other("Unknown Redis command called from script"))?;
+        self.check(command, args)
+            .inspect_err(|_| self.engine.services.stats.of(command.index()).rejected += 1)?;
+        self.has_read |= command.flags.has(Flags::READ);
+        self.engine.run(command, self.session, args, out)
+    }
+
+    fn check(&mut self, command: &Command, args: Args<'_>) -> Done {
+        let engine = &mut *self.engine;
+        let refusal = match () {
+            () if !command.accepts_arity(args.len()) => {
+                "Wrong number of args calling Redis command from script"
+            }
+            () if command.flags.has(Flags::NO_SCRIPT)
+                || command.is_handled_by_server() && command.name != "info" =>
+            {
+                "This Redis command is not allowed from script"
+            }
+            () if command.is_write() && !self.may_write => {
+                "Write commands are not allowed from read-only scripts."
+            }
+            () if engine.in_cluster && engine.route(self.session, command, args).is_err() => {
+                "Script attempted to access a non local key in a cluster node"
+            }
+            () => return engine.check_access(command, self.session, args),
+        };
+        Err(CommandError::other(refusal).into())
+    }
+}
+
+impl Host for ScriptHost<'_> {
+    fn call(&mut self, args: Args<'_>, version: Version, out: &mut Vec<u8>) -> Result<(), Abort> {
+        let max_bytes = self.engine.scripting.max_bytes;
+        self.session.version = version;
+        self.engine.pending_reply = PendingReply {
+            start: 0,
+            end: max_bytes,
+        };
+        match self.run(args, out) {
+            Ok(()) => {}
+            // Redis has no such limits, so no script expects to stop halfway at them.
+            Err(Stop::Error(CommandError::Write(
+                WriteError::FrameTooLarge | WriteError::CollectionTooLarge,
+            ))) => return Err(Abort::Memory),
+            Err(Stop::Error(CommandError::Write(WriteError::FeatureLevel))) => {
+                return Err(Abort::FeatureLevel);
+            }
+            Err(stop) => self.engine.reply_nested(stop, self.session, out, 0),
+        }
+        let engine = &mut *self.engine;
+        engine.keyspace.release_transient();
+        match engine.pending_reply.is_abandoned()
+            || engine.keyspace.is_script_over_budget()
+            || engine.services.outbox.bytes() > max_bytes
+        {
+            true => Err(Abort::Memory),
+            false => Ok(()),
+        }
+    }
+
+    fn is_permitted(&self, args: Args<'_>) -> Option<bool> {
+        Some(
+            command::find(args.get(0)?)?
+                .authorize(args, &self.engine.services.acl, self.session.user())
+                .is_ok(),
+        )
+    }
+}

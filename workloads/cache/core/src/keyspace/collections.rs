@@ -1,0 +1,202 @@
+//! Stores the lists, sets and sorted sets of the keyspace, and accounts for their memory.
+
+use super::events::Cause;
+use super::{Key, Keyspace, WriteError};
+use crate::Millis;
+use crate::change::Journal;
+use crate::collection::{Collection, Edit};
+use crate::memory::{Entry, EntryAddr, EntryLayout, Kind};
+
+/// An entry's value is the collection's type and its handle.
+const VALUE_BYTES: usize = 5;
+/// The memory of a collection's box.
+const BOX_BYTES: usize = size_of::<Collection>() + 16;
+
+/// All collections, by handle.
+#[derive(Debug, Default)]
+pub(super) struct Collections {
+    slab: Vec<Option<Box<Collection>>>,
+    free: Vec<u32>,
+    totals: Totals,
+}
+
+#[derive(Debug, Default)]
+struct Totals {
+    bytes: usize,
+    /// The number of collections by the binary logarithm of their encoded size.
+    counts: [u32; 32],
+    /// One bit for each count that is not zero.
+    occupied: u32,
+}
+
+impl Totals {
+    fn class(collection: &Collection) -> usize {
+        collection.encoded_bytes().max(1).ilog2().min(31) as usize
+    }
+
+    fn add(&mut self, collection: &Collection) {
+        let class = Self::class(collection);
+        self.bytes += BOX_BYTES + collection.bytes();
+        self.counts[class] += 1;
+        self.occupied |= 1 << class;
+    }
+
+    fn remove(&mut self, collection: &Collection) {
+        let class = Self::class(collection);
+        self.bytes -= BOX_BYTES + collection.bytes();
+        self.counts[class] -= 1;
+        if self.counts[class] == 0 {
+            self.occupied &= !(1 << class);
+        }
+    }
+}
+
+fn handle(entry: Entry<'_>) -> usize {
+    entry
+        .value()
+        .last_chunk()
+        .map_or(usize::MAX, |bytes| u32::from_le_bytes(*bytes) as usize)
+}
+
+impl Collections {
+    pub fn bytes(&self) -> usize {
+        self.totals.bytes
+            + self.slab.len() * size_of::<usize>()
+            + self.free.len() * size_of::<u32>()
+    }
+
+    /// The encoded size of the largest collection, to within a half.
+    pub fn largest(&self) -> usize {
+        self.totals
+            .occupied
+            .checked_ilog2()
+            .map_or(0, |class| (3 << class) / 2)
+    }
+
+    pub fn get(&self, entry: Entry<'_>) -> &Collection {
+        self.slab[handle(entry)]
+            .as_ref()
+            .expect("an entry's handle is in use")
+    }
+
+    fn insert(&mut self, collection: Collection) -> u32 {
+        self.totals.add(&collection);
+        let handle = self.free.pop().unwrap_or_else(|| {
+            self.slab.push(None);
+            self.slab.len() as u32 - 1
+        });
+        self.slab[handle as usize] = Some(Box::new(collection));
+        handle
+    }
+
+    /// Removes an entry's collection, if it has one.
+    pub fn remove(&mut self, entry: Entry<'_>) -> Option<Box<Collection>> {
+        if !entry.kind().is_collection() {
+            return None;
+        }
+        let collection = self.slab[handle(entry)].take()?;
+        self.free.push(handle(entry) as u32);
+        self.totals.remove(&collection);
+        Some(collection)
+    }
+}
+
+impl Keyspace {
+    /// The value of an entry that is a list, set or sorted set.
+    pub fn collection(&self, addr: EntryAddr) -> &Collection {
+        self.collections.get(self.entry(addr))
+    }
+
+    /// The score of a member of a set or sorted set, if both exist.
+    pub fn score(&self, addr: Option<EntryAddr>, member: &[u8]) -> Option<f64> {
+        self.collection(addr?).score(member, self.hashing())
+    }
+
+    /// Checks that a collection of this encoded size can be replicated. It is copied to a new replica in one frame.
+    pub fn check_collection_size(&self, bytes: usize) -> Result<(), WriteError> {
+        match self.journal.is_enabled() && bytes > self.max_collection_bytes() {
+            true => Err(WriteError::CollectionTooLarge),
+            false => Ok(()),
+        }
+    }
+
+    /// Creates or replaces a key. It evicts nothing, so the addresses of other entries stay valid.
+    pub fn put_collection(
+        &mut self,
+        key: &Key<'_>,
+        collection: Collection,
+        expires: Option<Millis>,
+    ) -> Result<EntryAddr, WriteError> {
+        if !self.has_level_2 && !self.is_replica {
+            return Err(WriteError::FeatureLevel);
+        }
+        let kind = collection.kind();
+        let layout = EntryLayout {
+            kind,
+            database: key.database,
+            key: key.name.len(),
+            value: VALUE_BYTES,
+            expires,
+        };
+        let deferred = std::mem::replace(&mut self.defers_eviction, true);
+        let stored = self.store(key, layout, |value| value[0] = kind.bits());
+        self.defers_eviction = deferred;
+        let addr = stored?;
+        if self.journal.is_enabled() {
+            self.journal.touch(key.slot);
+            self.journal
+                .put_value(self.pages.entry(addr), &collection.encode());
+        }
+        self.pages.value_mut(addr)[1..]
+            .copy_from_slice(&self.collections.insert(collection).to_le_bytes());
+        self.events.record(key, Cause::Written);
+        Ok(addr)
+    }
+
+    /// Deletes a key and returns its collection, without copying it unless the deletion may be undone.
+    pub fn take_collection(&mut self, addr: EntryAddr) -> Collection {
+        let taken = (!self.undo.is_active)
+            .then(|| self.collections.remove(self.pages.entry(addr)))
+            .flatten();
+        let collection = taken.map_or_else(|| self.collection(addr).clone(), |taken| *taken);
+        self.delete(addr);
+        collection
+    }
+
+    /// Changes a collection. It evicts nothing. Call [`Self::delete_if_empty`] after the last removal.
+    pub fn edit(&mut self, key: &Key<'_>, addr: EntryAddr, edit: Edit<'_>) {
+        let Collections { slab, totals, .. } = &mut self.collections;
+        let Some(collection) = &mut slab[handle(self.pages.entry(addr))] else {
+            return;
+        };
+        if self.undo.is_active {
+            collection.invert(edit, &self.index.hashing, |inverse| {
+                self.undo
+                    .record(|log| log.edit(key.database, key.name, inverse))
+            });
+        }
+        totals.remove(collection);
+        collection.apply(edit, &self.index.hashing);
+        totals.add(collection);
+        self.on_write(key);
+        self.touch(addr);
+        self.events.record(key, Cause::Written);
+        self.journal.touch(key.slot);
+        self.journal.edit(key.database, key.name, edit);
+    }
+
+    pub fn delete_if_empty(&mut self, addr: EntryAddr) {
+        if self.collection(addr).len() == 0 {
+            self.delete(addr);
+        }
+    }
+
+    /// Appends an entry to a snapshot. A value in the tier is left out, as if it had been evicted.
+    pub fn write_snapshot(&self, addr: EntryAddr, to: &mut Journal) {
+        match self.entry(addr).kind() {
+            Kind::String | Kind::Hash => to.put(self.entry(addr)),
+            Kind::Demoted => {}
+            _ => to.put_value(self.entry(addr), &self.collection(addr).encode()),
+        }
+    }
+}

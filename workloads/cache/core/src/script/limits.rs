@@ -1,0 +1,56 @@
+//! The time and memory limits of a running script.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use mlua::{Error, Result};
+
+use crate::settings::Stopwatch;
+
+/// Why a script was aborted. The text is the Redis error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Abort {
+    #[error(
+        "ERR Script exceeded the execution time limit (lua-time-limit). Its writes were undone."
+    )]
+    Time,
+    #[error("OOM Script exceeded its memory limit. Its writes were undone.")]
+    Memory,
+    #[error(
+        "TRYAGAIN This script needs feature level 2, which starts once all members are upgraded and ready"
+    )]
+    FeatureLevel,
+}
+
+#[derive(Debug)]
+pub(super) struct Limits {
+    pub stopwatch: Stopwatch,
+    pub max_bytes: usize,
+    pub deadline: Cell<Duration>,
+    /// Once set, it stays until the next script, so that `pcall` cannot continue this one.
+    pub aborted: Cell<Option<Abort>>,
+}
+
+impl Limits {
+    pub fn abort(&self, why: Abort) -> Error {
+        self.aborted.set(self.aborted.get().or(Some(why)));
+        Error::runtime(why)
+    }
+
+    pub fn check(&self) -> Result<()> {
+        let why = self
+            .aborted
+            .get()
+            .or_else(|| ((self.stopwatch)() > self.deadline.get()).then_some(Abort::Time));
+        why.map_or(Ok(()), |why| Err(self.abort(why)))
+    }
+
+    /// Checks the size of a buffer outside the Lua heap.
+    pub fn check_size(&self, bytes: usize) -> Result<()> {
+        if bytes > self.max_bytes {
+            Err(self.abort(Abort::Memory))
+        } else {
+            Ok(())
+        }
+    }
+}

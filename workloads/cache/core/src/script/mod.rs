@@ -1,0 +1,321 @@
+//! The Lua 5.1 interpreter behind `EVAL`, with its script cache. It reaches the keyspace only through a [`Host`].
+
+mod bit;
+mod convert;
+mod json;
+mod limits;
+mod msgpack;
+mod pattern;
+mod sandbox;
+mod structs;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use mlua::chunk::ChunkMode;
+use mlua::{Error, Function, Lua, LuaString, Value, Variadic};
+use quorate_resp::{Args, Reply, Request, Version};
+
+use self::limits::Limits;
+use self::sandbox::{CHUNK_NAME, Sandbox, root_cause};
+use crate::settings::Stopwatch;
+
+pub(crate) use limits::Abort;
+
+/// The capacity that the buffers for commands keep between scripts.
+const RETAINED_BYTES: usize = 16 << 10;
+/// Arguments and replies up to this size are converted without the heap limit.
+const UNCHECKED_BYTES: usize = 4 << 10;
+/// The memory of a string in a table, besides its bytes.
+const STRING_BYTES: usize = 48;
+
+/// Runs the commands of a script.
+pub(crate) trait Host {
+    /// Runs a command and appends its reply, which may be an error.
+    fn call(&mut self, args: Args<'_>, version: Version, out: &mut Vec<u8>) -> Result<(), Abort>;
+    /// Whether the user may run a command; `None` if it is unknown.
+    fn is_permitted(&self, args: Args<'_>) -> Option<bool>;
+}
+
+/// The flags of a script's `#!lua` line.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ScriptFlags {
+    pub is_declared: bool,
+    pub no_writes: bool,
+    pub allow_oom: bool,
+    pub no_cluster: bool,
+}
+
+impl ScriptFlags {
+    /// Returns the flags and the code after them.
+    fn parse(source: &[u8]) -> Result<(Self, &[u8]), String> {
+        let mut flags = Self {
+            is_declared: source.starts_with(b"#!"),
+            ..Self::default()
+        };
+        if !flags.is_declared {
+            return Ok((flags, source));
+        }
+        let end = source
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .ok_or("ERR Invalid script shebang")?;
+        let line = String::from_utf8_lossy(&source[..end]);
+        let mut words = line.split_whitespace();
+        if words.next() != Some("#!lua") {
+            return Err(format!("ERR Unexpected engine in script shebang: {line}"));
+        }
+        for word in words {
+            let names = word
+                .strip_prefix("flags=")
+                .ok_or_else(|| format!("ERR Unknown lua shebang option: {word}"))?;
+            for name in names.split_terminator(',') {
+                match name {
+                    "no-writes" => flags.no_writes = true,
+                    "allow-oom" => flags.allow_oom = true,
+                    "no-cluster" => flags.no_cluster = true,
+                    // Every script may do both.
+                    "allow-stale" | "allow-cross-slot-keys" => {}
+                    _ => return Err(format!("ERR Unexpected flag in script shebang: {name}")),
+                }
+            }
+        }
+        Ok((flags, &source[end..]))
+    }
+}
+
+/// A compiled script.
+#[derive(Debug)]
+pub(crate) struct Script {
+    pub sha: String,
+    pub flags: ScriptFlags,
+    /// Set by `SCRIPT LOAD`. Other scripts are evicted when the cache is full.
+    is_pinned: Cell<bool>,
+    /// In the registry, because Lua 5.1 has room for only 8000 direct references.
+    function: mlua::RegistryKey,
+}
+
+#[derive(Debug)]
+pub(crate) struct Interpreter {
+    sandbox: Sandbox,
+    limits: Rc<Limits>,
+    scripts: RefCell<BTreeMap<Vec<u8>, Rc<Script>>>,
+    /// The heap size after the last full collection.
+    live_bytes: Cell<usize>,
+    /// The current command and its reply.
+    buffers: RefCell<(Request, Vec<u8>)>,
+}
+
+impl Interpreter {
+    pub fn new(max_bytes: usize, stopwatch: Stopwatch, seed: u64) -> Result<Self, String> {
+        let limits = Rc::new(Limits {
+            stopwatch,
+            max_bytes,
+            deadline: Cell::new(Duration::MAX),
+            aborted: Cell::new(None),
+        });
+        let sandbox = Sandbox::new(&limits, seed)
+            .map_err(|error| format!("ERR cannot start Lua: {error}"))?;
+        Ok(Self {
+            sandbox,
+            limits,
+            scripts: RefCell::default(),
+            live_bytes: Cell::new(0),
+            buffers: RefCell::default(),
+        })
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.sandbox.lua.used_memory()
+    }
+
+    pub fn count_scripts(&self) -> usize {
+        self.scripts.borrow().len()
+    }
+
+    pub fn find(&self, sha: &[u8]) -> Option<Rc<Script>> {
+        let scripts = self.scripts.borrow();
+        scripts
+            .get(sha)
+            .or_else(|| scripts.get(&sha.to_ascii_lowercase()))
+            .cloned()
+    }
+
+    /// Compiles a script, unless it is cached. The cache may take a quarter of the heap.
+    pub fn load(&self, source: &[u8], pins: bool) -> Result<Rc<Script>, String> {
+        let (lua, sha) = (
+            &self.sandbox.lua,
+            sha1_smol::Sha1::from(source).digest().to_string(),
+        );
+        if let Some(script) = self.find(sha.as_bytes()) {
+            script.is_pinned.set(script.is_pinned.get() || pins);
+            return Ok(script);
+        }
+        self.collect_if_grown();
+        let is_full = || self.live_bytes.get() > self.limits.max_bytes / 4;
+        if is_full() {
+            self.scripts
+                .borrow_mut()
+                .retain(|_, script| script.is_pinned.get());
+            self.collect();
+        }
+        if is_full() {
+            return Err("OOM The script cache is full. Run SCRIPT FLUSH.".into());
+        }
+        let (flags, code) = ScriptFlags::parse(source)?;
+        let chunk = lua
+            .load(code)
+            .set_name(CHUNK_NAME)
+            .set_mode(ChunkMode::Text)
+            .set_environment(self.sandbox.environment.clone());
+        let function = chunk
+            .into_function()
+            .and_then(|function| lua.create_registry_value(function));
+        let function = function.map_err(|error| {
+            format!(
+                "ERR Error compiling script (new function): {}",
+                root_cause(&error)
+            )
+        })?;
+        let script = Rc::new(Script {
+            sha,
+            flags,
+            is_pinned: Cell::new(pins),
+            function,
+        });
+        self.scripts
+            .borrow_mut()
+            .insert(script.sha.clone().into(), Rc::clone(&script));
+        Ok(script)
+    }
+
+    fn collect(&self) {
+        self.sandbox.lua.expire_registry_values();
+        // Only a finalizer could fail, and scripts cannot set one.
+        let _ = self.sandbox.lua.gc_collect();
+        self.live_bytes.set(self.bytes());
+    }
+
+    /// Lua 5.1 does not collect when an allocation fails, so one script's garbage would count against the next.
+    fn collect_if_grown(&self) {
+        if self.bytes() > self.live_bytes.get() + self.limits.max_bytes / 8 {
+            self.collect();
+        }
+    }
+
+    /// Runs a script and writes its result or error. The first `keys` of `args` are its keys.
+    pub fn run(
+        &self,
+        script: &Script,
+        (keys, args): (usize, Args<'_>),
+        deadline: Duration,
+        host: &mut impl Host,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Abort> {
+        let Sandbox {
+            lua,
+            runner,
+            error_line,
+            ..
+        } = &self.sandbox;
+        self.limits.deadline.set(deadline);
+        self.limits.aborted.set(None);
+        let ran = lua.scope(|scope| {
+            self.limit_heap(
+                args.iter()
+                    .map(|arg| arg.len() + STRING_BYTES)
+                    .sum::<usize>()
+                    > UNCHECKED_BYTES,
+            )?;
+            let dispatch = scope.create_function_mut(|lua, (protocol, values)| {
+                self.dispatch(lua, host, protocol, values)
+            })?;
+            let arguments =
+                lua.create_sequence_from(args.from(keys).iter().map(LuaString::wrap))?;
+            let keys = lua.create_sequence_from(args.iter().take(keys).map(LuaString::wrap))?;
+            let function: Function = lua.registry_value(&script.function)?;
+            self.limit_heap(true)?;
+            let (succeeded, result): (bool, Value) =
+                runner.call((function, dispatch, keys, arguments))?;
+            if succeeded {
+                // Reading the result runs no Lua code and allocates next to nothing.
+                self.limit_heap(false)?;
+                return convert::write_reply(&result, reply, &self.limits, 0);
+            }
+            let line = error_line
+                .get()
+                .map(|line| format!(":{line}"))
+                .unwrap_or_default();
+            reply.error(format_args!(
+                "{} script: {}, on {CHUNK_NAME}{line}.",
+                convert::error_text(&result),
+                script.sha
+            ));
+            Ok(())
+        });
+        let ran = ran.and(self.limit_heap(true));
+        let buffers = &mut *self.buffers.borrow_mut();
+        if buffers.0.size() + buffers.1.capacity() > RETAINED_BYTES {
+            *buffers = Default::default();
+        }
+        self.collect_if_grown();
+        // The runner catches the script's own errors, so any other is a failed allocation.
+        self.limits
+            .aborted
+            .get()
+            .or(ran.err().map(|_| Abort::Memory))
+            .map_or(Ok(()), Err)
+    }
+
+    /// Runs a command, or without a protocol only checks the permission. Returns the reply and whether it is an error.
+    fn dispatch(
+        &self,
+        lua: &Lua,
+        host: &mut impl Host,
+        protocol: Option<u8>,
+        values: Variadic<Value>,
+    ) -> mlua::Result<(Value, bool)> {
+        self.limits.check()?;
+        let (request, out) = &mut *self.buffers.borrow_mut();
+        request.clear();
+        out.clear();
+        match (
+            convert::read_request(&values, request, &self.limits)?,
+            protocol,
+        ) {
+            (false, _) => out.extend_from_slice(
+                b"-ERR Lua redis lib command arguments must be strings or integers\r\n",
+            ),
+            (true, Some(protocol)) => {
+                let version = if protocol == 3 {
+                    Version::Resp3
+                } else {
+                    Version::Resp2
+                };
+                host.call(request.args(), version, out)
+                    .map_err(|why| self.limits.abort(why))?;
+            }
+            (true, None) => {
+                let permitted = host.is_permitted(request.args()).ok_or_else(|| {
+                    Error::runtime("Invalid command passed to redis.acl_check_cmd()")
+                })?;
+                return Ok((Value::Boolean(permitted), false));
+            }
+        }
+        let is_small = out.len() <= UNCHECKED_BYTES && self.bytes() < self.limits.max_bytes;
+        self.limit_heap(!is_small)?;
+        let reply = convert::read_reply(lua, &mut &out[..]);
+        self.limit_heap(true)?;
+        Ok((reply?, out.starts_with(b"-")))
+    }
+
+    /// Switches the heap limit. Under a limit, mlua wraps each allocation in a protected call, which costs more than a small one.
+    fn limit_heap(&self, is_limited: bool) -> mlua::Result<()> {
+        self.sandbox
+            .lua
+            .set_memory_limit(if is_limited { self.limits.max_bytes } else { 0 })
+            .map(drop)
+    }
+}

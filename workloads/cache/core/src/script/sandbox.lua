@@ -1,0 +1,160 @@
+-- Builds the read-only environment of scripts. Returns it, and the function that runs a script.
+-- Scripts get only what is listed here. Nothing in the list loads code, sets finalizers or reaches outside the interpreter.
+local native, libraries = ...
+local error, pcall, xpcall, type, select, unpack = error, pcall, xpcall, type, select, unpack
+local caught, locate, search, check_limits = native.caught, native.locate, native.search, native.check_limits
+local sub, rep, concat, insert, sort = string.sub, string.rep, table.concat, table.insert, table.sort
+
+local protected = {}
+local function refuse() error("Attempt to modify a readonly table", 2) end
+local function protect(contents, metatable)
+  local proxy = setmetatable({}, { __index = contents, __newindex = refuse, __metatable = metatable or false })
+  protected[proxy] = true
+  return proxy
+end
+local hidden_metatable = protect({})
+local function guard(write)
+  return function(target, ...)
+    if protected[target] then refuse() end
+    return write(target, ...)
+  end
+end
+
+-- The time limit cannot interrupt C functions. These replace the ones that could run for long.
+local function captures(text, first, last, ...)
+  if not first then return nil end
+  if select("#", ...) == 0 then return sub(text, first, last) end
+  return ...
+end
+function string.find(text, pattern, from, plain) return search(text, pattern, from, plain) end
+function string.match(text, pattern, from) return captures(text, search(text, pattern, from)) end
+function string.gmatch(text, pattern)
+  if sub(pattern, 1, 1) == "^" then pattern = "%" .. pattern end
+  local from, length = 1, string.len(text)
+  local function advance(first, last, ...)
+    from = first and math.max(first, last) + 1 or length + 2
+    return captures(text, first, last, ...)
+  end
+  return function()
+    if from <= length + 1 then return advance(search(text, pattern, from)) end
+  end
+end
+local expand = string.gsub
+local function substitute(replacement, whole, ...)
+  if type(replacement) == "function" then return replacement(...) or whole end
+  if type(replacement) == "table" then return replacement[(...)] or whole end
+  local found = { [0] = whole, ... }
+  return (expand(replacement, "%%(.)", function(name)
+    return not tonumber(name) and name or found[tonumber(name)] or error("invalid capture index", 0)
+  end))
+end
+function string.gsub(text, pattern, replacement, limit)
+  local parts, count, copied, from = {}, 0, 0, 1
+  limit = math.min(limit or math.huge, sub(pattern, 1, 1) == "^" and 1 or math.huge)
+  local function replace(first, last, ...)
+    if not first then return false end
+    parts[2 * count + 1] = sub(text, copied + 1, first - 1)
+    parts[2 * count + 2] = substitute(replacement, sub(text, first, last), captures(text, first, last, ...))
+    count, copied, from = count + 1, last, math.max(first, last) + 1
+    return from <= string.len(text) + 1
+  end
+  while count < limit and replace(search(text, pattern, from)) do end
+  return concat(parts) .. sub(text, copied + 1), count
+end
+function string.rep(text, count) return text == "" and "" or rep(text, count) end
+function table.sort(items, is_less)
+  sort(items, function(a, b)
+    if is_less then return is_less(a, b) end
+    return a < b
+  end)
+end
+-- These are linear, but many calls on a large value fit between two checks of the time.
+for library, names in pairs({ [string] = { "rep", "upper", "lower", "reverse" }, [table] = { "concat", "maxn" } }) do
+  for _, name in ipairs(names) do
+    local slow = library[name]
+    library[name] = function(...)
+      check_limits()
+      return slow(...)
+    end
+  end
+end
+function table.insert(items, index, ...)
+  if protected[items] then refuse() end
+  if select("#", ...) > 0 and not (index + 0 >= 0 and index + 0 < 2 ^ 31) then error("position out of bounds", 2) end
+  insert(items, index, ...)
+end
+string.gfind, string.dump, table.foreach, table.foreachi = string.gmatch, nil, nil, nil
+math.random, math.randomseed = native.random, native.randomseed
+getmetatable("").__metatable = hidden_metatable
+
+local dispatch, protocol
+local redis = libraries.redis
+function redis.pcall(...) return (dispatch(protocol, ...)) end
+function redis.call(...)
+  local reply, failed = dispatch(protocol, ...)
+  if failed then error(reply) end
+  return reply
+end
+function redis.acl_check_cmd(...) return (dispatch(nil, ...)) end
+function redis.setresp(version)
+  if version ~= 2 and version ~= 3 then error("RESP version must be 2 or 3.", 0) end
+  protocol = version
+end
+function redis.status_reply(text) return { ok = text } end
+function redis.error_reply(text)
+  if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
+  if sub(text, 1, 1) == "-" then text = sub(text, 2) end
+  return { err = search(text, " ") and text or "ERR " .. text }
+end
+-- Scripts handle users' data, which must not reach the member's log.
+function redis.log() end
+function redis.replicate_commands() return true end
+function redis.set_repl(targets)
+  if targets ~= redis.REPL_ALL then error("Invalid replication flags: only redis.REPL_ALL is supported", 0) end
+end
+redis.LOG_DEBUG, redis.LOG_VERBOSE, redis.LOG_NOTICE, redis.LOG_WARNING = 0, 1, 2, 3
+redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
+
+-- `caught` raises the error again if a limit was exceeded. The handler of xpcall runs after the stack has unwound, because
+-- Lua would run it without the hook that checks the time.
+local function finish(handler, ok, ...)
+  if ok then return true, ... end
+  local problem = caught((...))
+  if handler then return false, handler(problem) end
+  return false, type(problem) == "table" and rawget(problem, "err") or problem
+end
+
+local globals = {
+  assert = assert, error = error, gcinfo = gcinfo, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
+  rawequal = rawequal, rawget = rawget, select = select, tonumber = tonumber, tostring = tostring, type = type,
+  rawset = guard(rawset), setmetatable = guard(setmetatable), _VERSION = _VERSION,
+}
+function globals.pcall(...) return finish(nil, pcall(...)) end
+function globals.xpcall(body, handler) return finish(handler, pcall(body)) end
+function globals.unpack(items, first, last)
+  if not first and not last then return unpack(items) end
+  first, last = (first or 1) + 0, (last or #items) + 0
+  if first > last then return end
+  -- Lua's own check overflows.
+  if not (first >= -2 ^ 31 and last < 2 ^ 31 and last - first < 8000) then error("too many results to unpack", 2) end
+  return unpack(items, first, last)
+end
+function globals.collectgarbage(option)
+  if option ~= nil and option ~= "collect" and option ~= "count" then error("only 'collect' and 'count' are supported", 2) end
+  check_limits()
+  return collectgarbage(option)
+end
+libraries.string, libraries.table, libraries.math = string, table, math
+for name, library in pairs(libraries) do globals[name] = protect(library, hidden_metatable) end
+globals._G = protect(globals, hidden_metatable)
+setmetatable(globals, {
+  __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end,
+})
+
+return globals._G, function(script, host, keys, arguments)
+  dispatch, protocol, globals.KEYS, globals.ARGV = host, 2, keys, arguments
+  local ok, result = xpcall(script, locate)
+  globals.KEYS, globals.ARGV = false, false
+  if ok then return true, result end
+  return false, caught(result)
+end

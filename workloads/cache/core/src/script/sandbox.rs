@@ -1,0 +1,188 @@
+//! Creates the Lua state: the limits, the libraries, and the native functions that `sandbox.lua` builds on.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use mlua::{
+    Error, Function, HookTriggers, Lua, LuaOptions, LuaString, Result, StdLib, Table, Value,
+    VmState,
+};
+
+use super::limits::{Abort, Limits};
+use super::{bit, json, msgpack, pattern, structs};
+
+/// The name of every script in error messages.
+pub(super) const CHUNK_NAME: &str = "@user_script";
+/// One instruction can copy the whole heap, so the time is checked often.
+const INSTRUCTIONS_PER_CHECK: u32 = 100;
+/// Lua's error for a failed allocation.
+const OUT_OF_MEMORY: &str = "not enough memory";
+
+#[derive(Debug)]
+pub(super) struct Sandbox {
+    pub environment: Table,
+    pub runner: Function,
+    /// Where the last error was raised. A tail call leaves no line.
+    pub error_line: Rc<Cell<Option<usize>>>,
+    pub lua: Lua,
+}
+
+/// An error's message, without tracebacks.
+pub(super) fn root_cause(error: &Error) -> String {
+    match error {
+        Error::CallbackError { cause, .. } => root_cause(cause),
+        Error::MemoryError(_) => OUT_OF_MEMORY.into(),
+        Error::RuntimeError(message) | Error::SyntaxError { message, .. } => message.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// Defines a library function that runs only while the script is within its limits.
+fn define<A: mlua::FromLuaMulti + 'static, R: mlua::IntoLuaMulti + 'static>(
+    lua: &Lua,
+    limits: &Rc<Limits>,
+    body: fn(&Lua, &Limits, A) -> Result<R>,
+) -> Result<Function> {
+    let limits = Rc::clone(limits);
+    lua.create_function(move |lua, args| {
+        limits.check()?;
+        body(lua, &limits, args)
+    })
+}
+
+impl Sandbox {
+    pub fn new(limits: &Rc<Limits>, seed: u64) -> Result<Self> {
+        let lua = Lua::new_with(
+            StdLib::STRING | StdLib::TABLE | StdLib::MATH,
+            LuaOptions::default(),
+        )?;
+        let error_line = Rc::new(Cell::new(None));
+        let line = Rc::clone(&error_line);
+        let locate = lua.create_function(move |lua, error: Value| {
+            line.set(current_line(lua));
+            Ok(error)
+        })?;
+        let native = lua.create_table_from([
+            ("locate", locate),
+            ("caught", define(&lua, limits, caught)?),
+            ("search", define(&lua, limits, pattern::find)?),
+            ("check_limits", define(&lua, limits, |_, _, ()| Ok(()))?),
+        ])?;
+        add_random(&lua, &native, seed)?;
+        let (environment, runner) = lua
+            .load(include_str!("sandbox.lua"))
+            .set_name("=sandbox")
+            .call((native, libraries(&lua, limits)?))?;
+        lua.set_memory_limit(limits.max_bytes)?;
+        let limits = Rc::clone(limits);
+        lua.set_global_hook(
+            HookTriggers::new().every_nth_instruction(INSTRUCTIONS_PER_CHECK),
+            move |_, _| limits.check().map(|()| VmState::Continue),
+        )?;
+        Ok(Self {
+            environment,
+            runner,
+            error_line,
+            lua,
+        })
+    }
+}
+
+fn libraries(lua: &Lua, limits: &Rc<Limits>) -> Result<Table> {
+    let redis = lua.create_table_from([("sha1hex", define(lua, limits, sha1hex)?)])?;
+    redis.set("REDIS_VERSION", crate::settings::REDIS_VERSION)?;
+    let parts = crate::settings::REDIS_VERSION
+        .split('.')
+        .flat_map(str::parse::<u32>);
+    redis.set(
+        "REDIS_VERSION_NUM",
+        parts.fold(0, |number, part| number << 8 | part),
+    )?;
+    let cjson = lua.create_table_from([
+        ("encode", define(lua, limits, json::encode)?),
+        ("decode", define(lua, limits, json::decode)?),
+    ])?;
+    cjson.set("null", Value::NULL)?;
+    let cmsgpack = lua.create_table_from([
+        ("pack", define(lua, limits, msgpack::pack)?),
+        ("unpack", define(lua, limits, msgpack::unpack)?),
+        (
+            "unpack_one",
+            define(lua, limits, |lua, limits, (bytes, offset)| {
+                msgpack::unpack_limit(lua, limits, (bytes, 1, offset))
+            })?,
+        ),
+        ("unpack_limit", define(lua, limits, msgpack::unpack_limit)?),
+    ])?;
+    let structs = lua.create_table_from([
+        ("pack", define(lua, limits, structs::pack)?),
+        ("unpack", define(lua, limits, structs::unpack)?),
+        ("size", define(lua, limits, structs::size)?),
+    ])?;
+    lua.create_table_from([
+        ("redis", redis),
+        ("cjson", cjson),
+        ("cmsgpack", cmsgpack),
+        ("struct", structs),
+        ("bit", bit::library(lua)?),
+    ])
+}
+
+fn sha1hex(_: &Lua, _: &Limits, text: Option<LuaString>) -> Result<String> {
+    let text = text.ok_or_else(|| Error::runtime("wrong number of arguments"))?;
+    Ok(sha1_smol::Sha1::from(&*text.as_bytes())
+        .digest()
+        .to_string())
+}
+
+/// Turns an error of a native function into a string, and a failed allocation into an abort.
+fn caught(lua: &Lua, limits: &Limits, error: Value) -> Result<Value> {
+    let error = match error {
+        Value::Error(error) => lua.pack(root_cause(&error))?,
+        other => other,
+    };
+    match &error {
+        Value::String(text) if *text == OUT_OF_MEMORY => Err(limits.abort(Abort::Memory)),
+        _ => Ok(error),
+    }
+}
+
+fn current_line(lua: &Lua) -> Option<usize> {
+    let line_at = |level| {
+        lua.inspect_stack(level, |frame| {
+            frame
+                .current_line()
+                .filter(|_| frame.source().source.as_deref() == Some(CHUNK_NAME))
+        })
+    };
+    (0..8).map_while(line_at).flatten().next()
+}
+
+/// Replaces C's generator, which the whole process shares.
+fn add_random(lua: &Lua, native: &Table, seed: u64) -> Result<()> {
+    let random = Rc::new(RefCell::new(fastrand::Rng::with_seed(seed)));
+    let seeded = Rc::clone(&random);
+    native.set(
+        "randomseed",
+        lua.create_function(move |_, seed: f64| {
+            seeded.borrow_mut().seed(seed.to_bits());
+            Ok(())
+        })?,
+    )?;
+    native.set(
+        "random",
+        lua.create_function(move |_, bounds: (Option<i64>, Option<i64>)| {
+            let range = match bounds {
+                (None, _) => return Ok(random.borrow_mut().f64()),
+                (Some(max), None) => 1..=max,
+                (Some(min), Some(max)) => min..=max,
+            };
+            if range.is_empty() {
+                return Err(Error::runtime(
+                    "bad argument to 'random' (interval is empty)",
+                ));
+            }
+            Ok(random.borrow_mut().i64(range) as f64)
+        })?,
+    )
+}

@@ -1,0 +1,51 @@
+//! The engine's state that is about clients and not about keys.
+
+use std::collections::BTreeSet;
+
+use crate::acl::Acl;
+use crate::blocking::BlockedClients;
+use crate::command_stats::{CommandStats, LatencySpikes};
+use crate::pubsub::PubSub;
+use crate::push::Outbox;
+use crate::session::{Session, Topic};
+use crate::tracking::Tracking;
+
+#[derive(Debug)]
+pub(crate) struct Services {
+    pub acl: Acl,
+    pub pubsub: PubSub,
+    pub tracking: Tracking,
+    pub blocked: BlockedClients,
+    /// The clients in `MONITOR`.
+    pub monitors: BTreeSet<u64>,
+    pub outbox: Outbox,
+    pub stats: CommandStats,
+    pub spikes: LatencySpikes,
+}
+
+impl Services {
+    pub fn new(password: Option<&[u8]>) -> Self {
+        Self {
+            acl: Acl::new(password),
+            pubsub: PubSub::default(),
+            tracking: Tracking::default(),
+            blocked: BlockedClients::default(),
+            monitors: BTreeSet::new(),
+            outbox: Outbox::default(),
+            stats: CommandStats::default(),
+            spikes: LatencySpikes::default(),
+        }
+    }
+
+    /// Ends everything that a client has registered for.
+    pub fn release(&mut self, session: &mut Session) {
+        for topic in Topic::ALL {
+            for name in session.subscriptions[topic as usize].clone() {
+                self.pubsub.unsubscribe(session, topic, &name);
+            }
+        }
+        self.tracking.disable(session.id);
+        self.blocked.remove(session.id);
+        self.monitors.remove(&session.id);
+    }
+}
