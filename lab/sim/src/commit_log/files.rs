@@ -43,9 +43,14 @@ pub fn durable_end(disk: &MemFs, log: &Path) -> Option<i64> {
     Some(end)
 }
 
+/// The first segment with unsynced bytes, or else the last one.
 fn active_segment(disk: &MemFs, log: &Path) -> Option<(PathBuf, u64)> {
-    let mut files = children(disk, log).into_iter();
-    let file = files.rfind(|file| file.extension().is_some_and(|end| end == "log"))?;
+    let mut files = children(disk, log);
+    files.retain(|file| file.extension().is_some_and(|end| end == "log"));
+    let is_unsynced = |file: &&PathBuf| {
+        disk.durable_len(file).ok() < disk.open(file).and_then(|file| file.len()).ok()
+    };
+    let file = files.iter().find(is_unsynced).or(files.last())?.clone();
     let length = disk.durable_len(&file).ok()?;
     Some((file, length))
 }

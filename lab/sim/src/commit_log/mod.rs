@@ -29,10 +29,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_commit_log_core::Flushes;
 use quorate_commit_log_core::cluster::{
     ClusterMetadata, Envelope, FEATURE_LEVEL, Message, MetadataMachine,
 };
+use quorate_commit_log_core::{Flushes, ReadJob};
 
 use crate::harness::{self, Config, GroupConfig, GroupEvent, Kind, Nemesis, Phase};
 use crate::queue::{Time, ms};
@@ -66,6 +66,8 @@ pub(crate) enum Event {
     Flush { at: usize },
     /// A flush round completes.
     Flushed { at: usize, flushes: Flushes },
+    /// A read of cold data completes.
+    Read { at: usize, job: ReadJob },
     /// A client sends its next request.
     Client { client: usize },
     /// A request arrives at a broker.
@@ -108,6 +110,7 @@ impl Kind for CommitLog {
         "batches acknowledged",
         "batches refused",
         "records read",
+        "cold reads",
         "replicas checked",
         "durability checks",
         "offsets committed",
@@ -240,6 +243,10 @@ impl Kind for CommitLog {
             }
             Event::Flush { at } => world.begin_flush(at),
             Event::Flushed { at, flushes } => world.end_flush(at, flushes),
+            Event::Read { at, mut job } => {
+                job.run();
+                world.with_broker(at, |broker, now| broker.end_read(job, now));
+            }
             Event::Client { client } => world.step_client(client),
             Event::Request {
                 client,

@@ -117,11 +117,13 @@ impl World {
 
     /// Sends a broker's pending messages and responses, and schedules its flush.
     pub(super) fn drain_output(&mut self, at: usize) {
+        let now = self.broker_time(at);
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
         let messages = process.broker.take_messages();
         let responses = process.broker.take_responses();
+        let reads: Vec<_> = std::iter::from_fn(|| process.broker.begin_read(now)).collect();
         let begins_flush = process.broker.is_dirty() && !process.is_flushing;
         process.is_flushing |= begins_flush;
         let deadline = process.broker.deadline();
@@ -143,6 +145,11 @@ impl World {
         }
         for (to, envelope) in messages {
             self.send_envelope(at, to as usize, envelope);
+        }
+        for job in reads {
+            self.counters.add("cold reads");
+            let delay = self.rng.u64(50..2000);
+            self.after_on(delay, at, Event::Read { at, job });
         }
         if begins_flush {
             let delay = self.rng.u64(20..400);

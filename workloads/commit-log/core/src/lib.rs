@@ -33,7 +33,7 @@ pub use log::{CleanJob, Flush, Scrub};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
-pub use replica_manager::{Flushes, PageEnd, ProduceOutcome, RecordPage};
+pub use replica_manager::{Flushes, PageEnd, ProduceOutcome, ReadJob, RecordPage};
 pub use settings::{Settings, TopicSettings};
 pub use standalone::StandaloneController;
 

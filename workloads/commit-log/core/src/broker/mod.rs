@@ -32,7 +32,7 @@ use crate::cluster::{Outcome, PartitionId};
 use crate::group_coordinator::GroupCoordinator;
 use crate::lifecycle::{BrokerLifecycle, ClusterChannel};
 use crate::log::{CleanJob, Flush, Scrub};
-use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReplicaManager};
+use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReadJob, ReplicaManager};
 use crate::settings::Settings;
 
 pub use apis::{BadRequest, supported_apis};
@@ -182,6 +182,17 @@ impl Broker {
         now: Millis,
     ) {
         self.replicas.end_flush(id, flush, result, now);
+        self.run_effects(now);
+    }
+
+    /// Starts the next read of cold data. [`ReadJob::run`] does the work. Call it after [`Broker::take_messages`].
+    pub fn begin_read(&mut self, now: Millis) -> Option<ReadJob> {
+        self.replicas.begin_read(now)
+    }
+
+    /// Applies the result of a read.
+    pub fn end_read(&mut self, job: ReadJob, now: Millis) {
+        self.replicas.end_read(job, now);
         self.run_effects(now);
     }
 

@@ -2,6 +2,7 @@
 
 mod admin;
 mod browse;
+mod cold_reads;
 mod configs;
 mod fetch;
 mod groups;
@@ -118,6 +119,10 @@ impl Harness {
     /// The next response for a client.
     fn next_response<R: Request>(&mut self, client: ClientId, version: i16) -> Option<R::Response> {
         self.run_controller();
+        while let Some(mut job) = self.broker.begin_read(self.now) {
+            job.run();
+            self.broker.end_read(job, self.now);
+        }
         for (client, frame) in self.broker.take_responses() {
             let frame = Bytes::from(frame.concat()).slice(4..);
             self.responses.entry(client).or_default().push_back(frame);

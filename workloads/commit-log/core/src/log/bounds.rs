@@ -12,7 +12,7 @@ quorate_kafka::message! {
     struct Bounds {
         /// The log start offset.
         start: i64,
-        /// The base offset of a segment that is known to exist. One more may follow it.
+        /// The base offset of a segment that is known to exist. All earlier segments are sealed.
         newest: i64,
         /// The cleaner checkpoint: the log is compacted below this offset.
         cleaned: i64 [3..],

@@ -1,4 +1,4 @@
-//! Reads of a partition log for consumers. Unlike [`Log::read`], which replication uses, they cross segments and merge empty
+//! Reads of a partition log for consumers. Unlike [`LogReader::read`], which replication uses, they cross segments and merge empty
 //! batches.
 //!
 //! Compaction leaves empty batches in place of removed records. kafkajs, sarama and kafka-go advance only by the records they
@@ -9,14 +9,14 @@ use bytes::Bytes;
 use quorate_kafka::{Batch, BatchHeader};
 use quorate_store::LogError;
 
-use super::Log;
+use super::LogReader;
 use super::index::INDEX_INTERVAL_BYTES;
 use crate::Offset;
 
 /// A fetch that has found records opens at most this many segments.
 const MAX_SEGMENTS: usize = 16;
 
-/// The result of [`Log::fetch`].
+/// The result of [`LogReader::fetch`].
 #[derive(Debug, Default)]
 pub struct Fetched {
     /// Whole batches.
@@ -25,6 +25,8 @@ pub struct Fetched {
     pub has_records: bool,
     /// Whether more could have been read: waiting would not make the response larger.
     pub is_truncated: bool,
+    /// The offset after the last batch.
+    pub end: Offset,
 }
 
 /// A response under construction.
@@ -40,7 +42,7 @@ struct Response {
     has_records: bool,
 }
 
-impl Log {
+impl LogReader<'_> {
     /// Batches from offset `from` to below `limit`, up to `max_bytes`. With `at_least_one`, the first batch that has records is
     /// returned whatever its size.
     ///
@@ -79,6 +81,7 @@ impl Log {
         }
         response.close_gap();
         Ok(Fetched {
+            end: response.next,
             has_records: response.has_records,
             is_truncated: response.next < limit,
             batches: match &response.parts[..] {

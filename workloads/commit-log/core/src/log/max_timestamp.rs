@@ -37,7 +37,7 @@ impl Log {
                         ControlFlow::Continue(())
                     })
                 };
-                if let (at, Some(reason)) = self.with_file(segment, scan)? {
+                if let (at, Some(reason)) = self.reader().with_file(segment, scan)? {
                     return Err(corrupt(&segment::path(&self.dir, segment.base), at, reason));
                 }
                 if mark.offset <= self.start {

@@ -4,8 +4,8 @@
 //! all partitions of a broker while appends continue.
 //!
 //! # Torn writes and corruption
-//! A crash can tear only what no flush covered. A closed segment was flushed completely, so any damage in it is **corruption**.
-//! So is damage in the active segment before the **recovery point** in the `synced` file. Recovery then reports the file and byte
+//! A crash can tear only what no flush covered. A sealed segment was flushed completely, so any damage in it is **corruption**.
+//! So is damage in a later segment before the **recovery point** in the `synced` file. Recovery then reports the file and byte
 //! and does not open the log: it never truncates records that may have been acknowledged. Damage after the recovery point is a
 //! torn tail and is truncated.
 //!
@@ -24,9 +24,12 @@ mod index;
 mod max_timestamp;
 mod producers;
 mod read;
+mod reader;
+mod recent;
 mod recover;
 mod recovery_point;
 mod retention;
+mod roll;
 mod scrub;
 mod segment;
 mod tail;
@@ -44,13 +47,16 @@ use quorate_store::{Disk, File, LogError, Position};
 
 use crate::{Millis, Offset};
 use bounds::Bounds;
+use recent::RecentAppends;
 use recovery_point::RecoveryPoint;
+use roll::{Seal, Seals};
 use segment::Segment;
 use tail::Tail;
 
 pub use cleaner::{CleanJob, Compaction, MAX_DECOMPRESSED_BYTES};
 pub use fetch::Fetched;
 pub use read::TimestampAndOffset;
+pub use reader::{LogReader, LogSnapshot};
 pub use retention::Retention;
 pub use scrub::Scrub;
 
@@ -65,12 +71,17 @@ pub struct Log {
     /// The log start offset.
     start: Offset,
     /// The closed segments, oldest first.
-    closed: VecDeque<Segment>,
+    closed: VecDeque<Arc<Segment>>,
+    seals: Seals,
+    recent: RecentAppends,
+    /// Replaced whenever a segment file is rewritten or deleted; see [`LogSnapshot`].
+    layout: Arc<()>,
     tail: Tail,
     /// The active segment.
     file: Box<dyn File>,
     /// A second handle to the active segment. An in-flight [`Flush`] holds it.
     to_flush: Option<Box<dyn File>>,
+    is_flushing: bool,
     /// Records below this offset are durable.
     flushed: Offset,
     /// The base offset and byte length of the flushed part of a segment.
@@ -91,6 +102,7 @@ pub struct Log {
 
 /// An fsync job for the records that were appended when it started.
 pub struct Flush {
+    seals: Vec<Seal>,
     generation: Arc<()>,
     file: Box<dyn File>,
     segment: Offset,
@@ -106,6 +118,10 @@ impl Flush {
     /// # Errors
     /// The sync failed, and the file's contents are unknown.
     pub fn run(&mut self) -> io::Result<()> {
+        self.seals
+            .iter()
+            .try_for_each(Seal::run)
+            .map_err(io::Error::other)?;
         self.file.sync()?;
         let Some(recovery_point) = &self.recovery_point else {
             return Ok(());
@@ -237,6 +253,7 @@ impl Log {
             return Err(self.io_error(error));
         }
         self.tail.append(&header, now);
+        self.recent.record(&header, now);
         Ok(header.base_offset)
     }
 
@@ -248,10 +265,15 @@ impl Log {
         } else {
             self.flushed
         };
-        if self.has_failed || done == self.tail.end {
+        if self.has_failed
+            || self.is_flushing
+            || done == self.tail.end && !self.has_unsealed_segments()
+        {
             return None;
         }
+        self.is_flushing = true;
         Some(Flush {
+            seals: self.seals.0.clone(),
             generation: Arc::clone(&self.generation),
             file: self.to_flush.take()?,
             segment: self.tail.segment.base,
@@ -270,15 +292,16 @@ impl Log {
             return Ok(());
         }
         self.poison_on_error(result)?;
+        self.is_flushing = false;
+        self.seals.remove(&flush.seals);
         if flush.recovery_point.is_some() {
             self.checkpointed = flush.end;
         }
-        // An older segment was flushed completely when it was rolled.
         if flush.segment == self.tail.segment.base {
             self.to_flush = Some(flush.file);
-            self.flushed = self.flushed.max(flush.end);
-            self.record_synced(flush.bytes);
         }
+        self.flushed = flush.end;
+        self.record_synced(flush.segment, flush.bytes);
         Ok(())
     }
 
@@ -296,63 +319,42 @@ impl Log {
         self.tail.write_summary(&*self.disk, &self.dir)
     }
 
-    /// Rolls a new segment. If the disk is full, appends fail until the roll succeeds.
-    fn roll(&mut self) -> Result<(), LogError> {
-        self.flush_now()?;
-        self.needs_roll = true;
-        let started = self.begin_segment();
-        self.has_failed |= started.as_ref().is_err_and(|error| !is_full(error));
-        self.needs_roll = started.is_err();
-        started
-    }
-
-    fn begin_segment(&mut self) -> Result<(), LogError> {
-        self.tail.write_summary(&*self.disk, &self.dir)?;
-        let path = segment::path(&self.dir, self.tail.end);
-        let file = match self.disk.create(&path) {
-            // Left over from an earlier attempt.
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => self.disk.open(&path),
-            created => created,
-        };
-        let twice = file.and_then(|file| Ok((file, self.disk.open(&path)?)));
-        let (file, to_flush) = twice.map_err(|source| io_error(&path, source))?;
-        self.write_bounds(self.start, self.tail.end)?;
-        (self.file, self.to_flush) = (file, Some(to_flush));
-        self.closed.push_back(self.tail.roll());
-        Ok(())
-    }
-
     fn flush_now(&mut self) -> Result<(), LogError> {
+        self.seal_now()?;
         if self.flushed < self.tail.end {
             let synced = self.file.sync();
             self.poison_on_error(synced)?;
             self.flushed = self.tail.end;
-            self.record_synced(self.tail.segment.bytes);
+            self.record_synced(self.tail.segment.base, self.tail.segment.bytes);
         }
         Ok(())
     }
 
-    fn record_synced(&mut self, bytes: u64) {
-        self.flushed_bytes = (self.tail.segment.base, bytes);
+    fn record_synced(&mut self, base: Offset, bytes: u64) {
+        self.flushed_bytes = (base, bytes);
         if self.checkpointed < self.flushed {
-            self.recovery_point
-                .record(position(self.tail.segment.base, bytes));
+            self.recovery_point.record(position(base, bytes));
         }
     }
 
-    fn write_bounds(&self, start: Offset, newest: Offset) -> Result<(), LogError> {
-        let bounds = Bounds {
+    fn bounds(&self, start: Offset, newest: Offset) -> Bounds {
+        Bounds {
             start,
             newest,
             cleaned: self.cleaned,
             tombstone_horizon: self.tombstone_horizon,
-        };
-        bounds.write(&*self.disk, &self.dir)
+        }
+    }
+
+    fn write_bounds(&mut self, start: Offset, newest: Offset) -> Result<(), LogError> {
+        // A pending seal would overwrite the file with older bounds.
+        self.seal_now()?;
+        self.bounds(start, newest).write(&*self.disk, &self.dir)
     }
 
     /// All segments, the oldest first.
     fn segments(&self) -> impl Iterator<Item = &Segment> {
-        self.closed.iter().chain([&self.tail.segment])
+        self.reader().segments()
     }
 
     /// Fails after any failed write or sync, because the file's state is unknown until the log is reopened.

@@ -9,7 +9,7 @@ use quorate_store::{File, LogError};
 
 use super::index::INDEX_INTERVAL_BYTES;
 use super::segment::{self, Segment};
-use super::{Log, MAX_DECOMPRESSED_BYTES, corrupt, io_error};
+use super::{Log, LogReader, MAX_DECOMPRESSED_BYTES, corrupt};
 use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::{Millis, Offset};
 
@@ -22,7 +22,7 @@ pub struct TimestampAndOffset {
     pub timestamp: Millis,
 }
 
-impl Log {
+impl LogReader<'_> {
     /// Reads whole batches below `limit`, starting with the one that contains `from`, up to the size limit. With `at_least_one`
     /// the first batch may exceed it.
     ///
@@ -38,17 +38,14 @@ impl Log {
         if max_bytes < BatchHeader::BYTES && !at_least_one {
             return Ok(Bytes::new());
         }
-        let segment = self
-            .segments()
-            .filter(|segment| segment.base <= from)
-            .last();
+        let segment = self.segments().rfind(|segment| segment.base <= from);
         let Some((segment, mark)) = segment
             .filter(|_| from < limit)
             .and_then(|segment| Some((segment, segment.index.before(from)?)))
         else {
             return Ok(Bytes::new());
         };
-        let path = segment::path(&self.dir, segment.base);
+        let path = segment::path(self.dir, segment.base);
         let (mut position, mut expected) = (mark.position as u64, mark.offset);
         let room = INDEX_INTERVAL_BYTES as usize + max_bytes.max(BatchHeader::BYTES);
         let mut bytes = self.bytes_at(segment, position, room)?;
@@ -106,9 +103,39 @@ impl Log {
         })
     }
 
+    /// Validates the offset and leader epoch, which the checksum does not cover.
+    fn validate_header(&self, header: &BatchHeader, expected: Offset) -> Result<(), String> {
+        if header.base_offset != expected {
+            return Err(format!(
+                "found offset {}, expected {expected}",
+                header.base_offset
+            ));
+        }
+        match self.epochs.at(expected) {
+            Some(epoch) if epoch != header.leader_epoch => Err(format!(
+                "found leader epoch {}, expected {epoch}",
+                header.leader_epoch
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn bytes_at(&self, segment: &Segment, at: u64, max_bytes: usize) -> Result<Vec<u8>, LogError> {
+        let length = (segment.bytes - at).min(max_bytes as u64);
+        let mut bytes = vec![0; length as usize];
+        let read = self.with_file(segment, |file| file.read_at(at, &mut bytes))?;
+        if read < bytes.len() {
+            let path = segment::path(self.dir, segment.base);
+            return Err(corrupt(&path, at + read as u64, "unexpected end of file"));
+        }
+        Ok(bytes)
+    }
+}
+
+impl Log {
     /// The header of the first batch of a non-empty segment.
     pub(super) fn first_header(&self, segment: &Segment) -> Result<BatchHeader, LogError> {
-        let header = BatchHeader::read(&self.bytes_at(segment, 0, BatchHeader::BYTES)?);
+        let header = BatchHeader::read(&self.reader().bytes_at(segment, 0, BatchHeader::BYTES)?);
         header.map_err(|bad| corrupt(&segment::path(&self.dir, segment.base), 0, bad.to_string()))
     }
 
@@ -143,7 +170,7 @@ impl Log {
                     }
                 })
             };
-            let (at, stopped) = self.with_file(segment, scan)?;
+            let (at, stopped) = self.reader().with_file(segment, scan)?;
             match (found, stopped) {
                 (None, Some(reason)) => return Err(corrupt(&path, at, reason)),
                 (None, None) => {}
@@ -151,48 +178,6 @@ impl Log {
             }
         }
         Ok(None)
-    }
-
-    /// Validates the offset and leader epoch, which the checksum does not cover.
-    fn validate_header(&self, header: &BatchHeader, expected: Offset) -> Result<(), String> {
-        if header.base_offset != expected {
-            return Err(format!(
-                "found offset {}, expected {expected}",
-                header.base_offset
-            ));
-        }
-        match self.tail.epochs.at(expected) {
-            Some(epoch) if epoch != header.leader_epoch => Err(format!(
-                "found leader epoch {}, expected {epoch}",
-                header.leader_epoch
-            )),
-            _ => Ok(()),
-        }
-    }
-
-    fn bytes_at(&self, segment: &Segment, at: u64, max_bytes: usize) -> Result<Vec<u8>, LogError> {
-        let length = (segment.bytes - at).min(max_bytes as u64);
-        let mut bytes = vec![0; length as usize];
-        let read = self.with_file(segment, |file| file.read_at(at, &mut bytes))?;
-        if read < bytes.len() {
-            let path = segment::path(&self.dir, segment.base);
-            return Err(corrupt(&path, at + read as u64, "unexpected end of file"));
-        }
-        Ok(bytes)
-    }
-
-    /// Calls `act` with a segment's file.
-    pub(super) fn with_file<T>(
-        &self,
-        segment: &Segment,
-        act: impl FnOnce(&dyn File) -> std::io::Result<T>,
-    ) -> Result<T, LogError> {
-        let path = segment::path(&self.dir, segment.base);
-        let acted = match segment.base == self.tail.segment.base {
-            true => act(&*self.file),
-            false => self.disk.open(&path).and_then(|file| act(&*file)),
-        };
-        acted.map_err(|source| io_error(&path, source))
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -26,7 +27,8 @@ pub fn open(
     let bounds = Bounds::read(&*disk, &dir)?;
     // Open it before the directory is synced: a checkpoint needs a durable directory entry.
     let (mut synced, recovery_point) = RecoveryPointFile::open(&disk, &dir)?;
-    let bases = segments(&disk, &dir, &bounds)?;
+    let mut bases = segments(&disk, &dir, &bounds)?;
+    seal_rolled_segments(&disk, &dir, &bounds, &mut bases, recovery_point)?;
     let (mut tail, mut finished) = (Tail::new(bases[0]), VecDeque::new());
     for base in &bases[..bases.len() - 1] {
         // Left over from a compaction that crashed after merging it into the previous segment.
@@ -35,7 +37,7 @@ pub fn open(
             continue;
         }
         recover_closed_segment(&disk, &dir, *base, &mut tail, now)?;
-        finished.push_back(tail.roll());
+        finished.push_back(Arc::new(tail.roll()));
     }
     let last = bases[bases.len() - 1];
     let path = segment::path(&dir, last);
@@ -77,6 +79,10 @@ pub fn open(
         segment_bytes,
         start: bounds.start,
         closed: finished,
+        seals: Default::default(),
+        recent: Default::default(),
+        layout: Arc::default(),
+        is_flushing: false,
         flushed: tail.end,
         flushed_bytes: (last, tail.segment.bytes),
         checkpointed: tail.end,
@@ -115,6 +121,46 @@ fn segments(disk: &Disk, dir: &Path, bounds: &Bounds) -> Result<Vec<Offset>, Log
         remove(disk, dir, old).map_err(io)?;
     }
     Ok(bases)
+}
+
+/// Syncs the segments that were rolled but not sealed. If one is torn, it becomes the last: no flush covered the later ones.
+fn seal_rolled_segments(
+    disk: &Disk,
+    dir: &Path,
+    bounds: &Bounds,
+    bases: &mut Vec<Offset>,
+    recovery_point: Option<Position>,
+) -> Result<(), LogError> {
+    let first = bases.partition_point(|base| *base < bounds.newest);
+    for at in first..bases.len() - 1 {
+        let (base, path) = (bases[at], segment::path(dir, bases[at]));
+        let io = |source| io_error(&path, source);
+        let mut file = disk.open(&path).map_err(io)?;
+        let (mut next, mut epoch) = (base, 0);
+        let scanned = segment::scan(&*file, 0..file.len().map_err(io)?, &mut |_, batch| {
+            if batch.header.base_offset != next || batch.header.leader_epoch < epoch {
+                return ControlFlow::Break(format!("the batch at offset {next} is out of order"));
+            }
+            (next, epoch) = (batch.header.last_offset() + 1, batch.header.leader_epoch);
+            ControlFlow::Continue(())
+        });
+        let (end, damage) = scanned.map_err(io)?;
+        if next < bases[at + 1] {
+            check_recovery_point(&path, base, end, recovery_point, damage)?;
+            for later in bases.drain(at + 1..).rev() {
+                remove(disk, dir, later).map_err(io)?;
+            }
+            disk.sync_dir(dir).map_err(io)?;
+            break;
+        }
+        let durable = recovery_point.filter(|point| point.segment >= base as u64);
+        let durable = durable.map_or(0, |point| point.min(position(base, end)).offset);
+        rewrite_and_truncate(&mut *file, durable, end).map_err(io)?;
+    }
+    match bases[bases.len() - 1] {
+        newest if newest > bounds.newest => Bounds { newest, ..*bounds }.write(&**disk, dir),
+        _ => Ok(()),
+    }
 }
 
 /// Deletes a segment and its summary file.

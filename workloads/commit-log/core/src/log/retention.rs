@@ -1,5 +1,7 @@
 //! Retention: deletes a partition's log segments by age and size, and advances the log start offset.
 
+use std::sync::Arc;
+
 use quorate_store::LogError;
 
 use super::segment::Segment;
@@ -89,6 +91,7 @@ impl Log {
             .is_some_and(|next| next.base <= start)
         {
             if let Some(old) = self.closed.pop_front() {
+                self.layout = Arc::default();
                 let removed = recover::remove(&self.disk, &self.dir, old.base);
                 removed.map_err(|source| io_error(&self.dir, source))?;
             }

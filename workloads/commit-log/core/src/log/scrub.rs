@@ -85,7 +85,7 @@ impl Log {
             return Ok(scrub.next);
         }
         let next = scrub.next.max(self.start);
-        let read = self.read(next, self.tail.end, 0, true);
+        let read = self.reader().read(next, self.tail.end, 0, true);
         if read.is_err() && planted!(CorruptionIsTruncated) {
             self.truncate_to(next, now)?;
             return Ok(self.tail.end);

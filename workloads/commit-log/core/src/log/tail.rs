@@ -122,14 +122,18 @@ impl Tail {
 
     /// Writes the active segment's summary.
     pub fn write_summary(&self, disk: &dyn FileSystem, dir: &Path) -> Result<(), LogError> {
-        let summary = Summary {
+        self.summary().write(disk, dir, self.segment.base)
+    }
+
+    /// The active segment's summary.
+    pub fn summary(&self) -> Summary {
+        Summary {
             bytes: self.segment.bytes as i64,
             end: self.end,
             index: self.segment.index.clone(),
             epochs: self.epochs.0.clone(),
             producers: self.producers.to_vec(),
-        };
-        summary.write(disk, dir, self.segment.base)
+        }
     }
 
     /// Loads the state from the segment's summary if the file length matches. Returns whether it did.

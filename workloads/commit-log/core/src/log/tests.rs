@@ -61,7 +61,7 @@ fn batches(mut bytes: &[u8]) -> Vec<(Offset, Offset)> {
 fn all(log: &Log, max_bytes: usize) -> Result<Vec<(Offset, Offset)>, LogError> {
     let (mut found, mut next) = (Vec::new(), log.start_offset());
     while next < log.end_offset() {
-        let read = log.read(next, log.end_offset(), max_bytes, true)?;
+        let read = log.reader().read(next, log.end_offset(), max_bytes, true)?;
         let read = batches(&read);
         next = read.last().unwrap().1 + 1;
         found.extend(read);
@@ -84,7 +84,10 @@ fn every_read_is_contiguous_from_the_requested_offset() {
         for _ in 0..100 {
             let (from, limit) = (rng.i64(0..log.end_offset()), rng.i64(0..=log.end_offset()));
             let (max_bytes, at_least_one) = (1 << rng.usize(..20), rng.bool());
-            let read = log.read(from, limit, max_bytes, at_least_one).unwrap();
+            let read = log
+                .reader()
+                .read(from, limit, max_bytes, at_least_one)
+                .unwrap();
             let found = batches(&read);
             let holds = appended
                 .iter()
@@ -267,6 +270,7 @@ fn a_flipped_bit_is_reported_and_never_served_or_truncated() {
     }
     flush(&mut log).unwrap();
     let batch_bytes = log
+        .reader()
         .read(log.end_offset() - 1, log.end_offset(), 1, true)
         .unwrap()
         .len() as u64;
@@ -324,7 +328,7 @@ proptest! {
         let read = open_with(&disk, 1000).and_then(|(log, _)| {
             let mut next = log.start_offset();
             while next < log.end_offset() {
-                let read = log.read(next, log.end_offset(), 1000, true)?;
+                let read = log.reader().read(next, log.end_offset(), 1000, true)?;
                 let last = Batch::parse(&read).unwrap().header.last_offset();
                 assert!(last >= next, "a read at {next} ended at {last}");
                 next = last + 1;
@@ -343,6 +347,7 @@ fn a_missing_segment_is_corruption() {
         while log.closed.len() < 3 {
             append(&mut log, 1, 300).unwrap();
         }
+        flush(&mut log).unwrap();
         let base = log.segments().nth(lost).unwrap().base;
         disk.kill();
         disk.remove(&segment::path(Path::new(DIR), base)).unwrap();

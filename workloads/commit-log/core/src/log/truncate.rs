@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use quorate_store::{Disk, File, LogError, Position};
 
+use super::roll::Seals;
 use super::{Log, io_error, position, recover, segment, tail};
 use crate::{Millis, Offset};
 
@@ -37,6 +38,7 @@ impl Log {
     pub fn truncate_fully(&mut self, first: Offset, now: Millis) -> Result<(), LogError> {
         self.ensure_usable()?;
         self.has_failed = true;
+        self.seals = Seals::default();
         let (disk, dir) = (Disk::clone(&self.disk), self.dir.clone());
         *self = Self::replace(disk, dir, first, self.segment_bytes, now)?;
         Ok(())
@@ -82,7 +84,7 @@ impl Log {
                 },
             )
         };
-        let (at, _) = self.with_file(segment, scan)?;
+        let (at, _) = self.reader().with_file(segment, scan)?;
         Ok(position(segment.base, at))
     }
 

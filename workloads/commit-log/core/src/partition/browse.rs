@@ -19,13 +19,13 @@ impl Partition {
         Ok(log.start_offset()..end.min(log.end_offset()).max(log.start_offset()))
     }
 
-    /// [`Log::read`](crate::log::Log::read) within the [committed range](Self::committed_range). Returns at least one batch.
+    /// Reads batches within the [committed range](Self::committed_range). Returns at least one batch.
     ///
     /// # Errors
     /// The data cannot be read.
     pub fn read_committed(&mut self, from: Offset, max_bytes: usize) -> Result<Bytes, ErrorCode> {
         let end = self.committed_range()?.end;
-        let read = self.log()?.read(from, end, max_bytes, true);
+        let read = self.log()?.reader().read(from, end, max_bytes, true);
         self.check_storage(read)
     }
 }

@@ -19,7 +19,7 @@ use quorate_store::LogError;
 
 use crate::clients::RequestId;
 use crate::cluster::{PartitionData, PartitionState, ReplicaAction, ReplicaPosition};
-use crate::log::{CleanJob, Compaction, Fetched, Flush, Log, Retention, TimestampAndOffset};
+use crate::log::{CleanJob, Compaction, Flush, Log, Retention, TimestampAndOffset};
 use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
@@ -28,7 +28,7 @@ use limits::RecordLimits;
 
 pub use purgatory::{Acks, Completed, Purgatory, ResponseSlot};
 
-/// A topic that does not wait for fsync is flushed after this many bytes. That bounds the blocking sync of a segment roll.
+/// A topic that does not wait for fsync is flushed after this many bytes. That bounds the sync of a segment roll.
 const UNFLUSHED_BYTES: u64 = 4 << 20;
 
 /// This broker's role for a partition.
@@ -241,10 +241,12 @@ impl Partition {
         self.is_unflushed
     }
 
-    /// Whether some records need a flush before they can be acknowledged.
+    /// Whether some records need a flush before they can be acknowledged, or a segment must be sealed.
     pub fn needs_flush(&self) -> bool {
         let log = self.log.as_ref();
-        log.is_ok_and(|log| self.acked_locally(log) < log.end_offset())
+        log.is_ok_and(|log| {
+            self.acked_locally(log) < log.end_offset() || log.has_unsealed_segments()
+        })
     }
 
     fn must_checkpoint(&self) -> bool {
@@ -264,7 +266,10 @@ impl Partition {
     pub fn begin_flush(&mut self) -> Option<Flush> {
         let checkpoints = self.must_checkpoint();
         let log = self.log.as_mut().ok()?;
-        if self.is_unflushed && log.unflushed_bytes() < UNFLUSHED_BYTES {
+        if self.is_unflushed
+            && log.unflushed_bytes() < UNFLUSHED_BYTES
+            && !log.has_unsealed_segments()
+        {
             return None;
         }
         log.begin_flush(checkpoints)
@@ -294,7 +299,7 @@ impl Partition {
         self.purgatory.complete(flushed, everywhere, is_further)
     }
 
-    /// [`Log::read`] up to the high watermark.
+    /// Reads batches up to the high watermark.
     ///
     /// # Errors
     /// The data cannot be read.
@@ -304,32 +309,24 @@ impl Partition {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Bytes, ErrorCode> {
-        let limit = self.readable(from)?;
-        let log = self.log()?;
-        if from < log.start_offset() || from > log.end_offset() {
-            return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
-        }
-        let read = log.read(from, limit, max_bytes, at_least_one);
+        let read = self
+            .log()?
+            .reader()
+            .read(from, self.read_limit(from)?, max_bytes, at_least_one);
         self.check_storage(read)
     }
 
-    /// [`Log::fetch`] up to the high watermark.
+    /// The offset below which a consumer at `from` may read.
     ///
     /// # Errors
     /// This broker does not lead, the offset is out of range, or the log cannot be read.
-    pub fn fetch(
-        &mut self,
-        from: Offset,
-        max_bytes: usize,
-        at_least_one: bool,
-    ) -> Result<Fetched, ErrorCode> {
+    pub fn read_limit(&self, from: Offset) -> Result<Offset, ErrorCode> {
         let limit = self.readable(from)?;
         let log = self.log()?;
         if from < log.start_offset() || from > log.end_offset() {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
-        let fetched = log.fetch(from, limit, max_bytes, at_least_one);
-        self.check_storage(fetched)
+        Ok(limit)
     }
 
     /// The first committed record with the largest timestamp.
@@ -529,8 +526,22 @@ impl Partition {
         others.map(|(broker, _)| broker).collect()
     }
 
-    /// The next replication data for a follower, within the size limit unless a single batch is larger.
-    pub fn read_for_follower(&mut self, to: i32, max_bytes: usize) -> Option<PartitionData> {
+    /// The leader epoch and the offset from which a follower needs batches. `None` if it must truncate first.
+    pub fn follower_offset(&self, follower: i32) -> Option<(i32, Offset)> {
+        let lead = self.leader_state().ok()?;
+        let position = lead.position(follower)?;
+        let agrees = divergence::find_divergence(self.log().ok()?, position).is_none();
+        agrees.then_some((lead.epoch, position.end))
+    }
+
+    /// The next replication data for a follower, within the size limit unless a single batch is larger. `batches` were already
+    /// read from [`Partition::follower_offset`].
+    pub fn read_for_follower(
+        &mut self,
+        to: i32,
+        max_bytes: usize,
+        batches: Option<Bytes>,
+    ) -> Option<PartitionData> {
         let (Role::Leader(lead), Ok(log)) = (&self.role, &self.log) else {
             return None;
         };
@@ -548,7 +559,13 @@ impl Partition {
                 ..piece
             });
         }
-        let read = log.read(position.end, log.end_offset(), max_bytes, true);
+        let read = batches.map_or_else(
+            || {
+                log.reader()
+                    .read(position.end, log.end_offset(), max_bytes, true)
+            },
+            Ok,
+        );
         let step = ReplicaAction::Append(self.check_storage(read).ok()?);
         Some(PartitionData {
             action: step,
@@ -589,7 +606,7 @@ impl Partition {
     }
 
     /// Maps a log error to `KAFKA_STORAGE_ERROR`. Corruption or an unusable log takes the replica offline; a full disk does not.
-    fn check_storage<T>(&mut self, result: Result<T, LogError>) -> Result<T, ErrorCode> {
+    pub fn check_storage<T>(&mut self, result: Result<T, LogError>) -> Result<T, ErrorCode> {
         result.map_err(|error| {
             let is_damage = error.is_damage() && !planted!(CorruptReplicaStaysOnline);
             if is_damage || self.log.as_ref().is_ok_and(|log| !log.is_usable()) {

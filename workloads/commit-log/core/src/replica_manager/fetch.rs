@@ -1,5 +1,7 @@
 //! The broker's handler for Kafka's Fetch: returns the available records, or parks a delayed fetch until `min_bytes` or
 //! `max_wait_ms` is reached. Fetch sessions are declined, so every request is a full fetch.
+//!
+//! A fetch is planned and completed on the event loop. If it needs cold data, the read in between is a job.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +9,14 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic,
 };
+use quorate_store::LogError;
 
 use super::{Effect, ReplicaManager};
-use crate::Millis;
 use crate::clients::{RequestContext, RequestId};
+use crate::cluster::PartitionId;
+use crate::log::{Fetched, LogReader, LogSnapshot};
+use crate::partition::ResponseSlot;
+use crate::{Millis, Offset};
 
 /// The value of an unknown high watermark.
 const UNKNOWN: i64 = -1;
@@ -34,6 +40,65 @@ struct Totals {
     has_error: bool,
     /// A size limit cut a partition short.
     is_truncated: bool,
+}
+
+/// The read of one partition.
+struct PartitionRead {
+    id: PartitionId,
+    slot: ResponseSlot,
+    from: Offset,
+    limit: Offset,
+    max_bytes: usize,
+    result: Result<Fetched, LogError>,
+}
+
+/// A response without its records, and the reads that supply them.
+#[derive(Default)]
+struct FetchPlan {
+    response: FetchResponse,
+    reads: Vec<PartitionRead>,
+    max_bytes: usize,
+    /// Whether the first batch may exceed the size limits.
+    at_least_one: bool,
+    is_cold: bool,
+    totals: Totals,
+}
+
+impl FetchPlan {
+    fn read<'a>(&mut self, reader: impl Fn(PartitionId) -> Option<LogReader<'a>>) {
+        let totals = &mut self.totals;
+        for read in &mut self.reads {
+            let Some(log) = reader(read.id) else { continue };
+            let max_bytes = read
+                .max_bytes
+                .min(self.max_bytes.saturating_sub(totals.bytes));
+            read.result = log.fetch(
+                read.from,
+                read.limit,
+                max_bytes,
+                self.at_least_one && !totals.has_records,
+            );
+            if let Ok(fetched) = &read.result {
+                totals.bytes += fetched.batches.len();
+                totals.has_records |= fetched.has_records;
+                totals.is_truncated |= fetched.is_truncated;
+            }
+        }
+    }
+}
+
+/// A fetch whose reads run off the event loop.
+pub struct ConsumerRead {
+    waiting: DelayedFetch,
+    plan: FetchPlan,
+    logs: BTreeMap<PartitionId, LogSnapshot>,
+}
+
+impl ConsumerRead {
+    pub fn run(&mut self) {
+        self.plan
+            .read(|id| self.logs.get(&id).map(LogSnapshot::reader));
+    }
 }
 
 impl ReplicaManager {
@@ -96,9 +161,51 @@ impl ReplicaManager {
         }
     }
 
-    /// Responds to a fetch or delays it.
     fn try_complete_fetch(&mut self, waiting: DelayedFetch, now: Millis) {
-        let (response, totals) = self.read(&waiting.request);
+        let mut plan = self.plan_fetch(&waiting.request, now);
+        if plan.is_cold {
+            return self.cold_fetches.push_back(waiting);
+        }
+        plan.read(|id| Some(self.log(id)?.reader()));
+        self.complete_fetch(waiting, plan, now);
+    }
+
+    /// Plans the oldest cold fetch again, with the memory that is free now.
+    pub(super) fn begin_consumer_read(&mut self, now: Millis) -> Option<ConsumerRead> {
+        let waiting = self.cold_fetches.pop_front()?;
+        let plan = self.plan_fetch(&waiting.request, now);
+        let logs = plan
+            .reads
+            .iter()
+            .filter_map(|read| Some((read.id, self.log(read.id)?.snapshot())));
+        Some(ConsumerRead {
+            logs: logs.collect(),
+            waiting,
+            plan,
+        })
+    }
+
+    pub(super) fn end_consumer_read(&mut self, read: ConsumerRead, now: Millis) {
+        let mut logs = read.logs.iter();
+        match logs.all(|(id, snapshot)| self.log(*id).is_some_and(|log| log.is_current(snapshot))) {
+            true => self.complete_fetch(read.waiting, read.plan, now),
+            false => self.try_complete_fetch(read.waiting, now),
+        }
+    }
+
+    /// Responds to a fetch or delays it.
+    fn complete_fetch(&mut self, waiting: DelayedFetch, plan: FetchPlan, now: Millis) {
+        let (mut response, mut totals) = (plan.response, plan.totals);
+        for read in plan.reads {
+            let found = &mut response.topics[read.slot.0].partitions[read.slot.1];
+            let Some(partition) = self.partitions.get_mut(&read.id) else {
+                continue;
+            };
+            match partition.check_storage(read.result) {
+                Ok(fetched) => found.records = Some(fetched.batches),
+                Err(error) => (found.error, totals.has_error) = (error, true),
+            }
+        }
         let bytes = totals.bytes;
         // Whole batches rarely add up to the size limit, so a full response may stay below `min_bytes` for ever.
         let is_full = totals.is_truncated && totals.has_records;
@@ -127,67 +234,75 @@ impl ReplicaManager {
         }
     }
 
-    fn read(&mut self, request: &FetchRequest) -> (FetchResponse, Totals) {
-        let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
-        let max_bytes = max_bytes.min(self.settings.max_fetch_bytes);
-        let max_bytes = max_bytes.min(self.fetch_budget / BUDGET_DIVISOR);
-        let (mut response, mut totals) = (FetchResponse::default(), Totals::default());
-        for topic in &request.topics {
-            let partitions = topic.partitions.iter().map(|requested| {
-                let left = max_bytes.saturating_sub(totals.bytes);
-                self.read_partition(topic, requested, left, &mut totals)
-            });
-            response.topics.push(FetchedTopic {
-                partitions: partitions.collect(),
+    fn plan_fetch(&mut self, request: &FetchRequest, now: Millis) -> FetchPlan {
+        let max_bytes = usize::try_from(request.max_bytes)
+            .unwrap_or(0)
+            .min(self.settings.max_fetch_bytes);
+        let mut plan = FetchPlan {
+            max_bytes: max_bytes.min(self.fetch_budget / BUDGET_DIVISOR),
+            at_least_one: self.fetch_budget > 0,
+            ..FetchPlan::default()
+        };
+        for (at, topic) in request.topics.iter().enumerate() {
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for requested in &topic.partitions {
+                let mut found = FetchedPartition {
+                    index: requested.index,
+                    records: Some(bytes::Bytes::new()),
+                    ..FetchedPartition::default()
+                };
+                match self.plan_partition(topic, requested, &mut found) {
+                    Ok((id, limit)) if requested.offset < limit => {
+                        plan.is_cold |= self
+                            .log(id)
+                            .is_some_and(|log| log.is_cold(requested.offset, now));
+                        plan.reads.push(PartitionRead {
+                            id,
+                            slot: (at, partitions.len()),
+                            from: requested.offset,
+                            limit,
+                            max_bytes: usize::try_from(requested.max_bytes).unwrap_or(0),
+                            result: Ok(Fetched::default()),
+                        });
+                    }
+                    Ok(_) => {}
+                    Err(error) => (found.error, plan.totals.has_error) = (error, true),
+                }
+                partitions.push(found);
+            }
+            plan.response.topics.push(FetchedTopic {
+                partitions,
                 name: topic.name.clone(),
                 id: topic.id,
             });
         }
-        (response, totals)
+        plan
     }
 
-    fn read_partition(
+    /// Fills in a partition's offsets, and returns its read limit.
+    fn plan_partition(
         &mut self,
         topic: &FetchTopic,
         requested: &FetchPartition,
-        max_bytes: usize,
-        totals: &mut Totals,
-    ) -> FetchedPartition {
-        let at_least_one = !totals.has_records && self.fetch_budget > 0;
-        let max_bytes = max_bytes.min(usize::try_from(requested.max_bytes).unwrap_or(0));
-        let mut found = FetchedPartition {
-            index: requested.index,
-            records: Some(bytes::Bytes::new()),
-            ..FetchedPartition::default()
-        };
+        found: &mut FetchedPartition,
+    ) -> Result<(PartitionId, Offset), ErrorCode> {
         // The topic may have been deleted and created again while the request waited.
-        let current = self.metadata.topics.get(&topic.name);
-        let partition = match current.is_some_and(|one| one.id == topic.id) || topic.id == 0 {
-            true => self.partition(&topic.name, requested.index),
-            false => Err(ErrorCode::UNKNOWN_TOPIC_ID),
-        };
-        let read = partition.and_then(|(_, partition)| {
-            partition.check_epoch(requested.leader_epoch)?;
-            found.log_start = partition.log()?.start_offset();
-            // A new leader may serve reads before it has a high watermark. It reports none, because clients may have seen a
-            // higher one than it knows.
-            found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
-            // No transaction is ever open.
-            found.last_stable = found.high_watermark;
-            partition.fetch(requested.offset, max_bytes, at_least_one)
-        });
-        match read {
-            Ok(fetched) => {
-                totals.bytes += fetched.batches.len();
-                totals.has_records |= fetched.has_records;
-                totals.is_truncated |= fetched.is_truncated;
-                found.records = Some(fetched.batches);
-            }
-            Err(error) => {
-                totals.has_error = true;
-                found.error = error;
-            }
+        if topic.id != 0
+            && self
+                .metadata
+                .topics
+                .get(&topic.name)
+                .is_none_or(|one| one.id != topic.id)
+        {
+            return Err(ErrorCode::UNKNOWN_TOPIC_ID);
         }
-        found
+        let (id, partition) = self.partition(&topic.name, requested.index)?;
+        partition.check_epoch(requested.leader_epoch)?;
+        found.log_start = partition.log()?.start_offset();
+        // A new leader may serve reads before it has a high watermark. It reports none, because clients may have seen a higher
+        // one than it knows.
+        found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
+        found.last_stable = found.high_watermark;
+        Ok((id, partition.read_limit(requested.offset)?))
     }
 }

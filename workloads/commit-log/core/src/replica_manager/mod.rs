@@ -5,11 +5,13 @@
 
 mod assignment;
 mod browse;
+mod catch_up;
 mod cleaner;
 mod delete_records;
 mod fetch;
 mod list_offsets;
 mod produce;
+mod read_job;
 mod replication;
 mod retention;
 mod scrub;
@@ -23,13 +25,14 @@ use quorate_store::{Disk, LogError};
 
 use crate::clients::{Frame, RequestContext, RequestId};
 use crate::cluster::{ClusterMetadata, LogEnd, Message, PartitionId, PartitionLogEnd};
-use crate::log::Flush;
+use crate::log::{Flush, Log};
 use crate::partition::{Acks, Partition, ResponseSlot};
 use crate::settings::{RETENTION_CHECK_INTERVAL, Settings};
 use crate::{Millis, Offset};
 
 pub use browse::{PageEnd, RecordPage};
 pub use produce::ProduceOutcome;
+pub use read_job::ReadJob;
 
 /// One round of flush jobs. They run off the event loop, and may run in parallel.
 pub type Flushes = Vec<(PartitionId, Flush)>;
@@ -74,6 +77,8 @@ pub struct ReplicaManager {
     /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
     clock_skew: Millis,
     delayed_fetches: BTreeMap<RequestId, fetch::DelayedFetch>,
+    /// The fetches that wait for a [`ReadJob`].
+    cold_fetches: VecDeque<fetch::DelayedFetch>,
     /// See [`ReplicaManager::set_fetch_budget`].
     fetch_budget: usize,
     delayed_delete_records: BTreeMap<RequestId, delete_records::DelayedDeleteRecords>,
@@ -115,6 +120,7 @@ impl ReplicaManager {
             acks0_error: None,
             clock_skew: 0,
             delayed_fetches: BTreeMap::new(),
+            cold_fetches: VecDeque::new(),
             fetch_budget: usize::MAX,
             delayed_delete_records: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -155,6 +161,11 @@ impl ReplicaManager {
     /// All local replicas.
     pub fn partitions(&self) -> &BTreeMap<PartitionId, Partition> {
         &self.partitions
+    }
+
+    /// The log of a local replica that is online.
+    pub fn log(&self, id: PartitionId) -> Option<&Log> {
+        self.partitions.get(&id)?.log().ok()
     }
 
     /// Looks up a local replica.
@@ -233,6 +244,7 @@ impl ReplicaManager {
             if partition
                 .log()
                 .is_ok_and(|log| log.flushed() < log.end_offset())
+                || partition.needs_flush()
             {
                 self.dirty.insert(id);
             }

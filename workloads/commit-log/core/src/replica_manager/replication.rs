@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::ReplicaManager;
+use super::catch_up::{CatchUp, MAX_PARTITION_BYTES};
 use crate::Millis;
 use crate::cluster::{
     AlterIsr, Command, Message, PartitionData, PartitionId, ReplicaAction, ReplicaFetch,
@@ -14,8 +15,7 @@ use crate::cluster::{
 
 /// The size after which a replica fetch response is closed.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
-/// The size limit per partition, unless a batch is larger.
-const MAX_PARTITION_BYTES: usize = 1 << 20;
+
 /// Followers resend all positions at this interval, because messages may be lost.
 const RESEND_INTERVAL: Millis = 1000;
 
@@ -28,6 +28,10 @@ pub struct Follower {
     behind: BTreeSet<PartitionId>,
     /// The partition served last, for round-robin.
     last: Option<PartitionId>,
+    /// Its reads of old data.
+    pub catch_up: CatchUp,
+    /// When its last fetch arrived.
+    fetched_at: Millis,
 }
 
 /// The follower's state for one leader broker.
@@ -107,7 +111,8 @@ impl ReplicaManager {
             self.try_complete_delete_records();
         }
         if fetch.request != 0 {
-            self.followers.entry(from).or_default().request = fetch.request;
+            let follower = self.followers.entry(from).or_default();
+            (follower.request, follower.fetched_at) = (fetch.request, now);
         }
     }
 
@@ -146,16 +151,28 @@ impl ReplicaManager {
     /// Responds to the pending fetches for which there is data.
     fn respond_to_followers(&mut self) {
         let waiting = self.followers.iter_mut();
-        let waiting = waiting.filter(|(_, one)| one.request != 0 && !one.behind.is_empty());
+        let waiting = waiting.filter(|(_, one)| one.request != 0);
         for (to, follower) in waiting {
+            follower.behind.extend(follower.catch_up.ready.keys());
             let (mut partition_data, mut bytes) = (Vec::new(), 0);
             while bytes < MAX_RESPONSE_BYTES
                 && let Some(id) = follower.next()
             {
-                let partition = self.partitions.get_mut(&id);
-                let fed = partition
-                    .and_then(|partition| partition.read_for_follower(*to, MAX_PARTITION_BYTES));
-                let Some(data) = fed else {
+                let ready = follower.catch_up.ready.remove(&id);
+                let Some(partition) = self.partitions.get_mut(&id) else {
+                    continue;
+                };
+                let next = partition.follower_offset(*to);
+                let ready =
+                    ready.and_then(|(from, batches)| (Some(from) == next).then_some(batches));
+                if let (None, Some((_, from)), Ok(log)) = (&ready, next, partition.log())
+                    && log.is_cold(from, follower.fetched_at)
+                {
+                    follower.catch_up.request(id);
+                    continue;
+                }
+                let Some(data) = partition.read_for_follower(*to, MAX_PARTITION_BYTES, ready)
+                else {
                     // Leadership moved or the log is offline. The next flush round fails its delayed operations.
                     self.dirty.insert(id);
                     continue;

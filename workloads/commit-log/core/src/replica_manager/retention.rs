@@ -4,7 +4,7 @@ use super::ReplicaManager;
 use crate::Millis;
 use crate::cluster::PartitionId;
 
-/// Each roll syncs several files on the event loop, which must keep sending heartbeats.
+/// Each roll creates a file on the event loop, which must keep sending heartbeats.
 const MAX_ROLLS_PER_TICK: usize = 16;
 
 impl ReplicaManager {
@@ -18,6 +18,9 @@ impl ReplicaManager {
             for (id, partition) in of_topic {
                 self.to_roll.insert(*id);
                 partition.delete_old_segments(settings.effective_retention(), now);
+                if partition.needs_flush() {
+                    self.dirty.insert(*id);
+                }
             }
         }
     }
@@ -26,6 +29,6 @@ impl ReplicaManager {
     pub(super) fn roll_segments(&mut self, now: Millis) {
         let due = std::iter::from_fn(|| self.to_roll.pop_first());
         let rolled = due.filter(|id| self.partitions.get_mut(id).is_some_and(|one| one.roll(now)));
-        rolled.take(MAX_ROLLS_PER_TICK).for_each(drop);
+        self.dirty.extend(rolled.take(MAX_ROLLS_PER_TICK));
     }
 }

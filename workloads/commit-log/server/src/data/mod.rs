@@ -8,6 +8,7 @@ mod memory_budget;
 mod metrics;
 mod offset_metrics;
 mod peers;
+mod read;
 mod scrub;
 mod shard;
 #[cfg(test)]
@@ -190,6 +191,7 @@ async fn serve(
     spawn_local(tick(Rc::clone(&shard), reports, options.heartbeat.clone()));
     spawn_local(jobs.run(Rc::clone(&shard)));
     let flushing = spawn_local(flush::run(Rc::clone(&shard)));
+    let reading = spawn_local(read::run(Rc::clone(&shard)));
     let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
     let scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
     let refused = options.metrics.refused.clone();
@@ -209,6 +211,7 @@ async fn serve(
     let connections = tokio::select! {
         connections = acceptor.run_local(stop.cancelled(), serve) => connections,
         ended = flushing => return ended?,
+        ended = reading => return ended?,
         ended = cleaning => return ended?,
         ended = scrubbing => return ended?,
     };

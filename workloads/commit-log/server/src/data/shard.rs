@@ -9,7 +9,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::Message;
 use quorate_commit_log_core::{
-    BadRequest, Broker, CleanJob, ClientId, Flush, Flushes, Frame, Millis, PartitionId, Scrub,
+    BadRequest, Broker, CleanJob, ClientId, Flush, Flushes, Frame, Millis, PartitionId, ReadJob,
+    Scrub,
 };
 use quorate_store::LogError;
 use quorate_wire::commit_log::CommitLogSize;
@@ -18,6 +19,9 @@ use tokio::sync::Notify;
 use super::memory_budget::{MemoryBudget, Reservation};
 use super::transport::Transport;
 use super::{Metrics, Report, now};
+
+/// Limit on concurrent reads of cold data.
+const MAX_READS: usize = 8;
 
 /// Finished flush jobs with their results.
 pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
@@ -84,6 +88,10 @@ pub struct Shard {
     pub budget: Rc<MemoryBudget>,
     /// Wakes the flush task.
     pub appended: Rc<Notify>,
+    /// Wakes the read task, which takes `new_reads`.
+    pub read_started: Rc<Notify>,
+    pub new_reads: Vec<ReadJob>,
+    reads_in_flight: usize,
     /// Wakes the tick task before its deadline.
     pub wake_tick: Rc<Notify>,
     /// When the next tick is due.
@@ -103,6 +111,9 @@ impl Shard {
             metrics,
             budget,
             appended: Rc::default(),
+            read_started: Rc::default(),
+            new_reads: Vec::new(),
+            reads_in_flight: 0,
             wake_tick: Rc::default(),
             next_tick: 0,
             reported: 0,
@@ -174,6 +185,13 @@ impl Shard {
             }
             self.broker.end_flush(id, flush, result, now());
         }
+        self.deliver();
+    }
+
+    /// Applies the result of a read.
+    pub fn end_read(&mut self, job: ReadJob) {
+        self.reads_in_flight -= 1;
+        self.broker.end_read(job, now());
         self.deliver();
     }
 
@@ -306,6 +324,13 @@ impl Shard {
         self.broker.set_fetch_budget(self.budget.available());
         self.metrics
             .record_produces(&self.broker.take_produce_outcomes(), now());
+        while self.reads_in_flight < MAX_READS
+            && let Some(job) = self.broker.begin_read(now())
+        {
+            self.reads_in_flight += 1;
+            self.new_reads.push(job);
+            self.read_started.notify_one();
+        }
         if self.broker.is_dirty() {
             self.appended.notify_one();
         }

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use quorate_kafka::{Batch, Filtered};
 use quorate_store::{Disk, LogError};
 
+use super::roll::Seal;
 use super::segment::{self, Segment};
 use super::tail::{self, Summary};
 use super::{Log, corrupt, io_error, recover};
@@ -75,6 +76,8 @@ struct SegmentRange {
 
 /// A compaction in progress. Each step rewrites one group of segments without holding the log.
 pub struct CleanJob {
+    /// The segments must be sealed before they are rewritten.
+    seals: Vec<Seal>,
     generation: Arc<()>,
     disk: Disk,
     dir: PathBuf,
@@ -175,6 +178,7 @@ impl Log {
             return Ok(None);
         }
         Ok(Some(CleanJob {
+            seals: self.seals.0.clone(),
             generation: Arc::clone(&self.generation),
             disk: Disk::clone(&self.disk),
             dir: self.dir.clone(),
@@ -238,6 +242,7 @@ impl Log {
         written: CleanedSegment,
     ) -> Result<(), LogError> {
         self.raise_tombstone_horizon(written.tombstone_horizon)?;
+        self.layout = Arc::default();
         let base = group[0].base;
         // The old segment's summary file must not be applied to the new file.
         let summary_removed = tail::remove_summary(&*self.disk, &self.dir, base);
@@ -257,7 +262,7 @@ impl Log {
         self.poison_on_error(removed)?;
         self.closed
             .drain(segment_index..segment_index + group.len());
-        self.closed.insert(segment_index, written.segment);
+        self.closed.insert(segment_index, Arc::new(written.segment));
         Ok(())
     }
 }
@@ -268,6 +273,7 @@ impl CleanJob {
     /// # Errors
     /// An I/O error, or corrupt data.
     pub fn run(&mut self) -> Result<(), LogError> {
+        self.seals.iter().try_for_each(Seal::run)?;
         let (latest, until) = match self.offset_map.take() {
             Some(known) => known,
             None => self.build_offset_map()?,

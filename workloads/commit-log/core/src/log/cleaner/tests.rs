@@ -49,7 +49,10 @@ fn flush(log: &mut Log) {
 fn read(log: &Log) -> Records {
     let (mut found, mut next) = (Records::new(), log.start_offset());
     while next < log.end_offset() {
-        let bytes = log.read(next, log.end_offset(), 500, true).unwrap();
+        let bytes = log
+            .reader()
+            .read(next, log.end_offset(), 500, true)
+            .unwrap();
         let mut rest = &bytes[..];
         while let Ok(batch) = Batch::parse(rest) {
             assert_eq!(batch.header.base_offset, next);
