@@ -109,6 +109,7 @@ impl Client {
         for (leader, topics) in by_leader {
             let request = ListOffsetsRequest {
                 topics,
+                isolation: quorate_kafka::READ_COMMITTED,
                 ..ListOffsetsRequest::default()
             };
             for topic in self.request(leader, 6, &request)?.topics {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, bail};
 use quorate_kafka::apis::*;
-use quorate_kafka::{Batch, BatchError, ErrorCode};
+use quorate_kafka::{AbortedFilter, Batch, BatchError, ErrorCode, READ_COMMITTED};
 
 use super::client::Client;
 
@@ -23,7 +23,7 @@ pub struct Cursor {
     pub start: i64,
     /// The next offset to fetch.
     pub next: i64,
-    /// The high watermark when the cursor was created. It is fixed, so that a read up to it ends while producers write.
+    /// The last stable offset when the cursor was created. It is fixed, so that a read up to it ends while producers write.
     pub end: i64,
 }
 
@@ -55,6 +55,7 @@ pub fn start_cursors(client: &mut Client, topics: &[MetadataTopic]) -> Result<Ve
 }
 
 /// Fetches once from each leader and visits the batches. A leader without new records waits up to `wait_ms`.
+/// Aborted batches and markers are visited as empty batches.
 pub fn fetch(
     client: &mut Client,
     cursors: &mut [Cursor],
@@ -77,6 +78,7 @@ pub fn fetch(
         let request = FetchRequest {
             max_wait_ms: wait_ms,
             min_bytes: 1,
+            isolation: READ_COMMITTED,
             max_bytes: MAX_FETCH_BYTES,
             topics: topics
                 .map(|(name, partitions)| FetchTopic {
@@ -109,6 +111,7 @@ fn visit_batches(
     if found.error != ErrorCode::NONE {
         bail!("{}", found.error);
     }
+    let mut aborted = AbortedFilter::new(found.aborted.clone().unwrap_or_default());
     let mut rest = found.records.as_deref().unwrap_or_default();
     loop {
         let batch = match Batch::parse(rest) {
@@ -117,7 +120,10 @@ fn visit_batches(
             Err(BatchError::Truncated { .. }) => return Ok(()),
             Err(bad) => return Err(bad).with_context(|| format!("after offset {}", cursor.next)),
         };
-        visit(cursor, &batch)?;
+        match aborted.is_visible(&batch) {
+            true => visit(cursor, &batch)?,
+            false => visit(cursor, &Batch::parse(&batch.header.empty_batch())?)?,
+        }
         cursor.next = batch.header.last_offset() + 1;
         rest = &rest[batch.bytes.len()..];
     }

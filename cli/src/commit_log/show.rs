@@ -201,9 +201,6 @@ fn for_each_record(
     batch: &Batch<'_>,
     mut visit: impl FnMut(&Record<'_>) -> Result<()>,
 ) -> Result<()> {
-    if batch.header.is_control() {
-        return Ok(());
-    }
     let mut visited = Ok(());
     let is_readable = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
         if visited.is_ok() {

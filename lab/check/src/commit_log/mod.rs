@@ -3,9 +3,12 @@
 
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::fmt;
+
+pub use transactions::{TransactionAnomaly, TransactionChecker};
 
 /// A partition and an offset in it.
 pub type RecordPosition = (i32, i64);

@@ -20,10 +20,10 @@ impl World {
     }
 
     /// What must still happen before the current phase ends.
-    pub(super) fn missing_progress(&self) -> Option<String> {
+    pub(super) fn missing_progress(&mut self) -> Option<String> {
         match self.phase {
             Phase::Healing => self.not_healed(),
-            _ => self.not_at_rest(),
+            _ => self.not_at_rest().or(self.unfinished_transactions()),
         }
     }
 

@@ -7,6 +7,7 @@
 //! | `process` | a broker process: its timers, flushes and messages |
 //! | `metadata` | its controller, and the committed metadata |
 //! | `client` | producers, consumers and an offset committer |
+//! | `transactions` | transactional producers, their consumer and their invariants |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
 //! | `failover` | outages and delayed ISR expansions that aim at leader election |
 //! | `files` | inspects the logs on a disk |
@@ -24,6 +25,7 @@ mod parameters;
 mod process;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use std::sync::Arc;
 
@@ -56,6 +58,7 @@ pub struct CommitLog {
     /// The committed metadata. No process has a newer version.
     metadata: Arc<ClusterMetadata>,
     faults: FaultState,
+    transactions: transactions::Transactions,
 }
 
 /// An event of the CommitLog simulation.
@@ -70,6 +73,15 @@ pub(crate) enum Event {
     Read { at: usize, job: ReadJob },
     /// A client sends its next request.
     Client { client: usize },
+    /// A transactional client sends its next request, if it still waits on this connection.
+    Transaction { client: usize, after: usize },
+    /// Its request arrives at a broker.
+    TransactionRequest {
+        connection: usize,
+        at: usize,
+        frame: Bytes,
+        may_be_late: bool,
+    },
     /// A request arrives at a broker.
     Request {
         client: usize,
@@ -111,6 +123,9 @@ impl Kind for CommitLog {
         "batches refused",
         "records read",
         "cold reads",
+        "transactions committed",
+        "transactions aborted",
+        "late transactional requests",
         "replicas checked",
         "durability checks",
         "offsets committed",
@@ -200,6 +215,7 @@ impl Kind for CommitLog {
             oracle: Oracle::new(parameters.compacts),
             metadata: Arc::default(),
             faults: FaultState::default(),
+            transactions: Default::default(),
             parameters,
         };
         (logs, config)
@@ -212,6 +228,11 @@ impl Kind for CommitLog {
                 world.nodes[at].is_wanted = false;
                 let delay = world.rng.u64(..ms(1500));
                 world.after(delay, Event::Join { at });
+            }
+        }
+        if world.kind.parameters.transactions {
+            for client in 0..transactions::CLIENTS {
+                world.after(ms(400), Event::Transaction { client, after: 0 });
             }
         }
         for client in 0..world.kind.clients.len() {
@@ -247,6 +268,18 @@ impl Kind for CommitLog {
                 job.run();
                 world.with_broker(at, |broker, now| broker.end_read(job, now));
             }
+            Event::Transaction { client, after } => world.step_transaction(client, after),
+            Event::TransactionRequest {
+                connection,
+                at,
+                frame,
+                may_be_late,
+            } => world.handle_transaction_request(connection, at, frame, may_be_late),
+            Event::Response {
+                client: connection @ transactions::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.handle_transaction_response(connection, frame),
             Event::Client { client } => world.step_client(client),
             Event::Request {
                 client,
@@ -305,6 +338,7 @@ impl Kind for CommitLog {
         world.prepare_clients();
         if world.phase == Phase::Over {
             world.check_replicas();
+            world.check_transactions();
         }
     }
 

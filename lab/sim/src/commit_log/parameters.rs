@@ -65,6 +65,8 @@ pub struct Parameters {
     pub is_unflushed: bool,
     /// Each process starts with a clock that is ahead by up to two hours.
     pub clock_skew: bool,
+    /// Transactional clients run beside the others.
+    pub transactions: bool,
 }
 
 impl Parameters {
@@ -131,6 +133,7 @@ impl Parameters {
             delayed_isr_expansions,
             is_unflushed,
             clock_skew: rng.bool(),
+            transactions: rng.bool(),
         }
     }
 }

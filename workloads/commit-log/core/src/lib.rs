@@ -13,6 +13,7 @@ mod dedup;
 mod document;
 mod group_coordinator;
 mod groups;
+mod internal_topics;
 mod lifecycle;
 pub mod log;
 mod log_dirs;
@@ -24,12 +25,14 @@ mod settings;
 mod standalone;
 mod standalone_metadata;
 mod topic_configs;
+mod transaction_coordinator;
 
 pub use broker::{BadRequest, Broker, IsrStats, supported_apis};
 pub use clients::{ClientId, Frame};
 pub use cluster::PartitionId;
 pub use group_coordinator::{ConsumerPosition, GroupOverview};
 pub use log::{CleanJob, Flush, Scrub};
+pub use offsets_topic::partition_for as coordinator_partition;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;

@@ -39,4 +39,14 @@ quorate_planted::bugs! {
     CorruptReplicaStaysOnline,
     /// A read that cannot fit the rest of a segment continues with the next segment.
     SkipsAtSegmentEnd,
+    /// `read_committed` consumers read up to the high watermark.
+    ReadsPastOpenTransaction,
+    /// Recovery does not load the transaction index (aborted reads, as in Jepsen's Redpanda report).
+    AbortsForgottenAtRestart,
+    /// EndTxn keeps the producer epoch, so a late request lands in the next transaction (Jepsen's Bufstream report, on Kafka).
+    EndTxnKeepsEpoch,
+    /// A leader appends a batch that the coordinator has rejected (hanging transactions in Kafka before KIP-890).
+    UnverifiedBatchAppended,
+    /// A new coordinator aborts the transactions that were being committed.
+    FailoverAbortsCommit,
 }

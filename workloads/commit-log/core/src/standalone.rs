@@ -90,7 +90,8 @@ impl StandaloneController {
         let mut state = ClusterMetadata::clone(&self.state);
         let response = MetadataMachine::run(&mut state, commands).ok()?;
         if state.version != self.state.version {
-            document::write(
+            document::write_as(
+                state.format(),
                 &*self.disk,
                 Path::new(standalone_metadata::METADATA_FILE),
                 &state,

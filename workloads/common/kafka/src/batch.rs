@@ -31,8 +31,8 @@ pub(crate) const COMPRESSION: i16 = 0b111;
 /// The highest codec id: zstd.
 const LAST_CODEC: i16 = 4;
 const APPEND_TIME: i16 = 1 << 3;
-const TRANSACTIONAL: i16 = 1 << 4;
-const CONTROL: i16 = 1 << 5;
+pub(crate) const TRANSACTIONAL: i16 = 1 << 4;
+pub(crate) const CONTROL: i16 = 1 << 5;
 
 /// Why a record batch cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -209,6 +209,15 @@ impl<'a> Batch<'a> {
             true => Ok(Self { header, bytes }),
             false => Err(BatchError::Checksum),
         }
+    }
+
+    /// Iterates over consecutive batches, up to the first that is truncated or corrupt.
+    pub fn all(mut bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+        std::iter::from_fn(move || {
+            let batch = Self::parse(bytes).ok()?;
+            bytes = &bytes[batch.bytes.len()..];
+            Some(batch)
+        })
     }
 
     /// The records of an uncompressed batch. Yields nothing for a compressed one.

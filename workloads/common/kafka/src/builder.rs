@@ -1,6 +1,6 @@
 //! Builds Kafka record batches, for internal topics, tools and tests.
 
-use crate::batch::{BatchHeader, NO_PRODUCER, write_header};
+use crate::batch::{BatchHeader, NO_PRODUCER, TRANSACTIONAL, write_header};
 use crate::records::{put_bytes, put_varint};
 
 /// A record to encode.
@@ -37,6 +37,16 @@ impl ProducerStamp {
 /// Encodes an uncompressed batch with base offset 0.
 #[must_use]
 pub fn build_batch(records: &[NewRecord<'_>], stamp: ProducerStamp) -> Vec<u8> {
+    build(records, stamp, 0)
+}
+
+/// Like [`build_batch`], for a batch that is part of a transaction.
+#[must_use]
+pub fn build_transactional_batch(records: &[NewRecord<'_>], stamp: ProducerStamp) -> Vec<u8> {
+    build(records, stamp, TRANSACTIONAL)
+}
+
+pub(crate) fn build(records: &[NewRecord<'_>], stamp: ProducerStamp, attributes: i16) -> Vec<u8> {
     let mut bytes = vec![0; BatchHeader::BYTES];
     let base_timestamp = records.first().map_or(0, |record| record.timestamp);
     for (delta, record) in (0..).zip(records) {
@@ -54,7 +64,7 @@ pub fn build_batch(records: &[NewRecord<'_>], stamp: ProducerStamp) -> Vec<u8> {
         base_offset: 0,
         length: bytes.len(),
         leader_epoch: -1,
-        attributes: 0,
+        attributes,
         last_offset_delta: (count - 1).max(0),
         base_timestamp,
         max_timestamp: records

@@ -89,12 +89,24 @@ codes! {
     INVALID_CONFIG = 40;
     /// The request is invalid.
     INVALID_REQUEST = 42;
-    /// There is a gap in the idempotent producer's sequence numbers.
-    OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
     /// The operation is not allowed on this resource.
     POLICY_VIOLATION = 44;
+    /// There is a gap in the idempotent producer's sequence numbers.
+    OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
     /// The producer is fenced by a newer epoch.
     INVALID_PRODUCER_EPOCH = 47;
+    /// The operation is not valid in the transaction's state.
+    INVALID_TXN_STATE = 48;
+    /// The producer id does not belong to the transactional id.
+    INVALID_PRODUCER_ID_MAPPING = 49;
+    /// The transaction timeout is out of range.
+    INVALID_TRANSACTION_TIMEOUT = 50;
+    /// The previous transaction is still completing.
+    CONCURRENT_TRANSACTIONS = 51;
+    /// The marker comes from an earlier coordinator.
+    TRANSACTION_COORDINATOR_FENCED = 52;
+    /// Another part of the request failed.
+    OPERATION_NOT_ATTEMPTED = 55;
     /// An I/O error, or corrupt data.
     KAFKA_STORAGE_ERROR = 56;
     /// The group has members.
@@ -123,8 +135,14 @@ codes! {
     GROUP_SUBSCRIBED_TO_TOPIC = 86;
     /// A record fails validation.
     INVALID_RECORD = 87;
+    /// An open transaction has an offset for the partition.
+    UNSTABLE_OFFSET_COMMIT = 88;
+    /// A newer producer has the same transactional id, or the transaction timed out.
+    PRODUCER_FENCED = 90;
     /// No topic has this id.
     UNKNOWN_TOPIC_ID = 100;
+    /// There is no such transactional id.
+    TRANSACTIONAL_ID_NOT_FOUND = 105;
 }
 
 impl Value for ErrorCode {

@@ -3,7 +3,9 @@
 
 use std::borrow::Cow;
 
-use crate::batch::{Batch, BatchHeader, COMPRESSION, NO_PRODUCER, write_header};
+use crate::batch::{
+    Batch, BatchHeader, COMPRESSION, CONTROL, NO_PRODUCER, TRANSACTIONAL, write_header,
+};
 use crate::decompress::decompress;
 use crate::records::{Record, put_rebased, take_record};
 
@@ -40,10 +42,15 @@ impl BatchHeader {
         }
     }
 
-    /// An empty batch with this header.
+    /// An empty batch with this header. It neither begins nor ends a transaction.
     #[must_use]
     pub fn empty_batch(&self) -> Vec<u8> {
-        self.finish_batch(vec![0; Self::BYTES], 0)
+        let attributes = self.attributes & !(TRANSACTIONAL | CONTROL);
+        Self {
+            attributes,
+            ..*self
+        }
+        .finish_batch(vec![0; Self::BYTES], 0)
     }
 
     /// Completes a batch from `bytes`: space for the header, followed by `count` uncompressed records.
@@ -86,8 +93,8 @@ impl Batch<'_> {
         true
     }
 
-    /// Removes the records that the predicate rejects. If a tombstone remains and the batch has no delete horizon, it gets
-    /// `horizon`.
+    /// Removes the records that the predicate rejects. If a tombstone or a transaction marker remains and the batch has no delete
+    /// horizon, it gets `horizon`.
     pub fn filter_records(
         &self,
         max_bytes: usize,
@@ -100,7 +107,7 @@ impl Batch<'_> {
             if wants(record) {
                 kept.extend_from_slice(own);
                 count += 1;
-                deletes |= record.value.is_none();
+                deletes |= record.value.is_none() || header.is_control();
             }
         });
         if !is_read {

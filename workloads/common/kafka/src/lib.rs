@@ -21,12 +21,13 @@ mod reader;
 mod records;
 #[cfg(test)]
 mod tests;
+mod transaction;
 mod value;
 mod version;
 mod writer;
 
 pub use batch::{Batch, BatchError, BatchHeader, NO_PRODUCER};
-pub use builder::{NewRecord, ProducerStamp, build_batch};
+pub use builder::{NewRecord, ProducerStamp, build_batch, build_transactional_batch};
 pub use consumer::{
     CONSUMER_PROTOCOL_TYPE, assigned_partitions, encode_assignment, encode_subscription,
     subscribed_topics,
@@ -38,6 +39,7 @@ pub use frame::{
 };
 pub use reader::{DecodeError, Reader};
 pub use records::Record;
+pub use transaction::{AbortedFilter, Marker, READ_COMMITTED};
 pub use value::Value;
 pub use version::Version;
 pub use writer::Writer;

@@ -85,6 +85,16 @@ impl Writer {
         }
     }
 
+    /// Ends a structure with these tagged fields, whose tags count from 0.
+    pub(crate) fn tags(&mut self, fields: &[Vec<u8>]) {
+        self.varint(fields.len() as u32);
+        for (tag, field) in (0..).zip(fields) {
+            self.varint(tag);
+            self.varint(field.len() as u32);
+            self.bytes.put_slice(field);
+        }
+    }
+
     fn varint(&mut self, mut value: u32) {
         while value >= 0x80 {
             self.bytes.put_u8(value as u8 | 0x80);

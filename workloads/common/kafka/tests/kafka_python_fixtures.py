@@ -11,13 +11,21 @@ import kafka.protocol.metadata as metadata
 import kafka.protocol.producer as producer
 
 APIS = {
-    "ApiVersions": (0, 4), "Metadata": (0, 12), "Produce": (3, 9), "Fetch": (4, 15), "ListOffsets": (1, 8),
-    "CreateTopics": (2, 7), "DeleteTopics": (1, 6), "InitProducerId": (0, 4), "OffsetForLeaderEpoch": (2, 4),
+    "ApiVersions": (0, 4), "Metadata": (0, 12), "Produce": (3, 12), "Fetch": (4, 15), "ListOffsets": (1, 8),
+    "CreateTopics": (2, 7), "DeleteTopics": (1, 6), "InitProducerId": (0, 5), "OffsetForLeaderEpoch": (2, 4),
     "FindCoordinator": (0, 4), "JoinGroup": (0, 9), "SyncGroup": (0, 5), "Heartbeat": (0, 4), "LeaveGroup": (0, 5),
     "OffsetCommit": (2, 8), "OffsetFetch": (1, 8),
     "ListGroups": (0, 5), "DescribeGroups": (0, 5), "DeleteGroups": (0, 2), "OffsetDelete": (0, 0),
     "DescribeConfigs": (1, 4), "AlterConfigs": (0, 2), "IncrementalAlterConfigs": (0, 1), "CreatePartitions": (0, 3),
     "DeleteRecords": (0, 2), "ElectLeaders": (0, 2), "DescribeCluster": (0, 2), "DescribeLogDirs": (1, 4),
+    "AddPartitionsToTxn": (0, 3),
+    "AddOffsetsToTxn": (0, 4),
+    "EndTxn": (0, 5),
+    "WriteTxnMarkers": (1, 1),
+    "TxnOffsetCommit": (0, 5),
+    "DescribeProducers": (0, 0),
+    "DescribeTransactions": (0, 0),
+    "ListTransactions": (0, 1),
 }
 rng = random.Random(26)
 

@@ -86,6 +86,14 @@ fn read_and_write(
         "OffsetForLeaderEpoch" => round_trip_api::<OffsetForLeaderEpochRequest>,
         "Produce" => round_trip_api::<ProduceRequest>,
         "SyncGroup" => round_trip_api::<SyncGroupRequest>,
+        "AddPartitionsToTxn" => round_trip_api::<AddPartitionsToTxnRequest>,
+        "AddOffsetsToTxn" => round_trip_api::<AddOffsetsToTxnRequest>,
+        "EndTxn" => round_trip_api::<EndTxnRequest>,
+        "WriteTxnMarkers" => round_trip_api::<WriteTxnMarkersRequest>,
+        "TxnOffsetCommit" => round_trip_api::<TxnOffsetCommitRequest>,
+        "DescribeProducers" => round_trip_api::<DescribeProducersRequest>,
+        "DescribeTransactions" => round_trip_api::<DescribeTransactionsRequest>,
+        "ListTransactions" => round_trip_api::<ListTransactionsRequest>,
         other => panic!("{other} is not known"),
     };
     either(is_request, version, bytes)

@@ -12,6 +12,8 @@ use fastrand::Rng;
 use quorate_kafka::apis::MetadataResponse;
 
 pub use keys::{key_of, value_of};
+pub use requests::encode;
+pub use responses::read;
 
 use keys::with_key;
 
@@ -259,6 +261,11 @@ impl World {
         if pending.is_none_or(|(pending, _, _)| pending != number) {
             return;
         }
+        self.deliver_request(client, at, frame);
+    }
+
+    /// Hands a request to a broker, on the client's connection.
+    pub(super) fn deliver_request(&mut self, client: usize, at: usize, frame: Bytes) {
         let now = self.broker_time(at);
         let Some(process) = &mut self.nodes[at].process else {
             return;

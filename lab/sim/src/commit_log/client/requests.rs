@@ -7,6 +7,11 @@ use quorate_kafka::{NewRecord, ProducerStamp, Request, build_batch, encode_reque
 use super::keys::key_of;
 use super::{Client, GROUP, RequestKind, Role, TOPIC};
 
+/// Encodes a request without its length prefix.
+pub fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> Bytes {
+    Bytes::from(encode_request(correlation, version, "me", request).concat()).slice(4..)
+}
+
 impl Client {
     pub(super) fn frame(&self, kind: RequestKind) -> Bytes {
         match kind {
@@ -63,8 +68,7 @@ impl Client {
     }
 
     fn call<R: Request>(&self, version: i16, request: &R) -> Bytes {
-        let frame = encode_request(self.number as i32, version, "me", request);
-        Bytes::from(frame.concat()).slice(4..)
+        encode(self.number as i32, version, request)
     }
 
     fn produce(&self) -> ProduceRequest {

@@ -9,7 +9,8 @@ use super::{RequestKind, Role, TOPIC};
 use crate::commit_log::World;
 use crate::harness::Phase;
 
-fn read<R: Request>(frame: Bytes, version: i16) -> R::Response {
+/// Decodes a response.
+pub fn read<R: Request>(frame: Bytes, version: i16) -> R::Response {
     let response = read_response::<R>(&mut Reader::new(frame, 10_000), version);
     response.map_or_else(
         |error| panic!("protocol: {error}"),

@@ -8,7 +8,8 @@ use super::{Broker, ControllerCallback, Outcomes, apis};
 use crate::Millis;
 use crate::clients::RequestContext;
 use crate::cluster::{
-    ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome, ReplicaFailed,
+    AllocateProducerIds, ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome,
+    PRODUCER_ID_BLOCK_SIZE, ReplicaFailed,
 };
 use crate::lifecycle::BrokerLifecycle;
 
@@ -65,6 +66,16 @@ impl Broker {
             Message::ReplicaFetchResponse(response) => self
                 .replicas
                 .handle_replica_fetch_response(from, response, now),
+            Message::VerifyTransaction(request) => {
+                self.transactions
+                    .verify(&mut self.replicas, from, &request, now)
+            }
+            Message::TransactionVerified(response) => self.on_verified(&response, now),
+            Message::WriteMarkers(write) => self.write_markers(from, write, now),
+            Message::MarkersWritten(written) => {
+                self.transactions
+                    .on_markers_written(&mut self.replicas, &written, now)
+            }
             Message::Heartbeat(_) | Message::Request(_) => {}
         }
         self.run_effects(now);
@@ -108,6 +119,24 @@ impl Broker {
         }
     }
 
+    /// Gets a block of producer ids for the transaction coordinator.
+    pub(super) fn allocate_transactional_ids(&mut self, now: Millis) {
+        let then = |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+            let outcome = outcomes
+                .into_iter()
+                .flatten()
+                .find(|one| one.error == ErrorCode::NONE);
+            broker.transactions.end_allocation(
+                outcome.map_or(0..0, |one| one.number..one.number + PRODUCER_ID_BLOCK_SIZE),
+            );
+        };
+        self.call_controller(
+            vec![Command::AllocateProducerIds(AllocateProducerIds {})],
+            now,
+            Box::new(then),
+        );
+    }
+
     /// Sends a heartbeat, proposes ISR changes, retries controller requests and reports failed replicas.
     pub(super) fn heartbeat(&mut self, now: Millis) {
         let has_controller = self.channel.check_controller(&self.settings, now);
@@ -118,7 +147,9 @@ impl Broker {
             let delayed = self
                 .replicas
                 .delayed_requests()
-                .chain(self.groups.delayed_requests());
+                .chain(self.groups.delayed_requests())
+                .chain(self.transactions.delayed_requests())
+                .chain(self.verifications.delayed_requests());
             self.clients
                 .check_stalls(delayed, self.settings.heartbeat_interval, now);
         }
@@ -132,6 +163,7 @@ impl Broker {
             callback(self, None, now);
         }
         apis::complete_awaiting_metadata(self, now);
+        self.retry_verifications(now);
         if self.lifecycle.is_registered() {
             self.report_failed_replicas(now);
         }

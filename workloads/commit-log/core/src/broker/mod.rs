@@ -7,15 +7,18 @@
 //! | [`BrokerLifecycle`] | registration, heartbeats and the metadata | the channel |
 //! | [`ReplicaManager`] | partitions, replication, delayed produces and fetches | nothing; it queues effects |
 //! | [`GroupCoordinator`] | consumer groups and committed offsets | the replica manager and the clients |
+//! | [`TransactionCoordinator`] | transactional ids and their transactions | the replica manager; it queues outputs |
 //!
 //! A coordinator gets its requests from the table in `apis`, its acknowledgements and leadership changes from
 //! `Broker::run_effects`, and the time from [`Broker::tick`].
 
 mod apis;
 mod cluster;
+mod markers;
 mod queries;
 #[cfg(test)]
 pub(crate) mod tests;
+mod verification;
 
 use std::io;
 use std::ops::Range;
@@ -34,6 +37,7 @@ use crate::lifecycle::{BrokerLifecycle, ClusterChannel};
 use crate::log::{CleanJob, Flush, Scrub};
 use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReadJob, ReplicaManager};
 use crate::settings::Settings;
+use crate::transaction_coordinator::{Output, TransactionCoordinator};
 
 pub use apis::{BadRequest, supported_apis};
 pub use queries::IsrStats;
@@ -52,6 +56,9 @@ pub struct Broker {
     lifecycle: BrokerLifecycle,
     replicas: ReplicaManager,
     groups: GroupCoordinator,
+    transactions: TransactionCoordinator,
+    verifications: verification::Verifications,
+    markers: markers::PendingMarkers,
     /// Generates topic ids.
     rng: fastrand::Rng,
     /// The unused part of this broker's producer id block.
@@ -78,6 +85,9 @@ impl Broker {
             settings,
             rng,
             producer_ids: 0..0,
+            transactions: Default::default(),
+            verifications: Default::default(),
+            markers: Default::default(),
             awaiting_metadata: Vec::new(),
         })
     }
@@ -124,6 +134,11 @@ impl Broker {
     /// The number of in-flight requests on a connection.
     pub fn in_flight(&self, client: ClientId) -> usize {
         self.clients.in_flight(client)
+    }
+
+    /// Whether a connection's next request must wait for a response, even if it could be pipelined.
+    pub fn is_blocked(&self, client: ClientId) -> bool {
+        self.clients.is_blocked(client)
     }
 
     /// Handles a request frame without its length prefix.
@@ -237,6 +252,8 @@ impl Broker {
         if self.lifecycle.begin_heartbeat(now) {
             self.heartbeat(now);
         }
+        self.transactions.tick(&mut self.replicas, now);
+        self.run_effects(now);
         let replicas_due = self.replicas.tick(now);
         let groups_due = self.groups.tick(&mut self.replicas, &mut self.clients, now);
         let next = self.lifecycle.deadline().min(replicas_due).min(groups_due);
@@ -245,7 +262,11 @@ impl Broker {
 
     /// The earliest deadline of a delayed operation.
     pub fn deadline(&self) -> Option<Millis> {
-        let deadlines = [self.replicas.deadline(), self.groups.deadline()];
+        let deadlines = [
+            self.replicas.deadline(),
+            self.groups.deadline(),
+            self.transactions.deadline(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 
@@ -260,11 +281,27 @@ impl Broker {
                         .acknowledge(&mut self.clients, request_id, slot, error)
                 }
                 Effect::PartitionChanged(id) => {
-                    self.groups
-                        .on_partition_changed(&mut self.replicas, &mut self.clients, id, now)
+                    self.groups.on_partition_changed(
+                        &mut self.replicas,
+                        &mut self.clients,
+                        id,
+                        now,
+                    );
+                    self.complete_markers(id);
+                    self.transactions
+                        .on_partition_changed(&mut self.replicas, id, now);
                 }
                 Effect::Heartbeat => self.lifecycle.heartbeat_now(now),
             }
+        }
+        while let Some(output) = self.transactions.next_output() {
+            match output {
+                Output::Respond(request_id, frame) => self.clients.respond(request_id, frame),
+                Output::Send(to, message) => self.channel.send(to, message),
+            }
+        }
+        if self.transactions.begin_allocation() {
+            self.allocate_transactional_ids(now);
         }
     }
 }

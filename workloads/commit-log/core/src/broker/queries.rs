@@ -10,7 +10,7 @@ use super::Broker;
 use crate::cluster::PartitionState;
 use crate::group_coordinator::GroupOverview;
 use crate::replica_manager::RecordPage;
-use crate::{Millis, Offset, offsets_topic};
+use crate::{Millis, Offset, internal_topics, offsets_topic};
 
 /// ISR health of the partitions that a broker leads. Only the leader counts a partition, so the counts add up across brokers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,10 +58,10 @@ impl Broker {
         }
     }
 
-    /// Topic, partition and high watermark of each partition led here, except those of the internal offsets topic.
+    /// Topic, partition and high watermark of each partition led here, except those of internal topics.
     pub fn high_watermarks(&self) -> impl Iterator<Item = (&str, i32, Offset)> {
         let topics = self.cluster_metadata().topics.iter();
-        let topics = topics.filter(|(name, _)| name.as_str() != offsets_topic::NAME);
+        let topics = topics.filter(|(name, _)| !internal_topics::contains(name));
         topics.flat_map(move |(name, topic)| {
             (0..topic.partitions.len() as i32).filter_map(move |index| {
                 let partition = self.replicas.replica(name, index)?;
@@ -141,6 +141,17 @@ impl Broker {
         bytes: usize,
     ) -> Result<RecordPage, ErrorCode> {
         self.replicas.browse(topic, index, from, offsets, bytes)
+    }
+
+    /// The number of open transactions in the partitions led here. One transaction counts once per partition.
+    pub fn open_transactions(&self) -> usize {
+        let led = self
+            .replicas
+            .partitions()
+            .values()
+            .filter(|one| one.epoch().is_ok());
+        led.filter_map(|one| Some(one.log().ok()?.open_transactions()))
+            .sum()
     }
 
     /// The groups that this broker coordinates.

@@ -9,6 +9,7 @@ mod groups;
 mod isolation;
 mod produce;
 mod scrub;
+mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -136,9 +137,13 @@ impl Harness {
 
     fn request<R: Request>(&mut self, client: ClientId, version: i16, request: &R) -> R::Response {
         self.send(client, version, request);
-        self.run_controller();
-        self.flush();
-        self.next_response::<R>(client, version).unwrap()
+        // A transaction ends after several rounds.
+        let response = (0..5).find_map(|_| {
+            self.run_controller();
+            self.flush();
+            self.next_response::<R>(client, version)
+        });
+        response.unwrap()
     }
 
     fn with_topic() -> (Self, ClientId) {
@@ -477,7 +482,7 @@ fn a_newer_client_gets_the_supported_versions() {
         response
             .apis
             .iter()
-            .any(|api| (api.key, api.min_version, api.max_version) == (0, 0, 9))
+            .any(|api| (api.key, api.min_version, api.max_version) == (0, 0, 12))
     );
 }
 
@@ -523,7 +528,7 @@ fn mutated_requests_do_not_break_the_broker() {
     let (mut taken, mut refused) = (0, 0);
     for _ in 0..if soaks { 5_000_000 } else { 20_000 } {
         let mut frame = frames[rng.usize(..frames.len())][4..].to_vec();
-        frame[1] = if rng.bool() { frame[1] } else { rng.u8(..61) };
+        frame[1] = if rng.bool() { frame[1] } else { rng.u8(..70) };
         frame[3] = if rng.bool() { frame[3] } else { rng.u8(..13) };
         for _ in 0..rng.usize(..4) {
             let at = rng.usize(8..frame.len());

@@ -63,6 +63,8 @@ struct ResponseQueue {
     first: u64,
     /// One slot per request, starting at `first`.
     responses: VecDeque<Option<Frame>>,
+    /// Whether the last request must finish before another may start.
+    is_blocked: bool,
 }
 
 impl Clients {
@@ -94,6 +96,25 @@ impl Clients {
         self.by_id
             .get(&client)
             .map_or(0, |queue| queue.responses.len())
+    }
+
+    /// Stops or resumes the requests that follow this one.
+    pub fn set_blocked(&mut self, request_id: RequestId, is_blocked: bool) {
+        self.by_id
+            .entry(request_id.client)
+            .and_modify(|queue| queue.is_blocked = is_blocked);
+    }
+
+    /// Whether a connection's next request must wait.
+    pub fn is_blocked(&self, client: ClientId) -> bool {
+        self.by_id
+            .get(&client)
+            .is_some_and(|queue| queue.is_blocked)
+    }
+
+    /// Asks to close the connection of a request.
+    pub fn close(&mut self, request_id: RequestId) {
+        self.to_disconnect.push(request_id.client);
     }
 
     /// Reserves the response slot for a new request.

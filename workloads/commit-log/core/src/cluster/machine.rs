@@ -5,8 +5,8 @@ use quorate_group_core::metadata::{Get, Machine};
 use quorate_group_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use super::state::{ClusterMetadata, Command, Outcome, level_of};
-use super::wire::{decode, encode};
+use super::state::{ClusterMetadata, Command, Outcome, format_of, level_of};
+use super::wire::{decode, encode, encode_as};
 
 const STATE: &[u8] = b"state";
 
@@ -17,7 +17,7 @@ pub struct MetadataMachine;
 impl MetadataMachine {
     /// Encodes a batch of commands.
     pub fn encode(commands: &Vec<Command>) -> Bytes {
-        encode(commands)
+        encode_as(format_of(commands), commands)
     }
 
     /// Applies an encoded batch and returns the encoded outcomes.
@@ -42,7 +42,7 @@ impl StateMachine for MetadataMachine {
         let before = state.version;
         let response = Self::run(&mut state, command)?;
         if state.version != before {
-            txn.put(STATE, encode(&state));
+            txn.put(STATE, encode_as(state.format(), &state));
         }
         Ok(response)
     }

@@ -9,8 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_kafka::DecodeError;
 
-use super::state::{ClusterMetadata, Command, Outcome};
-use super::wire::{choice, decode, encode};
+use super::state::{ClusterMetadata, Command, Outcome, format_of};
+use super::transaction_message::{
+    MarkersWritten, TransactionVerified, VerifyTransaction, WriteMarkers,
+};
+use super::wire::{choice, decode, encode, encode_as};
 
 quorate_kafka::message! {
     /// A message with its sender.
@@ -137,6 +140,14 @@ choice! {
         6 ReplicaFetch(ReplicaFetch),
         /// Leader to follower.
         7 ReplicaFetchResponse(ReplicaFetchResponse),
+        /// Leader to transaction coordinator.
+        8 VerifyTransaction(VerifyTransaction),
+        /// Transaction coordinator to leader.
+        9 TransactionVerified(TransactionVerified),
+        /// Transaction coordinator to leader.
+        10 WriteMarkers(WriteMarkers),
+        /// Leader to transaction coordinator.
+        11 MarkersWritten(MarkersWritten),
     }
 }
 
@@ -162,7 +173,11 @@ impl Message {
 impl Envelope {
     /// Encodes the envelope.
     pub fn encode(&self) -> Bytes {
-        encode(self)
+        match &self.message {
+            Message::Metadata(state) => encode_as(state.format(), self),
+            Message::Request(request) => encode_as(format_of(&request.commands), self),
+            _ => encode(self),
+        }
     }
 
     /// Decodes an envelope.
@@ -182,7 +197,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(kind in 0..9u8, bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn no_bytes_make_it_panic(kind in 0..13u8, bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let beat = Envelope::default().encode();
             // The message's type tag and the heartbeat's version are the last 9 bytes.
             let head = &beat[..beat.len() - 9];

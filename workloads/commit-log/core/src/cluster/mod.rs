@@ -27,6 +27,7 @@ mod controller;
 mod machine;
 mod message;
 mod state;
+mod transaction_message;
 mod wire;
 
 pub use machine::MetadataMachine;
@@ -37,6 +38,7 @@ pub use state::{
     PRODUCER_ID_BLOCK_SIZE, PartitionId, PartitionLogEnd, PartitionState, Register, ReplicaFailed,
     TargetSize, Topic,
 };
+pub use transaction_message::*;
 
 /// The controller, with its inputs and effects.
 pub mod control {

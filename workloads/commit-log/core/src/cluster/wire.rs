@@ -17,9 +17,14 @@ const fn version(format: i16) -> Version {
 
 /// Encodes a value after the format version.
 pub fn encode(value: &impl Value) -> Bytes {
-    let mut writer = Writer::default();
-    FORMAT.write(&mut writer, version(FORMAT));
-    value.write(&mut writer, version(FORMAT));
+    encode_as(document::FORMAT, value)
+}
+
+/// Like [`encode`], in the given format.
+pub fn encode_as(format: u32, value: &impl Value) -> Bytes {
+    let (mut writer, format) = (Writer::default(), format as i16);
+    format.write(&mut writer, version(format));
+    value.write(&mut writer, version(format));
     writer.content().into()
 }
 
@@ -27,7 +32,7 @@ pub fn encode(value: &impl Value) -> Bytes {
 pub fn decode<T: Value>(bytes: Bytes) -> Result<T, DecodeError> {
     let mut reader = Reader::new(bytes, MAX_ELEMENTS);
     let format = i16::read(&mut reader, version(FORMAT))?;
-    if !(1..=FORMAT).contains(&format) {
+    if !(1..=document::LATEST_FORMAT as i16).contains(&format) {
         return Err(DecodeError::UnknownType);
     }
     let value = T::read(&mut reader, version(format))?;

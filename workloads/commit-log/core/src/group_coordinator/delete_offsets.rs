@@ -165,6 +165,11 @@ impl GroupCoordinator {
         then: Callback,
         now: Millis,
     ) {
+        for (group, partitions) in &groups {
+            partitions
+                .iter()
+                .for_each(|one| self.pending.supersede(group, one));
+        }
         let requested = groups.iter().enumerate();
         let requested = requested.filter(|(_, (_, topic_partitions))| !topic_partitions.is_empty());
         let requested = requested.map(|(at, (group, topic_partitions))| {
@@ -240,6 +245,7 @@ impl GroupCoordinator {
         if gone.is_empty() {
             return;
         }
+        self.pending.remove_if(|_, (topic, _)| gone.contains(topic));
         self.remove_offsets(replicas, |_, (topic, _)| gone.contains(topic), now);
     }
 

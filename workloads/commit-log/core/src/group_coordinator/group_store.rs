@@ -7,10 +7,11 @@
 
 use quorate_kafka::{DecodeError, ErrorCode, Record};
 
-use super::records::{append, await_commit, decode, encode};
+use super::records::{append, await_commit};
 use super::{GroupCoordinator, reply};
 use crate::clients::{Clients, RequestId};
 use crate::groups::{Group, Replies};
+use crate::internal_topics::{decode, encode};
 use crate::replica_manager::ReplicaManager;
 use crate::{Millis, Offset};
 

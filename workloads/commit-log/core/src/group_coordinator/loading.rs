@@ -1,22 +1,20 @@
 //! Loads and unloads the group coordinator's `__consumer_offsets` partitions as their leadership moves. A coordinator serves a
 //! group only after it has loaded the group's partition.
 
-use quorate_kafka::{Batch, DecodeError, ErrorCode, Record};
+use quorate_kafka::{Batch, DecodeError, ErrorCode, Marker, Record};
 
-use super::records::{OffsetCommitKey, decode};
+use super::records::OffsetCommitKey;
 use super::{GroupCoordinator, group_store, reply};
 use crate::clients::Clients;
 use crate::cluster::PartitionId;
 use crate::groups::Replies;
-use crate::log::Log;
+use crate::internal_topics::decode;
+
+use crate::Millis;
 use crate::offsets_topic::{self, partition_for};
 use crate::partition::Partition;
 use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::replica_manager::ReplicaManager;
-use crate::{Millis, Offset};
-
-/// Bytes per read.
-const LOAD_CHUNK_BYTES: usize = 1 << 20;
 
 impl GroupCoordinator {
     /// Loads an offsets partition once this broker leads it and the high watermark covers all earlier epochs. Unloads it when the
@@ -44,6 +42,7 @@ impl GroupCoordinator {
         if self.loaded.remove(&id.index).is_some() {
             self.offsets
                 .retain(|group, _| partition_for(group) != id.index);
+            self.pending.remove_partition(id.index);
             let moved = self
                 .groups
                 .extract_if(.., |group, _| partition_for(group) == id.index);
@@ -52,8 +51,8 @@ impl GroupCoordinator {
         }
         if partition.is_some_and(Partition::has_committed_previous_epochs)
             && let Some(served) = served
+            && self.load_offsets(replicas, id, now).is_ok()
         {
-            self.load_offsets(replicas, id, now);
             self.loaded.insert(id.index, served);
         }
     }
@@ -76,6 +75,11 @@ impl GroupCoordinator {
         }
     }
 
+    /// Whether this offsets partition is loaded.
+    pub fn has_loaded(&self, index: i32) -> bool {
+        self.loaded.contains_key(&index)
+    }
+
     /// Whether an offsets partition led by this broker is not loaded yet.
     pub(super) fn is_loading(&self, replicas: &ReplicaManager) -> bool {
         let is_led = |index| {
@@ -87,19 +91,15 @@ impl GroupCoordinator {
     }
 
     /// Replays an offsets partition.
-    fn load_offsets(&mut self, replicas: &mut ReplicaManager, id: PartitionId, now: Millis) {
-        let log = replicas
-            .partitions()
-            .get(&id)
-            .and_then(|one| one.log().ok());
-        let mut next = log.map_or(0, Log::start_offset);
-        // A read error takes the partition offline, and its groups with it.
-        while let Ok((_, partition)) = replicas.partition(offsets_topic::NAME, id.index)
-            && let Ok(bytes) = partition.read(next, LOAD_CHUNK_BYTES, true)
-            && let Some(end) = self.load(&bytes, now)
-        {
-            next = end;
-        }
+    fn load_offsets(
+        &mut self,
+        replicas: &mut ReplicaManager,
+        id: PartitionId,
+        now: Millis,
+    ) -> Result<(), ErrorCode> {
+        // An earlier attempt may have failed halfway.
+        self.pending.remove_partition(id.index);
+        replicas.replay(id, |batch| self.load(id.index, batch, now))?;
         // Topics may have been deleted while these groups had no coordinator.
         let topics = &replicas.metadata().topics;
         self.offsets.retain(|group, known| {
@@ -109,28 +109,39 @@ impl GroupCoordinator {
             !known.is_empty()
         });
         self.recount_offset_bytes();
+        Ok(())
     }
 
-    /// Replays batches. Returns the offset after the last one, if there is any.
-    fn load(&mut self, mut bytes: &[u8], now: Millis) -> Option<Offset> {
-        let mut end = None;
-        while let Ok(batch) = Batch::parse(bytes) {
-            for record in batch.records().map_while(Result::ok) {
-                // Records with unknown keys are skipped.
-                let _ = match record.key.and_then(|key| decode(key).ok()) {
-                    Some(group_store::KEY_VERSION) => self.load_group(&record, now),
-                    _ => self.load_record(&record),
-                };
-            }
-            end = Some(batch.header.last_offset() + 1);
-            bytes = &bytes[batch.bytes.len()..];
+    fn load(&mut self, index: i32, batch: &Batch<'_>, now: Millis) {
+        if let Some(marker) = Marker::of(batch) {
+            return self.end_transaction(index, marker);
         }
-        end
+        let producer = batch
+            .header
+            .is_transactional()
+            .then_some(batch.header.producer_id);
+        for record in batch.records().map_while(Result::ok) {
+            // Records with unknown keys are skipped.
+            let _ = match record.key.and_then(|key| decode(key).ok()) {
+                Some(group_store::KEY_VERSION) => self.load_group(&record, now),
+                _ => self.load_record(&record, producer),
+            };
+        }
     }
 
-    fn load_record(&mut self, record: &Record<'_>) -> Result<(), DecodeError> {
+    fn load_record(
+        &mut self,
+        record: &Record<'_>,
+        producer: Option<i64>,
+    ) -> Result<(), DecodeError> {
         let key: OffsetCommitKey = decode(record.key.unwrap_or_default())?;
         let topic_partition = (key.topic, key.partition);
+        if let (Some(producer), Some(value)) = (producer, record.value) {
+            self.pending
+                .insert(producer, &key.group, topic_partition, decode(value)?);
+            return Ok(());
+        }
+        self.pending.supersede(&key.group, &topic_partition);
         let offsets = self.offsets.entry(key.group).or_default();
         match record.value {
             Some(value) => drop(offsets.insert(topic_partition, decode(value)?)),

@@ -7,7 +7,9 @@ mod group_store;
 mod loading;
 mod membership;
 mod offsets;
+mod pending_offsets;
 mod records;
+mod txn_offsets;
 mod unassigned;
 
 use std::collections::BTreeMap;
@@ -39,6 +41,7 @@ pub struct GroupCoordinator {
     loaded: BTreeMap<i32, (PartitionId, i32)>,
     /// The committed offsets, by group.
     offsets: BTreeMap<String, records::Offsets>,
+    pending: pending_offsets::PendingOffsets,
     /// An upper estimate of their memory use.
     offset_bytes: usize,
     /// When each group was last active.
@@ -62,6 +65,7 @@ impl GroupCoordinator {
             loaded: BTreeMap::new(),
             offsets: BTreeMap::new(),
             offset_bytes: 0,
+            pending: Default::default(),
             group_active_at: BTreeMap::new(),
             unassigned: BTreeMap::new(),
             retention_check_at: now + RETENTION_CHECK_INTERVAL,

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
+use quorate_kafka::{ErrorCode, ProducerStamp};
 
 use super::GroupCoordinator;
-use super::records::{CommittedOffset, Offsets, append, await_commit, offset_records};
+use super::records::{CommittedOffset, Offsets, append_as, await_commit, offset_records};
 use crate::Millis;
 use crate::clients::{Clients, RequestContext, RequestId};
 use crate::dedup::dedup_by_key;
@@ -26,10 +26,25 @@ pub struct DelayedCommit {
     group: String,
     offsets: Offsets,
     response: OffsetCommitResponse,
+    /// The producer of a TxnOffsetCommit.
+    transaction: Option<ProducerStamp>,
+}
+
+impl DelayedCommit {
+    fn respond(self, clients: &mut Clients) {
+        if self.transaction.is_none() {
+            return clients.respond_with::<OffsetCommitRequest>(&self.call, &self.response);
+        }
+        let response = TxnOffsetCommitResponse {
+            throttle_ms: 0,
+            topics: self.response.topics,
+        };
+        clients.respond_with::<TxnOffsetCommitRequest>(&self.call, &response);
+    }
 }
 
 impl GroupCoordinator {
-    /// Handles OffsetCommit. Returns the response if there is nothing to write.
+    /// Handles OffsetCommit. It responds once the offsets are committed.
     pub fn offset_commit(
         &mut self,
         replicas: &mut ReplicaManager,
@@ -39,6 +54,21 @@ impl GroupCoordinator {
         now: Millis,
     ) -> Option<OffsetCommitResponse> {
         let allowed = self.may_commit(replicas, &request, now);
+        let commit = self.prepare_commit(replicas, request, allowed, None, call, now);
+        self.write_commit(replicas, clients, commit, now);
+        None
+    }
+
+    /// Validates each offset of a request.
+    pub(super) fn prepare_commit(
+        &mut self,
+        replicas: &ReplicaManager,
+        request: OffsetCommitRequest,
+        allowed: Result<(), ErrorCode>,
+        transaction: Option<ProducerStamp>,
+        call: &RequestContext,
+        now: Millis,
+    ) -> DelayedCommit {
         let mut offsets = Offsets::new();
         let topics = request.topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|partition| {
@@ -60,23 +90,49 @@ impl GroupCoordinator {
             throttle_ms: 0,
             topics: topics.collect(),
         };
-        if offsets.is_empty() {
-            return Some(response);
-        }
-        let records = offset_records(&request.group, &offsets);
-        let waits = append(replicas, &request.group, &records, now)
-            .and_then(|end| await_commit(replicas, &request.group, end, call.request_id, (0, 0)));
-        let waiting = DelayedCommit {
+        DelayedCommit {
             call: call.clone(),
             group: request.group,
             offsets,
             response,
-        };
-        self.delayed_commits.insert(call.request_id, waiting);
-        if let Err(error) = waits {
-            self.acknowledge_commit(clients, call.request_id, error);
+            transaction,
         }
-        None
+    }
+
+    /// Appends the valid offsets of a request.
+    pub(super) fn write_commit(
+        &mut self,
+        replicas: &mut ReplicaManager,
+        clients: &mut Clients,
+        commit: DelayedCommit,
+        now: Millis,
+    ) {
+        if commit.offsets.is_empty() {
+            return commit.respond(clients);
+        }
+        let (group, request_id) = (&commit.group, commit.call.request_id);
+        let stamp = commit.transaction.unwrap_or(ProducerStamp::NONE);
+        let waits = append_as(
+            stamp,
+            replicas,
+            group,
+            &offset_records(group, &commit.offsets),
+            now,
+        )
+        .and_then(|end| await_commit(replicas, group, end, request_id, (0, 0)));
+        for (partition, offset) in commit.offsets.iter().filter(|_| waits.is_ok()) {
+            match commit.transaction {
+                Some(_) => {
+                    self.pending
+                        .insert(stamp.producer, group, partition.clone(), offset.clone())
+                }
+                None => self.pending.supersede(group, partition),
+            }
+        }
+        self.delayed_commits.insert(request_id, commit);
+        if let Err(error) = waits {
+            self.acknowledge_commit(clients, request_id, error);
+        }
     }
 
     /// Handles OffsetFetch.
@@ -88,13 +144,20 @@ impl GroupCoordinator {
     ) -> OffsetFetchResponse {
         let mut response = OffsetFetchResponse::default();
         if call.version < 8 {
-            let found = self.fetch_offsets(replicas, request.group, request.topics);
+            let found =
+                self.fetch_offsets(replicas, request.group, request.topics, request.is_stable);
             (response.topics, response.error) = (found.topics, found.error);
         } else {
             let groups =
                 dedup_by_key(request.groups, |requested| requested.group.clone()).into_iter();
-            let groups = groups
-                .map(|requested| self.fetch_offsets(replicas, requested.group, requested.topics));
+            let groups = groups.map(|requested| {
+                self.fetch_offsets(
+                    replicas,
+                    requested.group,
+                    requested.topics,
+                    request.is_stable,
+                )
+            });
             response.groups = groups.collect();
         }
         response
@@ -108,10 +171,14 @@ impl GroupCoordinator {
                 .map(|((topic, _), one)| offset_size(topic, &one.metadata));
             OVERHEAD + group.len() + each.sum::<usize>()
         });
-        self.offset_bytes = groups.sum();
+        let pending = self
+            .pending
+            .iter()
+            .map(|((group, (topic, _)), one)| group.len() + offset_size(topic, &one.metadata));
+        self.offset_bytes = groups.chain(pending).sum();
     }
 
-    fn may_commit(
+    pub(super) fn may_commit(
         &mut self,
         replicas: &ReplicaManager,
         request: &OffsetCommitRequest,
@@ -179,10 +246,12 @@ impl GroupCoordinator {
             return;
         };
         if error == ErrorCode::NONE {
-            self.offsets
-                .entry(waiting.group)
-                .or_default()
-                .append(&mut waiting.offsets);
+            if waiting.transaction.is_none() {
+                self.offsets
+                    .entry(std::mem::take(&mut waiting.group))
+                    .or_default()
+                    .append(&mut waiting.offsets);
+            }
         } else {
             let partitions = waiting
                 .response
@@ -191,11 +260,12 @@ impl GroupCoordinator {
                 .flat_map(|topic| &mut topic.partitions);
             let error = match error {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER => ErrorCode::NOT_COORDINATOR,
+                ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE => error,
                 _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
             };
             partitions.for_each(|partition| partition.error = error);
         }
-        clients.respond_with::<OffsetCommitRequest>(&waiting.call, &waiting.response);
+        waiting.respond(clients);
     }
 
     fn fetch_offsets(
@@ -203,6 +273,7 @@ impl GroupCoordinator {
         replicas: &ReplicaManager,
         group: String,
         topics: Option<Vec<TopicPartitions>>,
+        is_stable: bool,
     ) -> OffsetFetchGroupResult {
         if let Err(error) = self.check_coordinator(replicas, &group) {
             return OffsetFetchGroupResult {
@@ -219,7 +290,16 @@ impl GroupCoordinator {
             .into_iter()
             .map(|topic| {
                 let partitions = topic.partitions.iter().filter_map(|index| {
-                    let known = offsets.get_key_value(&(topic.name.clone(), *index));
+                    let key = (topic.name.clone(), *index);
+                    if is_stable && self.pending.contains(&group, &key) {
+                        return Some(OffsetFetchPartitionResult {
+                            index: *index,
+                            metadata: Some(String::new()),
+                            error: ErrorCode::UNSTABLE_OFFSET_COMMIT,
+                            ..OffsetFetchPartitionResult::default()
+                        });
+                    }
+                    let known = offsets.get_key_value(&key);
                     // Drop duplicates, because the metadata may be large.
                     if known.is_some_and(|(topic_partition, _)| !seen.insert(topic_partition)) {
                         return None;

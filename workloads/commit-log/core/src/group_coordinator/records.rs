@@ -2,18 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use quorate_kafka::{
-    DecodeError, ErrorCode, NewRecord, ProducerStamp, Reader, Value, Version, Writer, build_batch,
+    ErrorCode, NO_PRODUCER, NewRecord, ProducerStamp, build_batch, build_transactional_batch,
 };
 
 use crate::clients::RequestId;
+use crate::internal_topics::encode;
 use crate::partition::{Acks, ResponseSlot};
 use crate::replica_manager::ReplicaManager;
 use crate::{Millis, Offset, offsets_topic};
-
-/// Keys and values use the non-flexible encoding.
-const FORMAT: Version = Version::new(0, 1);
 
 quorate_kafka::message! {
     /// Kafka's `OffsetCommitKey`.
@@ -79,21 +76,19 @@ fn key(group: &str, (topic, partition): &(String, i32)) -> Vec<u8> {
     })
 }
 
-/// Encodes the key or value of a record.
-pub fn encode(value: &impl Value) -> Vec<u8> {
-    let mut writer = Writer::default();
-    value.write(&mut writer, FORMAT);
-    writer.content()
-}
-
-/// Decodes the key or value of a record.
-pub fn decode<T: Value>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let mut reader = Reader::new(Bytes::copy_from_slice(bytes), bytes.len());
-    T::read(&mut reader, FORMAT)
-}
-
 /// Appends records to a group's offsets partition. Returns the offset after them.
 pub fn append(
+    replicas: &mut ReplicaManager,
+    group: &str,
+    records: &[Encoded],
+    now: Millis,
+) -> Result<Offset, ErrorCode> {
+    append_as(ProducerStamp::NONE, replicas, group, records, now)
+}
+
+/// Like [`append`]. With a producer, the records are part of its transaction.
+pub fn append_as(
+    stamp: ProducerStamp,
     replicas: &mut ReplicaManager,
     group: &str,
     records: &[Encoded],
@@ -104,7 +99,11 @@ pub fn append(
         key: Some(key),
         value: value.as_deref(),
     });
-    let batch = build_batch(&records.collect::<Vec<_>>(), ProducerStamp::NONE);
+    let records: Vec<_> = records.collect();
+    let batch = match stamp.producer {
+        NO_PRODUCER => build_batch(&records, stamp),
+        _ => build_transactional_batch(&records, stamp),
+    };
     replicas.append_internal(
         offsets_topic::NAME,
         offsets_topic::partition_for(group),

@@ -21,6 +21,7 @@ mod cleaner;
 mod epochs;
 mod fetch;
 mod index;
+mod isolation;
 mod max_timestamp;
 mod producers;
 mod read;
@@ -35,6 +36,7 @@ mod segment;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod truncate;
 
 use std::collections::VecDeque;
@@ -42,7 +44,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_kafka::{Batch, BatchHeader, ErrorCode};
+use quorate_kafka::{Batch, BatchHeader, ErrorCode, Marker};
 use quorate_store::{Disk, File, LogError, Position};
 
 use crate::{Millis, Offset};
@@ -252,7 +254,7 @@ impl Log {
             self.has_failed |= error.kind() != ErrorKind::StorageFull || cut.is_err();
             return Err(self.io_error(error));
         }
-        self.tail.append(&header, now);
+        self.tail.append(&header, Marker::of(batch), now);
         self.recent.record(&header, now);
         Ok(header.base_offset)
     }

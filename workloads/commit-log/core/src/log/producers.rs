@@ -24,6 +24,12 @@ quorate_kafka::message! {
         seen: i64,
         /// Its last batches, the oldest first.
         sent: Vec<BatchMetadata>,
+        /// The offset of its last transactional batch or marker, or -1.
+        transactional_offset: i64 [4..] = -1,
+        /// Whether it has an open transaction. It is then neither expired nor evicted.
+        is_open: bool [4..],
+        /// The coordinator epoch of its last marker, or -1.
+        coordinator_epoch: i32 [4..] = -1,
     }
 
     /// The sequence range of an appended batch.
@@ -51,6 +57,10 @@ impl ProducerStates {
         if header.producer_epoch < known.epoch {
             return Err(ErrorCode::INVALID_PRODUCER_EPOCH);
         }
+        // A coordinator's batches have no sequence.
+        if header.is_transactional() && first < 0 {
+            return Ok(None);
+        }
         let expected = if header.producer_epoch > known.epoch {
             0
         } else {
@@ -73,33 +83,59 @@ impl ProducerStates {
         if header.producer_id == NO_PRODUCER {
             return;
         }
+        let is_new = !self.0.contains_key(&header.producer_id);
         let producer = self.0.entry(header.producer_id).or_default();
         if producer.epoch != header.producer_epoch {
             producer.sent.clear();
         }
-        if producer.sent.len() == BATCHES_PER_PRODUCER {
-            producer.sent.remove(0);
+        if header.is_transactional() {
+            producer.transactional_offset = header.last_offset();
+            producer.is_open = !header.is_control();
         }
-        producer.sent.push(BatchMetadata {
-            first: header.base_sequence,
-            last: header.last_sequence(),
-            offset: header.last_offset(),
-        });
+        if !header.is_transactional() || header.base_sequence >= 0 {
+            if producer.sent.len() == BATCHES_PER_PRODUCER {
+                producer.sent.remove(0);
+            }
+            producer.sent.push(BatchMetadata {
+                first: header.base_sequence,
+                last: header.last_sequence(),
+                offset: header.last_offset(),
+            });
+        }
         (producer.id, producer.epoch) = (header.producer_id, header.producer_epoch);
         producer.seen = now;
-        if self.0.len() > MAX_PRODUCERS {
+        if is_new && self.0.len() > MAX_PRODUCERS {
             // Evict by offset, so that all replicas evict the same producers.
-            let last = |producer: &Producer| producer.sent.last().map(|sent| sent.offset);
+            let last = |producer: &Producer| match producer.is_open {
+                true => Offset::MAX,
+                false => producer
+                    .sent
+                    .last()
+                    .map_or(-1, |sent| sent.offset)
+                    .max(producer.transactional_offset),
+            };
             let mut all: Vec<_> = self.0.values().map(last).collect();
             let (_, oldest, _) = all.select_nth_unstable(MAX_PRODUCERS / 10);
             self.0.retain(|_, producer| last(producer) >= *oldest);
         }
     }
 
+    /// Records the coordinator epoch of a marker.
+    pub fn set_coordinator_epoch(&mut self, id: i64, epoch: i32) {
+        self.0
+            .entry(id)
+            .and_modify(|producer| producer.coordinator_epoch = epoch);
+    }
+
+    /// The state of one producer.
+    pub fn get(&self, id: i64) -> Option<&Producer> {
+        self.0.get(&id)
+    }
+
     /// Drops the state of idle producers.
     pub fn expire(&mut self, now: Millis) {
         self.0
-            .retain(|_, producer| producer.seen > now - PRODUCER_ID_EXPIRATION);
+            .retain(|_, producer| producer.is_open || producer.seen > now - PRODUCER_ID_EXPIRATION);
     }
 
     /// A snapshot for the segment summary file.

@@ -8,6 +8,7 @@ use quorate_kafka::{Batch, BatchError};
 use quorate_store::File;
 
 use super::index::Index;
+use super::transactions::AbortedTxn;
 use crate::Offset;
 
 /// The temporary file in which a compaction writes a segment.
@@ -25,6 +26,8 @@ pub struct Segment {
     pub bytes: u64,
     /// Its offset and time index.
     pub index: Index,
+    /// The aborted transactions whose markers it holds, in order.
+    pub aborted: Vec<AbortedTxn>,
 }
 
 impl Segment {
@@ -34,6 +37,7 @@ impl Segment {
             base,
             bytes: 0,
             index: Index::default(),
+            aborted: Vec::new(),
         }
     }
 }

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use quorate_kafka::{Batch, BatchHeader};
+use quorate_kafka::{Batch, BatchHeader, Marker};
 use quorate_store::{FileSystem, LogError};
 
 use super::epochs::{EpochEntry, LeaderEpochCache};
 use super::index::Index;
 use super::producers::{Producer, ProducerStates};
 use super::segment::Segment;
+use super::transactions::{AbortedTxn, Transactions};
+use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::{Millis, Offset, document};
 
 quorate_kafka::message! {
@@ -27,6 +29,10 @@ quorate_kafka::message! {
         epochs: Vec<EpochEntry>,
         /// The idempotent producer state up to then.
         producers: Vec<Producer>,
+        /// The transaction state up to then.
+        transactions: Transactions [4..],
+        /// Its transaction index.
+        aborted: Vec<AbortedTxn> [4..],
     }
 }
 
@@ -40,7 +46,17 @@ impl Summary {
 
     /// Writes the summary file.
     pub fn write(&self, disk: &dyn FileSystem, dir: &Path, base: Offset) -> Result<(), LogError> {
-        document::write(disk, &path(dir, base), self)
+        let has_transactions = !self.aborted.is_empty()
+            || self
+                .producers
+                .iter()
+                .any(|one| one.transactional_offset >= 0);
+        let format = if has_transactions {
+            document::LATEST_FORMAT
+        } else {
+            document::FORMAT
+        };
+        document::write_as(format, disk, &path(dir, base), self)
     }
 
     /// The last offsets of the batches in the idempotent producer state.
@@ -54,6 +70,7 @@ impl Summary {
         Self {
             bytes: segment.bytes as i64,
             index: segment.index.clone(),
+            aborted: segment.aborted.clone(),
             ..self
         }
     }
@@ -70,6 +87,8 @@ pub struct Tail {
     pub epochs: LeaderEpochCache,
     /// The idempotent producer state.
     pub producers: ProducerStates,
+    /// The transaction state.
+    pub transactions: Transactions,
 }
 
 fn path(dir: &Path, base: Offset) -> PathBuf {
@@ -84,15 +103,25 @@ impl Tail {
             end: first,
             epochs: LeaderEpochCache::default(),
             producers: ProducerStates::default(),
+            transactions: Transactions::default(),
         }
     }
 
     /// Updates the state for an appended batch.
-    pub fn append(&mut self, header: &BatchHeader, now: Millis) {
+    pub fn append(&mut self, header: &BatchHeader, marker: Option<Marker>, now: Millis) {
         self.segment.index.append(self.segment.bytes, header);
         self.segment.bytes += header.length as u64;
         self.epochs.assign(header.leader_epoch, header.base_offset);
         self.producers.update(header, now);
+        if let Some(marker) = marker {
+            self.producers
+                .set_coordinator_epoch(marker.producer, marker.coordinator_epoch);
+            self.segment
+                .aborted
+                .extend(self.transactions.end(header, marker.commits));
+        } else if header.is_transactional() {
+            self.transactions.write(header);
+        }
         self.end = header.last_offset() + 1;
     }
 
@@ -111,7 +140,7 @@ impl Tail {
             );
             return ControlFlow::Break(reason);
         }
-        self.append(header, now);
+        self.append(header, Marker::of(batch), now);
         ControlFlow::Continue(())
     }
 
@@ -133,6 +162,8 @@ impl Tail {
             index: self.segment.index.clone(),
             epochs: self.epochs.0.clone(),
             producers: self.producers.to_vec(),
+            transactions: self.transactions.clone(),
+            aborted: self.segment.aborted.clone(),
         }
     }
 
@@ -144,6 +175,10 @@ impl Tail {
         self.segment.bytes = bytes;
         self.segment.index = known.index;
         self.end = known.end;
+        self.transactions = known.transactions;
+        if !planted!(AbortsForgottenAtRestart) {
+            self.segment.aborted = known.aborted;
+        }
         self.epochs = LeaderEpochCache(known.epochs);
         self.producers = known.producers.into();
         true

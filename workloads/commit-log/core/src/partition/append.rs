@@ -32,7 +32,7 @@ impl Partition {
         })?;
         let header = &batch.header;
         let is_one = batch.bytes.len() == records.len() && batch.is_well_formed();
-        if !is_one || header.is_control() || header.is_transactional() {
+        if !is_one || header.is_control() {
             return Err(ErrorCode::INVALID_RECORD);
         }
         if records.len() > self.max_message_bytes {
@@ -47,6 +47,13 @@ impl Partition {
         let is_forgotten = planted!(ProducerStateLost) && log.last_epoch() != Some(epoch);
         if !is_forgotten && let Some(last) = log.check_sequence(header)? {
             return Ok((last - i64::from(header.last_offset_delta), last + 1));
+        }
+        // Only the transaction's own batches may follow while it is open.
+        if log
+            .open_transaction(header.producer_id)
+            .is_some_and(|open| !header.is_transactional() || open != header.producer_epoch)
+        {
+            return Err(ErrorCode::INVALID_TXN_STATE);
         }
         let rewritten = match append_time {
             Some(time) => Some(batch.with_log_append_time(time)),

@@ -5,6 +5,7 @@ mod browse;
 mod divergence;
 mod leader;
 mod limits;
+mod markers;
 mod purgatory;
 mod scrub;
 #[cfg(test)]
@@ -296,6 +297,9 @@ impl Partition {
         };
         let is_further = lead.advance_high_watermark(flushed);
         let everywhere = lead.high_watermark();
+        if let (Some(committed), Ok(log)) = (everywhere, &mut self.log) {
+            log.stabilize(committed);
+        }
         self.purgatory.complete(flushed, everywhere, is_further)
     }
 
@@ -377,7 +381,7 @@ impl Partition {
     /// Applies retention on the leader. Followers adopt the leader's log start offset.
     pub fn delete_old_segments(&mut self, keep: Retention, now: Millis) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
-            let retained = log.delete_old_segments(keep, limit, now);
+            let retained = log.delete_old_segments(keep, log.last_stable(limit), now);
             if !log.is_usable() {
                 let _ = self.check_storage(retained);
             }
@@ -388,7 +392,8 @@ impl Partition {
     pub fn begin_clean(&mut self, now: Millis) -> Option<CleanJob> {
         let policy = self.compaction?;
         let limit = self.high_watermark().unwrap_or(self.committed_end);
-        let started = self.log.as_mut().ok()?.begin_clean(limit, policy, now);
+        let log = self.log.as_mut().ok()?;
+        let started = log.begin_clean(log.last_stable(limit), policy, now);
         self.check_storage(started).ok().flatten()
     }
 
@@ -477,6 +482,7 @@ impl Partition {
             self.committed_end = self
                 .committed_end
                 .max(piece.high_watermark.min(log.end_offset()));
+            log.stabilize(self.committed_end);
         } else if log.end_offset() < self.committed_end {
             // Acknowledged records were truncated. After an unclean election their offsets are used again.
             (self.known_high_watermark, self.committed_end) =

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use quorate_kafka::{Batch, ErrorCode, Record};
+use quorate_kafka::{AbortedFilter, Batch, ErrorCode, Record};
 
 use super::ReplicaManager;
 use crate::Offset;
@@ -15,10 +15,11 @@ const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
 /// A page of batches from a partition.
 #[derive(Debug)]
 pub struct RecordPage {
-    /// The partition's committed offset range.
+    /// The partition's offsets up to the last stable offset.
     pub committed: Range<Offset>,
     from: Offset,
     batches: Vec<Bytes>,
+    aborted: AbortedFilter,
 }
 
 /// The result of iterating over a page.
@@ -31,24 +32,25 @@ pub struct PageEnd {
 }
 
 impl RecordPage {
-    /// Visits the records until `takes` returns false.
+    /// Visits the records, except aborted ones, until `takes` returns false.
     pub fn records(&self, mut takes: impl FnMut(&Record<'_>) -> bool) -> PageEnd {
         let mut page_end = PageEnd {
             next: self.from,
             unreadable: 0,
         };
-        for batch in self
-            .batches
-            .iter()
-            .flat_map(|batches| iter_batches(batches))
-        {
+        let mut aborted = self.aborted.clone();
+        for batch in self.batches.iter().flat_map(|batches| Batch::all(batches)) {
+            if batch.header.base_offset >= self.committed.end {
+                break;
+            }
             let mut left = None;
-            let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
-                let is_wanted = left.is_none() && record.offset >= self.from;
-                if is_wanted && !takes(record) {
-                    left = Some(record.offset);
-                }
-            });
+            let is_read = !aborted.is_visible(&batch)
+                || batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+                    let is_wanted = left.is_none() && record.offset >= self.from;
+                    if is_wanted && !takes(record) {
+                        left = Some(record.offset);
+                    }
+                });
             if let Some(left) = left {
                 page_end.next = left;
                 return page_end;
@@ -79,11 +81,13 @@ impl ReplicaManager {
     ) -> Result<RecordPage, ErrorCode> {
         let (_, partition) = self.partition(topic, index)?;
         let there = partition.committed_range()?;
+        let there = there.start..partition.log()?.last_stable(there.end);
         let from = from.unwrap_or(there.end.saturating_sub(offsets));
         let from = from.clamp(there.start, there.end);
         let end = from.saturating_add(offsets).min(there.end);
-        let batches = read(partition, from..end, bytes)?;
+        let (batches, end) = read(partition, from..end, bytes)?;
         Ok(RecordPage {
+            aborted: AbortedFilter::new(partition.log()?.aborted(from, end)),
             committed: there,
             from,
             batches,
@@ -91,30 +95,21 @@ impl ReplicaManager {
     }
 }
 
-/// Reads batches that cover these offsets, and possibly more. It loops because one read stays within a segment.
+/// Reads batches that cover these offsets, and possibly more. Also returns the offset after them.
 fn read(
     partition: &mut Partition,
     mut offsets: Range<Offset>,
     mut bytes: usize,
-) -> Result<Vec<Bytes>, ErrorCode> {
+) -> Result<(Vec<Bytes>, Offset), ErrorCode> {
     let mut batches = Vec::new();
     while !offsets.is_empty() && bytes > 0 {
         let read = partition.read_committed(offsets.start, bytes)?;
-        let Some(last) = iter_batches(&read).last() else {
+        let Some(last) = Batch::all(&read).last() else {
             break;
         };
         offsets.start = last.header.last_offset() + 1;
         bytes = bytes.saturating_sub(read.len());
         batches.push(read);
     }
-    Ok(batches)
-}
-
-/// Iterates over consecutive batches.
-fn iter_batches(mut batches: &[u8]) -> impl Iterator<Item = Batch<'_>> {
-    std::iter::from_fn(move || {
-        let batch = Batch::parse(batches).ok()?;
-        batches = &batches[batch.bytes.len()..];
-        Some(batch)
-    })
+    Ok((batches, offsets.start))
 }

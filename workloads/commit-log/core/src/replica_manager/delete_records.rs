@@ -7,7 +7,7 @@ use quorate_kafka::apis::*;
 use super::ReplicaManager;
 use crate::clients::{RequestContext, RequestId};
 use crate::cluster::PartitionId;
-use crate::{Millis, Offset, offsets_topic};
+use crate::{Millis, Offset, internal_topics};
 
 /// A DeleteRecords request that waits for the low watermark.
 pub struct DelayedDeleteRecords {
@@ -52,7 +52,7 @@ impl ReplicaManager {
         topic: &str,
         requested: &DeleteRecordsPartition,
     ) -> Result<(PartitionId, Offset), ErrorCode> {
-        if topic == offsets_topic::NAME {
+        if internal_topics::contains(topic) {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
         let (id, partition) = self.partition(topic, requested.index)?;

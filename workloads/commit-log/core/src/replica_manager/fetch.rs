@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic,
 };
+use quorate_kafka::{ErrorCode, READ_COMMITTED};
 use quorate_store::LogError;
 
 use super::{Effect, ReplicaManager};
@@ -202,7 +202,15 @@ impl ReplicaManager {
                 continue;
             };
             match partition.check_storage(read.result) {
-                Ok(fetched) => found.records = Some(fetched.batches),
+                Ok(fetched) => {
+                    if waiting.request.isolation == READ_COMMITTED {
+                        found.aborted = partition
+                            .log()
+                            .ok()
+                            .map(|log| log.aborted(read.from, fetched.end));
+                    }
+                    found.records = Some(fetched.batches);
+                }
                 Err(error) => (found.error, totals.has_error) = (error, true),
             }
         }
@@ -251,7 +259,7 @@ impl ReplicaManager {
                     records: Some(bytes::Bytes::new()),
                     ..FetchedPartition::default()
                 };
-                match self.plan_partition(topic, requested, &mut found) {
+                match self.plan_partition(topic, requested, request.isolation, &mut found) {
                     Ok((id, limit)) if requested.offset < limit => {
                         plan.is_cold |= self
                             .log(id)
@@ -284,6 +292,7 @@ impl ReplicaManager {
         &mut self,
         topic: &FetchTopic,
         requested: &FetchPartition,
+        isolation: i8,
         found: &mut FetchedPartition,
     ) -> Result<(PartitionId, Offset), ErrorCode> {
         // The topic may have been deleted and created again while the request waited.
@@ -302,7 +311,13 @@ impl ReplicaManager {
         // A new leader may serve reads before it has a high watermark. It reports none, because clients may have seen a higher
         // one than it knows.
         found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
-        found.last_stable = found.high_watermark;
-        Ok((id, partition.read_limit(requested.offset)?))
+        let log = partition.log()?;
+        found.last_stable = log.last_stable(found.high_watermark);
+        let limit = partition.read_limit(requested.offset)?;
+        if isolation != READ_COMMITTED {
+            return Ok((id, limit));
+        }
+        found.aborted = Some(Vec::new());
+        Ok((id, log.last_stable(limit)))
     }
 }

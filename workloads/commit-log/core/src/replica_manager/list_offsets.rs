@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
+use quorate_kafka::{ErrorCode, READ_COMMITTED};
 
 use super::ReplicaManager;
 use crate::log::TimestampAndOffset;
@@ -20,7 +20,7 @@ impl ReplicaManager {
                     // Each lookup may cost a read. Kafka also rejects duplicate partitions.
                     let found = match self.metadata.partition_id(&topic.name, requested.index) {
                         Ok(id) if !seen.insert(id) => Err(ErrorCode::INVALID_REQUEST),
-                        _ => self.list(&topic.name, requested),
+                        _ => self.list(&topic.name, requested, request.isolation),
                     };
                     found.unwrap_or_else(|error| ListedPartition {
                         index: requested.index,
@@ -67,14 +67,20 @@ impl ReplicaManager {
         &mut self,
         topic: &str,
         requested: &ListOffsetsPartition,
+        isolation: i8,
     ) -> Result<ListedPartition, ErrorCode> {
         let (_, partition) = self.partition(topic, requested.index)?;
         partition.check_epoch(requested.leader_epoch)?;
+        let end = partition.high_watermark().and_then(|end| match isolation {
+            READ_COMMITTED => Ok(partition.log()?.last_stable(end)),
+            _ => Ok(end),
+        });
         let of_record = |found: Option<TimestampAndOffset>| {
+            let found = found.filter(|one| end.is_ok_and(|end| one.offset < end));
             found.map_or((-1, -1), |one| (one.timestamp, one.offset))
         };
         let (timestamp, offset) = match requested.timestamp {
-            ListOffsetsPartition::LATEST => (-1, partition.high_watermark()?),
+            ListOffsetsPartition::LATEST => (-1, end?),
             ListOffsetsPartition::EARLIEST | ListOffsetsPartition::EARLIEST_LOCAL => {
                 (-1, partition.log()?.start_offset())
             }

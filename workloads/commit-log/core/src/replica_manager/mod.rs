@@ -15,12 +15,13 @@ mod read_job;
 mod replication;
 mod retention;
 mod scrub;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use quorate_kafka::{ErrorCode, Request};
+use quorate_kafka::{Batch, ErrorCode, Request};
 use quorate_store::{Disk, LogError};
 
 use crate::clients::{Frame, RequestContext, RequestId};
@@ -33,6 +34,10 @@ use crate::{Millis, Offset};
 pub use browse::{PageEnd, RecordPage};
 pub use produce::ProduceOutcome;
 pub use read_job::ReadJob;
+pub use transactions::Verdict;
+
+/// Bytes per read of [`ReplicaManager::replay`].
+const REPLAY_CHUNK_BYTES: usize = 1 << 20;
 
 /// One round of flush jobs. They run off the event loop, and may run in parallel.
 pub type Flushes = Vec<(PartitionId, Flush)>;
@@ -217,6 +222,29 @@ impl ReplicaManager {
         appended.map(|(_, end)| end)
     }
 
+    /// Visits the committed batches of a partition that this broker leads, for a coordinator that loads it.
+    pub fn replay(
+        &mut self,
+        id: PartitionId,
+        mut visit: impl FnMut(&Batch<'_>),
+    ) -> Result<(), ErrorCode> {
+        let partition = self
+            .partitions
+            .get_mut(&id)
+            .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        let mut next = partition.log()?.start_offset();
+        loop {
+            let bytes = partition.read(next, REPLAY_CHUNK_BYTES, true)?;
+            if bytes.is_empty() {
+                return Ok(());
+            }
+            for batch in Batch::all(&bytes) {
+                visit(&batch);
+                next = batch.header.last_offset() + 1;
+            }
+        }
+    }
+
     /// Starts a flush of every partition with new records.
     pub fn begin_flush(&mut self, now: Millis) -> Flushes {
         let mut flushes = Flushes::new();
@@ -308,7 +336,7 @@ impl ReplicaManager {
     }
 
     /// Schedules flush and replication after an append.
-    fn on_append(&mut self, id: PartitionId) {
+    pub fn on_append(&mut self, id: PartitionId) {
         self.dirty.insert(id);
         self.schedule_replication(id);
     }

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
     ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic,
     RecordError,
 };
+use quorate_kafka::{BatchHeader, ErrorCode};
 
-use super::{Effect, ReplicaManager};
+use super::{Effect, ReplicaManager, Verdict};
 use crate::clients::{Frame, RequestContext, RequestId};
 use crate::partition::{Acks, ResponseSlot};
-use crate::{Millis, Offset, offsets_topic};
+use crate::{Millis, Offset, internal_topics};
 
 /// The errors that count against the service, not the client.
 const SERVER_ERRORS: [ErrorCode; 3] = [
@@ -45,6 +45,7 @@ impl ReplicaManager {
     pub fn produce(
         &mut self,
         request: ProduceRequest,
+        verdict: Verdict,
         call: &RequestContext,
         now: Millis,
     ) -> Option<ProduceResponse> {
@@ -60,7 +61,7 @@ impl ReplicaManager {
             for (slot, partition) in topic.partitions.iter().enumerate() {
                 let slot = (at, slot);
                 let appended = match is_known {
-                    true => self.append(&topic.name, partition, acks, now),
+                    true => self.append(&topic.name, partition, acks, verdict, now),
                     false => Err(ErrorCode::INVALID_REQUIRED_ACKS),
                 };
                 if let Ok((_, end)) = appended
@@ -149,14 +150,25 @@ impl ReplicaManager {
         topic: &str,
         batch: &ProducePartition,
         acks: Acks,
+        verdict: Verdict,
         now: Millis,
     ) -> Result<(Offset, Offset), ErrorCode> {
-        if topic == offsets_topic::NAME {
+        if internal_topics::contains(topic) {
             return Err(ErrorCode::INVALID_TOPIC);
         }
         let clocks = now + self.clock_skew.min(0)..=now + self.clock_skew.max(0);
-        let (id, partition) = self.partition(topic, batch.index)?;
         let records = batch.records.as_deref().unwrap_or_default();
+        if let Some(header) = BatchHeader::read(records)
+            .ok()
+            .filter(BatchHeader::is_transactional)
+        {
+            // A failover could otherwise drop part of a committed transaction.
+            if acks != Acks::All {
+                return Err(ErrorCode::INVALID_REQUIRED_ACKS);
+            }
+            self.check_transaction(topic, batch.index, &header, verdict)?;
+        }
+        let (id, partition) = self.partition(topic, batch.index)?;
         partition.check_limits(records, clocks)?;
         let appended = partition.append(records, acks, now);
         let is_unflushed = partition.is_unflushed();

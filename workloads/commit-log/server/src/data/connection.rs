@@ -70,7 +70,7 @@ pub async fn serve(
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
         () = client.1.isolated.notified() => {
-            let why = "the request stalled while no controller was reachable; another broker may be the leader now";
+            let why = "the request stalled while no controller or coordinator was reachable; another broker may be the leader now";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
     }
@@ -91,6 +91,7 @@ async fn receive(
                 let max_in_flight = if is_write { MAX_IN_FLIGHT } else { 1 };
                 while shard.borrow().broker.in_flight(client) >= max_in_flight
                     || outbox.unsent() >= MAX_UNSENT_BYTES
+                    || shard.borrow().broker.is_blocked(client)
                 {
                     outbox.emptied.notified().await;
                 }

@@ -40,6 +40,7 @@ pub struct Metrics {
     unassigned: IntGauge,
     clients: IntGauge,
     leaders: IntGauge,
+    open_transactions: IntGauge,
     under_replicated: IntGauge,
     under_min_isr: IntGauge,
     offsets: OffsetMetrics,
@@ -135,6 +136,10 @@ impl Metrics {
                 "quorate_commit_log_under_min_isr_partitions",
                 "Partitions led by this broker whose ISR is smaller than min.insync.replicas",
             )?,
+            open_transactions: gauge(
+                "quorate_commit_log_open_transactions",
+                "Open transactions in the partitions that this broker leads, counted once per partition",
+            )?,
             offsets: OffsetMetrics::new(registry)?,
         })
     }
@@ -165,6 +170,8 @@ impl Metrics {
         self.leaders.set(isr.leaders as i64);
         self.under_replicated.set(isr.under_replicated as i64);
         self.under_min_isr.set(isr.under_min_isr as i64);
+        self.open_transactions
+            .set(broker.open_transactions() as i64);
         self.offsets.refresh(broker, now);
     }
 }

@@ -1,4 +1,4 @@
-//! Kafka's FindCoordinator API: locates the group coordinator of a consumer group.
+//! Kafka's FindCoordinator API: locates the coordinator of a consumer group or a transactional id.
 
 use std::ops::RangeInclusive;
 
@@ -15,6 +15,8 @@ impl Request for FindCoordinatorRequest {
 impl FindCoordinatorRequest {
     /// The key type of a consumer group.
     pub const GROUP: i8 = 0;
+    /// The key type of a transactional id.
+    pub const TRANSACTION: i8 = 1;
 }
 
 crate::message! {

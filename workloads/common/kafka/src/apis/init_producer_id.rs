@@ -7,7 +7,7 @@ use crate::frame::Request;
 
 impl Request for InitProducerIdRequest {
     const KEY: i16 = 22;
-    const VERSIONS: RangeInclusive<i16> = 0..=4;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
     const FLEXIBLE: i16 = 2;
     type Response = InitProducerIdResponse;
 }

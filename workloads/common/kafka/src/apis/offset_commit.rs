@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use super::TopicPartitions;
 use crate::error::ErrorCode;
 use crate::frame::Request;
 
@@ -10,6 +11,26 @@ impl Request for OffsetCommitRequest {
     const VERSIONS: RangeInclusive<i16> = 2..=8;
     const FLEXIBLE: i16 = 8;
     type Response = OffsetCommitResponse;
+}
+
+impl CommittedTopic {
+    /// The results for these partitions, given each one's error code.
+    pub fn results(
+        topics: &[TopicPartitions],
+        mut error: impl FnMut(&str, i32) -> ErrorCode,
+    ) -> Vec<Self> {
+        let results = topics.iter().map(|TopicPartitions { name, partitions }| {
+            let partitions = partitions.iter().map(|&index| CommittedPartition {
+                index,
+                error: error(name, index),
+            });
+            Self {
+                name: name.clone(),
+                partitions: partitions.collect(),
+            }
+        });
+        results.collect()
+    }
 }
 
 crate::message! {

@@ -1,4 +1,6 @@
 //! Kafka's Produce API: appends record batches and acknowledges them according to `acks`.
+//!
+//! From version 12 a transactional batch adds its partition to the transaction (KIP-890).
 
 use std::ops::RangeInclusive;
 
@@ -9,7 +11,7 @@ use crate::frame::Request;
 
 impl Request for ProduceRequest {
     const KEY: i16 = 0;
-    const VERSIONS: RangeInclusive<i16> = 3..=9;
+    const VERSIONS: RangeInclusive<i16> = 3..=12;
     const FLEXIBLE: i16 = 9;
     type Response = ProduceResponse;
 }

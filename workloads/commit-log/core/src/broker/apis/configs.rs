@@ -11,7 +11,8 @@ use crate::cluster::{AlterTopic, Command, Outcome, Topic};
 use crate::dedup::dedup_by_key;
 use crate::group_coordinator::OFFSETS_RETENTION;
 use crate::settings::{DEFAULT_REPLICATION_FACTOR, TopicSettings};
-use crate::{Millis, offsets_topic};
+use crate::transaction_coordinator::MAX_TRANSACTION_TIMEOUT_MS;
+use crate::{Millis, internal_topics, offsets_topic};
 
 /// An error code with its message.
 type ApiError = (ErrorCode, String);
@@ -222,6 +223,10 @@ fn settings_of_broker(broker: &Broker, name: &str) -> Result<Vec<DescribedConfig
             "socket.request.max.bytes",
             own.max_request_bytes.to_string(),
         ),
+        (
+            "transaction.max.timeout.ms",
+            MAX_TRANSACTION_TIMEOUT_MS.to_string(),
+        ),
         ("broker.id", own.broker.to_string()),
         ("broker.rack", own.zone.clone()),
         ("num.partitions", own.partitions.to_string()),
@@ -256,8 +261,8 @@ pub fn check_max_message_bytes(broker: &Broker, new: &[ConfigEntry]) -> Result<(
 
 fn alterable<'b>(broker: &'b Broker, kind: i8, name: &str) -> Result<&'b Topic, ApiError> {
     match kind {
-        ResourceKind::TOPIC if name == offsets_topic::NAME => {
-            let reason = "the configs of the offsets topic cannot be changed";
+        ResourceKind::TOPIC if internal_topics::contains(name) => {
+            let reason = "the configs of an internal topic cannot be changed";
             Err((ErrorCode::POLICY_VIOLATION, reason.into()))
         }
         ResourceKind::TOPIC => broker

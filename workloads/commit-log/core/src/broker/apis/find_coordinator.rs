@@ -1,11 +1,13 @@
-//! The broker's handler for Kafka's FindCoordinator. The first request for a consumer group creates the offsets topic.
+//! The broker's handler for Kafka's FindCoordinator. The first request creates the coordinator's topic.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::topics::create_offsets_topic_command;
+use super::topics::{create_offsets_topic_command, internal_topic};
 use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
+use crate::cluster::Command;
+use crate::internal_topics::{TRANSACTION_STATE, transaction_partition};
 use crate::{Millis, offsets_topic};
 
 /// Handles FindCoordinator.
@@ -15,18 +17,26 @@ pub fn find_coordinator(
     call: &RequestContext,
     now: Millis,
 ) -> Option<FindCoordinatorResponse> {
-    if request.kind != FindCoordinatorRequest::GROUP
-        || broker
-            .cluster_metadata()
-            .topics
-            .contains_key(offsets_topic::NAME)
+    let mut creations = Vec::new();
+    if !broker
+        .cluster_metadata()
+        .topics
+        .contains_key(offsets_topic::NAME)
     {
-        return Some(coordinators(broker, request, call.version));
+        creations.push(create_offsets_topic_command(broker));
+    }
+    if request.kind == FindCoordinatorRequest::TRANSACTION
+        && !broker.cluster_metadata().has_transactions
+    {
+        creations.push(Command::EnableTransactions(internal_topic(
+            broker,
+            TRANSACTION_STATE,
+        )));
     }
     let version = call.version;
     let then = move |broker: &mut Broker, _: Outcomes| coordinators(broker, request, version);
-    let creation = create_offsets_topic_command(broker);
-    broker.forward::<FindCoordinatorRequest>(call, vec![creation], now, then);
+
+    broker.forward::<FindCoordinatorRequest>(call, creations, now, then);
     None
 }
 
@@ -40,6 +50,12 @@ fn coordinators(
         let found = match requested.kind {
             FindCoordinatorRequest::GROUP => {
                 offsets_topic::coordinator(broker.cluster_metadata(), &key)
+            }
+            FindCoordinatorRequest::TRANSACTION => {
+                let metadata = broker.cluster_metadata();
+                let found = transaction_partition(metadata, &key)
+                    .and_then(|state| Some((state.leader, metadata.brokers.get(&state.leader)?)));
+                found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
             }
             _ => Err(ErrorCode::INVALID_REQUEST),
         };

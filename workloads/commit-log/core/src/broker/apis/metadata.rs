@@ -14,7 +14,7 @@ use crate::clients::RequestContext;
 use crate::cluster::PartitionState;
 use crate::dedup::dedup_by_key;
 use crate::lifecycle::CONTROLLER_TIMEOUT;
-use crate::{Millis, offsets_topic};
+use crate::{Millis, internal_topics, offsets_topic};
 
 /// Handles Metadata.
 pub fn metadata(
@@ -78,7 +78,9 @@ fn look_up(
     let topics = &broker.cluster_metadata().topics;
     let missing = names.iter().filter(|name| !topics.contains_key(*name));
     let creates = request.allow_auto_topic_creation && broker.settings.auto_create_topics;
-    let missing = missing.filter(|name| creates && is_valid_topic_name(name));
+    let missing = missing.filter(|name| {
+        creates && is_valid_topic_name(name) && *name != internal_topics::TRANSACTION_STATE
+    });
     let missing: Vec<_> = missing.cloned().map(TopicSpec::named).collect();
     if missing.is_empty() {
         return Some(describe_topics(broker, &names));
@@ -154,7 +156,7 @@ fn describe(broker: &Broker, name: &str) -> MetadataTopic {
     MetadataTopic {
         error,
         id: topic.map_or(0, |topic| topic.id),
-        is_internal: name == offsets_topic::NAME,
+        is_internal: internal_topics::contains(name),
         partitions: (0..)
             .zip(partitions)
             .map(|(index, partition_state)| {

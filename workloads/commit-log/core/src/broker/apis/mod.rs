@@ -17,6 +17,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{DecodeError, ErrorCode, Reader, Request, RequestHeader, read_request};
 
 use super::Broker;
+use super::verification::Write;
 use crate::Millis;
 use crate::clients::{ClientId, RequestContext};
 
@@ -67,8 +68,8 @@ macro_rules! api {
 }
 
 #[rustfmt::skip]
-static HANDLERS: [ApiHandler; 28] = [
-    api!(ProduceRequest, |b, request, call, now| b.replicas.produce(request, call, now)),
+static HANDLERS: &[ApiHandler] = &[
+    api!(ProduceRequest, |b, request, call, now| b.write(Write::Produce(request), call, now)),
     api!(FetchRequest, |b, request, call, now| b.replicas.fetch(request, call, now)),
     api!(ListOffsetsRequest, |b, request, _, _| Some(b.replicas.list_offsets(request))),
     api!(MetadataRequest, metadata::metadata),
@@ -96,6 +97,14 @@ static HANDLERS: [ApiHandler; 28] = [
     api!(ElectLeadersRequest, partitions::elect_leaders),
     api!(DescribeClusterRequest, |b, request, _, _| Some(describe_cluster::describe_cluster(b, request))),
     api!(DescribeLogDirsRequest, |b, request, _, _| Some(describe_cluster::describe_log_dirs(b, request))),
+    api!(AddPartitionsToTxnRequest, |b, request, call, now| b.transactions.add_partitions(&mut b.replicas, request, call, now)),
+    api!(AddOffsetsToTxnRequest, |b, request, call, now| b.transactions.add_offsets(&mut b.replicas, request, call, now)),
+    api!(EndTxnRequest, |b, request, call, now| b.transactions.end_txn(&mut b.replicas, request, call, now)),
+    api!(TxnOffsetCommitRequest, |b, request, call, now| b.write(Write::Offsets(request), call, now)),
+    api!(WriteTxnMarkersRequest, Broker::abort_transaction),
+    api!(DescribeProducersRequest, |b, request, _, _| Some(b.replicas.describe_producers(request))),
+    api!(DescribeTransactionsRequest, |b, request, _, _| Some(b.transactions.describe(&b.replicas, request))),
+    api!(ListTransactionsRequest, |b, request, _, now| Some(b.transactions.list(&b.replicas, request, now))),
 ];
 
 /// The key, name and accepted versions of each supported API. `cargo xtask gen` lists them in the docs.
@@ -170,6 +179,11 @@ fn api_versions(error: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse {
         error,
         apis: apis.collect(),
+        features: vec![Feature {
+            name: "transaction.version".into(),
+            min_level: 2,
+            max_level: 2,
+        }],
         throttle_ms: 0,
     }
 }

@@ -7,7 +7,7 @@ use super::outcome::{rejected, timed_out};
 use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::cluster::{AddPartitions, Command, Elect};
-use crate::{Millis, offsets_topic};
+use crate::{Millis, internal_topics};
 
 /// Handles CreatePartitions.
 pub fn create_partitions(
@@ -121,9 +121,9 @@ fn validate_add_partitions(
         let reason = "the topic does not exist".into();
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, reason));
     };
-    if wanted.name == offsets_topic::NAME {
+    if internal_topics::contains(&wanted.name) {
         let reason =
-            "the partition count of the offsets topic is fixed, because groups are hashed onto it"
+            "the partition count of an internal topic is fixed, because ids are hashed onto it"
                 .into();
         return Err((ErrorCode::INVALID_PARTITIONS, reason));
     }

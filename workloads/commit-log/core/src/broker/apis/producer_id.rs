@@ -17,7 +17,9 @@ pub fn init_producer_id(
     now: Millis,
 ) -> Option<InitProducerIdResponse> {
     if request.transaction.is_some() {
-        return Some(failure(ErrorCode::INVALID_REQUEST));
+        return broker
+            .transactions
+            .init_producer_id(&mut broker.replicas, request, call, now);
     }
     if let Some(producer) = broker.producer_ids.next() {
         return Some(success(producer));

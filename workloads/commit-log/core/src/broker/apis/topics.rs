@@ -8,6 +8,7 @@ use super::outcome::{rejected, timed_out};
 use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::cluster::{Command, CreateTopic, Delete, Outcome};
+use crate::internal_topics::TRANSACTION_STATE;
 use crate::settings::DEFAULT_REPLICATION_FACTOR;
 use crate::{Millis, offsets_topic};
 
@@ -40,10 +41,14 @@ impl TopicSpec {
 
 /// The command that creates a topic.
 pub fn create_topic_command(broker: &mut Broker, spec: TopicSpec) -> Command {
+    Command::CreateTopic(new_topic(broker, spec))
+}
+
+fn new_topic(broker: &mut Broker, spec: TopicSpec) -> CreateTopic {
     let own = &broker.settings;
     let settings = own.topic.with_overrides(&spec.settings);
     let settings = settings.unwrap_or_else(|_| own.topic.clone());
-    Command::CreateTopic(CreateTopic {
+    CreateTopic {
         id: broker.rng.u128(1..),
         name: spec.name,
         partitions: spec.partitions.unwrap_or(own.partitions),
@@ -53,17 +58,22 @@ pub fn create_topic_command(broker: &mut Broker, spec: TopicSpec) -> Command {
         max_partitions_per_broker: i32::try_from(own.max_partitions).unwrap_or(i32::MAX),
         settings: spec.settings,
         validate_only: spec.validate_only,
-    })
+    }
 }
 
 /// The command that creates the offsets topic.
 pub fn create_offsets_topic_command(broker: &mut Broker) -> Command {
-    create_topic_command(
+    Command::CreateTopic(internal_topic(broker, offsets_topic::NAME))
+}
+
+/// A coordinator's topic.
+pub fn internal_topic(broker: &mut Broker, name: &str) -> CreateTopic {
+    new_topic(
         broker,
         TopicSpec {
             partitions: Some(offsets_topic::PARTITIONS),
             settings: offsets_topic::settings(),
-            ..TopicSpec::named(offsets_topic::NAME.into())
+            ..TopicSpec::named(name.into())
         },
     )
 }
@@ -74,6 +84,12 @@ fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (ErrorCod
         let reason =
             "a name has 1 to 249 letters, digits, `.`, `_` or `-`, and is neither `.` nor `..`";
         return Err((ErrorCode::INVALID_TOPIC, reason.into()));
+    }
+    if topic.name == TRANSACTION_STATE {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "the first transactional producer creates this topic".into(),
+        ));
     }
     if !topic.assignments.is_empty() {
         let reason = "manual replica assignment is not supported";
@@ -98,6 +114,10 @@ fn resolve_deletion(broker: &Broker, DeleteTopic { name, id }: DeleteTopic) -> D
         Some(_) => Err(ErrorCode::INVALID_REQUEST),
     };
     let (name, id, error) = match found {
+        // Open transactions would never end.
+        Ok((name, topic)) if name == TRANSACTION_STATE && state.has_transactions => {
+            (Some(name.clone()), topic.id, ErrorCode::POLICY_VIOLATION)
+        }
         Ok((name, topic)) => (Some(name.clone()), topic.id, ErrorCode::NONE),
         Err(error) => (name, id, error),
     };

@@ -46,6 +46,8 @@ choice! {
         13 ElectPreferred(Elect),
         /// A live replica leads a leaderless partition, although it may lack acknowledged records.
         14 ElectUnclean(Elect),
+        /// Creates the transaction topic.
+        15 EnableTransactions(CreateTopic),
     }
 }
 
@@ -152,6 +154,9 @@ impl ClusterMetadata {
             Command::Fence(whom) => self.fence(&whom),
             Command::Unfence(target) => self.unfence(&target),
             Command::CreateTopic(create) => self.create(create),
+            Command::EnableTransactions(create) => self
+                .create(create)
+                .inspect(|_| self.has_transactions = true),
             Command::DeleteTopic(delete) => self.delete(&delete),
             Command::AlterIsr(sync) => self.alter_isr(sync),
             Command::ReplicaFailed(failure) => self.fail_replica(&failure),

@@ -4,11 +4,12 @@
 
 use quorate_kafka::ErrorCode;
 
-use super::{AlterTopic, Command, CreateTopic, Outcome};
+use super::{AlterTopic, ClusterMetadata, Command, CreateTopic, Outcome};
+use crate::document::{FORMAT, LATEST_FORMAT};
 use crate::topic_configs::{APPEND_TIME, UNFLUSHED, needs_level_4};
 
 /// The highest feature level that this build knows.
-pub const FEATURE_LEVEL: u32 = 4;
+pub const FEATURE_LEVEL: u32 = 5;
 
 impl Command {
     /// The feature level that the command requires; 0 if every build supports it.
@@ -39,6 +40,7 @@ impl Command {
             | Self::Resize(_) => 0,
             Self::AlterTopic(_) | Self::AddPartitions(_) | Self::ElectPreferred(_) => 2,
             Self::ElectUnclean(_) => 4,
+            Self::EnableTransactions(_) => 5,
         }
     }
 }
@@ -46,6 +48,23 @@ impl Command {
 /// The feature level that a batch requires.
 pub fn level_of(commands: &[Command]) -> u32 {
     commands.iter().map(Command::level).max().unwrap_or(0)
+}
+
+impl ClusterMetadata {
+    /// The oldest format that holds all of this metadata.
+    pub(crate) fn format(&self) -> u32 {
+        let is_latest = self.has_transactions;
+        if is_latest { LATEST_FORMAT } else { FORMAT }
+    }
+}
+
+/// The oldest format that holds a batch.
+pub fn format_of(commands: &[Command]) -> u32 {
+    let formats = commands.iter().map(|command| match command {
+        Command::Bootstrap(state) => state.format(),
+        _ => FORMAT,
+    });
+    formats.max().unwrap_or(FORMAT)
 }
 
 impl Outcome {

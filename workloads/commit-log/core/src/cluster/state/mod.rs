@@ -22,7 +22,7 @@ pub use apply::{
     AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateTopic, Delete, PartitionLogEnd,
     Register, ReplicaFailed,
 };
-pub use level::{FEATURE_LEVEL, level_of};
+pub use level::{FEATURE_LEVEL, format_of, level_of};
 pub use outcome::Outcome;
 pub use partition_id::PartitionId;
 pub use partition_state::{LogEnd, PartitionState};
@@ -46,6 +46,8 @@ quorate_kafka::message! {
         topics: BTreeMap<String, Topic>,
         /// The target broker count.
         size: TargetSize [3..],
+        /// Whether the transaction topic exists. Older builds would serve aborted records, and cannot read this metadata.
+        has_transactions: bool [4..],
     }
 
     /// A broker's registration.
@@ -104,6 +106,14 @@ impl ClusterMetadata {
         partitions
             .filter(|partition| !partition.replicas.iter().any(|id| self.is_live(*id)))
             .count()
+    }
+
+    /// The state of a partition.
+    pub fn partition(&self, topic: &str, index: i32) -> Option<&PartitionState> {
+        self.topics
+            .get(topic)?
+            .partitions
+            .get(usize::try_from(index).ok()?)
     }
 
     /// The topic of this id.

@@ -11,6 +11,7 @@
 mod segment_writer;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -18,7 +19,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_kafka::{Batch, Filtered};
+use quorate_kafka::{AbortedFilter, Batch, Filtered};
 use quorate_store::{Disk, LogError};
 
 use super::roll::Seal;
@@ -28,6 +29,7 @@ use super::{Log, corrupt, io_error, recover};
 use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::{Millis, Offset};
 use segment_writer::SegmentWriter;
+use transactions::CleanedTransactions;
 
 /// Memory limit of the offset map. Later records wait for the next compaction.
 const MAX_OFFSET_MAP_BYTES: usize = 64 << 20;
@@ -85,12 +87,17 @@ pub struct CleanJob {
     groups: VecDeque<Vec<SegmentRange>>,
     /// The first dirty offset, where the offset map starts.
     first_dirty: Offset,
+    /// The aborted transactions from there on.
+    dirty_aborted: AbortedFilter,
     /// The offset map, and the offset where it ends.
     offset_map: Option<(OffsetMap, Offset)>,
     now: Millis,
     /// The time at which tombstones expire that are seen for the first time.
     delete_horizon: Millis,
     written: Option<CleanedSegment>,
+    transactions: CleanedTransactions,
+    /// The log's tombstone horizon when the job began.
+    tombstone_horizon: Offset,
 }
 
 /// The cleaned segment that replaces a group.
@@ -184,10 +191,13 @@ impl Log {
             dir: self.dir.clone(),
             groups,
             first_dirty: self.cleaned,
+            dirty_aborted: AbortedFilter::new(self.aborted(self.cleaned, limit)),
             offset_map: None,
             now,
             delete_horizon: now.saturating_add(policy.delete_retention),
             written: None,
+            transactions: CleanedTransactions::new(self, limit),
+            tombstone_horizon: self.tombstone_horizon,
         }))
     }
 
@@ -280,10 +290,12 @@ impl CleanJob {
         };
         // Segments beyond the offset map cannot be cleaned yet.
         self.groups.retain(|group| group[0].base < until);
+        let mut transactions = std::mem::take(&mut self.transactions);
         let written = self
             .groups
             .front()
-            .map(|group| self.rewrite(group, &latest, until));
+            .map(|group| self.rewrite(group, &latest, until, &mut transactions));
+        self.transactions = transactions;
         self.offset_map = Some((latest, until));
         self.written = written.transpose()?.flatten();
         Ok(())
@@ -292,6 +304,7 @@ impl CleanJob {
     /// Builds the offset map. Returns it with the offset where it ends.
     fn build_offset_map(&self) -> Result<(OffsetMap, Offset), LogError> {
         let (mut latest, mut until, mut bytes) = (OffsetMap::new(), self.first_dirty, 0);
+        let mut aborted = self.dirty_aborted.clone();
         for part in self.groups.iter().flatten() {
             if part.end <= self.first_dirty {
                 continue;
@@ -300,8 +313,9 @@ impl CleanJob {
                 if batch.header.last_offset() < self.first_dirty {
                     return ControlFlow::Continue(());
                 }
+                let is_visible = aborted.is_visible(batch);
                 batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
-                    let Some(key) = record.key else {
+                    let Some(key) = record.key.filter(|_| is_visible) else {
                         return;
                     };
                     if latest.insert(key.into(), record.offset).is_none() {
@@ -327,6 +341,7 @@ impl CleanJob {
         group: &[SegmentRange],
         latest: &OffsetMap,
         until: Offset,
+        transactions: &mut CleanedTransactions,
     ) -> Result<Option<CleanedSegment>, LogError> {
         let path = self.dir.join(segment::CLEANED_FILE);
         let io = |source| io_error(&path, source);
@@ -343,7 +358,12 @@ impl CleanJob {
                     return proceed(writer.put(header, batch.bytes));
                 }
                 let is_past_horizon = header.delete_horizon().is_some_and(|due| due <= self.now);
-                let pruned =
+                let is_visible = transactions.aborted.is_visible(batch);
+                let pruned = if header.is_control() {
+                    transactions.filter_marker(batch, is_past_horizon, self.delete_horizon)
+                } else if !is_visible {
+                    Filtered::Empty
+                } else {
                     batch.filter_records(MAX_DECOMPRESSED_BYTES, self.delete_horizon, |record| {
                         let Some(key) = record.key else {
                             return true;
@@ -355,10 +375,18 @@ impl CleanJob {
                         };
                         let is_expired_tombstone = record.value.is_none() && is_past_horizon;
                         if is_latest && is_expired_tombstone {
-                            tombstone_horizon = record.offset + 1;
+                            tombstone_horizon = tombstone_horizon.max(record.offset + 1);
                         }
                         is_latest && !is_expired_tombstone
-                    });
+                    })
+                };
+                if header.is_control() && pruned == Filtered::Empty {
+                    // A follower that missed the marker would keep the transaction open, even if it knows the old horizon.
+                    let raised = (header.base_offset.max(self.tombstone_horizon) + 1).min(until);
+                    tombstone_horizon = tombstone_horizon.max(raised);
+                } else if is_visible && header.is_transactional() && pruned != Filtered::Empty {
+                    transactions.retained.insert(header.producer_id);
+                }
                 is_changed |= matches!(pruned, Filtered::Rewritten(_));
                 proceed(match pruned {
                     Filtered::Unchanged => writer.put(header, batch.bytes),
@@ -367,6 +395,11 @@ impl CleanJob {
                 })
             })?;
         }
+        // Recovery may continue from this summary, and must then find the markers of its open transactions.
+        transactions
+            .retained
+            .extend(summary.iter().flat_map(|one| one.transactions.open.keys()));
+        let aborted = transactions.take_index(last.end);
         let (bytes, index) = writer.finish().map_err(io)?;
         let before: u64 = group.iter().map(|part| part.bytes).sum();
         if !is_changed && bytes == before {
@@ -376,6 +409,7 @@ impl CleanJob {
             base: group[0].base,
             bytes,
             index,
+            aborted,
         };
         Ok(Some(CleanedSegment {
             summary: summary.map(|summary| summary.for_segment(&segment)),

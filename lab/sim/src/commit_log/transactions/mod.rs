@@ -1,0 +1,324 @@
+//! Transactions in the CommitLog simulation: producers of both protocols, and a `read_committed` consumer. Every request has
+//! its own connection and follows the metadata of a random broker. Some arrive after their client has moved on.
+
+mod producer;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorate_check::commit_log::TransactionChecker;
+use quorate_commit_log_core::coordinator_partition;
+use quorate_kafka::apis::*;
+use quorate_kafka::{AbortedFilter, Batch, READ_COMMITTED};
+
+use super::client::{encode, read, value_of};
+use super::{Event, World};
+use crate::harness::Phase;
+use crate::queue::{Time, ms};
+use producer::{Producer, Step, TOPIC};
+
+/// Connections are numbered from here, above those of the other clients.
+pub const FIRST_CONNECTION: usize = 1000;
+/// Long enough for the last markers to commit, and for new coordinators to load.
+const SETTLE_TIME: Time = ms(1200);
+/// The producers come first, then the consumer.
+pub const CLIENTS: usize = 3;
+
+/// The transactional clients and their history.
+pub struct Transactions {
+    producers: [Producer; CLIENTS - 1],
+    /// The connection on which each client waits.
+    waiting: [usize; CLIENTS],
+    last_connection: usize,
+    /// The consumer's positions.
+    positions: BTreeMap<i32, i64>,
+    /// The group of each transaction, by its number.
+    groups: Vec<String>,
+    checker: TransactionChecker,
+    /// A metadata version, and since when it has been current without an open transaction.
+    quiet: (i64, Time),
+}
+
+impl Default for Transactions {
+    fn default() -> Self {
+        Self {
+            producers: [false, true].map(|bumps| Producer::new(bumps.to_string(), bumps)),
+            waiting: [0; CLIENTS],
+            last_connection: FIRST_CONNECTION,
+            positions: BTreeMap::new(),
+            groups: Vec::new(),
+            quiet: (0, 0),
+            checker: TransactionChecker::default(),
+        }
+    }
+}
+
+impl World {
+    /// Sends a client's next request, unless it has moved on from this connection.
+    pub(super) fn step_transaction(&mut self, client: usize, after: usize) {
+        if self.kind.transactions.waiting[client] != after || self.phase >= Phase::Draining {
+            return;
+        }
+        let (connection, any) = (
+            self.next_connection(client),
+            self.rng.usize(..self.nodes.len()),
+        );
+        let (mut timeout, mut delay) = (ms(30), self.rng.u64(100..1000));
+        if let Some((at, frame, may_be_late)) = self.next_transaction_request(client, any) {
+            if may_be_late && self.phase == Phase::Faults && self.rng.u8(..12) == 0 {
+                delay += self.rng.u64(ms(30)..ms(90));
+            } else if self.nodes[at].process.is_some() {
+                timeout = ms(300);
+            }
+            self.after_on(
+                delay,
+                at,
+                Event::TransactionRequest {
+                    connection,
+                    at,
+                    frame,
+                    may_be_late,
+                },
+            );
+        }
+        self.after(
+            timeout,
+            Event::Transaction {
+                client,
+                after: connection,
+            },
+        );
+    }
+
+    pub(super) fn handle_transaction_request(
+        &mut self,
+        connection: usize,
+        at: usize,
+        frame: Bytes,
+        may_be_late: bool,
+    ) {
+        let is_late = !self.kind.transactions.waiting.contains(&connection);
+        if !is_late || may_be_late && self.phase < Phase::Draining {
+            self.counters.add_if("late transactional requests", is_late);
+            self.deliver_request(connection, at, frame);
+        }
+    }
+
+    pub(super) fn handle_transaction_response(&mut self, connection: usize, frame: Bytes) {
+        for process in self
+            .nodes
+            .iter_mut()
+            .filter_map(|node| node.process.as_mut())
+        {
+            if let Some(id) = process.clients.remove(&connection) {
+                process.broker.disconnect(id);
+            }
+        }
+        let state = &mut self.kind.transactions;
+        let Some(client) = state.waiting.iter().position(|one| *one == connection) else {
+            return;
+        };
+        if let Some(producer) = state.producers.get_mut(client) {
+            let step = producer.steps[0];
+            if producer.on_response(step, frame)
+                && let Step::End(commits) = step
+            {
+                self.counters.add(if commits {
+                    "transactions committed"
+                } else {
+                    "transactions aborted"
+                });
+                if commits {
+                    state.checker.committed(producer.transaction);
+                }
+            }
+        } else {
+            state.on_fetch(read::<FetchRequest>(frame, 12));
+        }
+        let (after, pause) = (self.next_connection(client), self.rng.u64(..ms(12)));
+        self.after(pause, Event::Transaction { client, after });
+    }
+
+    /// The liveness condition: no transaction hangs, and all markers are committed.
+    pub(super) fn unfinished_transactions(&mut self) -> Option<String> {
+        let now = self.now();
+        let mut processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
+        let is_open = processes.any(|process| process.broker.open_transactions() > 0);
+        let (version, since) = &mut self.kind.transactions.quiet;
+        if is_open || *version != self.kind.metadata.version {
+            (*version, *since) = (self.kind.metadata.version, now);
+        }
+        (self.kind.parameters.transactions && now < *since + SETTLE_TIME)
+            .then(|| "a transaction hangs".into())
+    }
+
+    /// Checks the leaders' records and the groups' offsets at the end of a run.
+    pub(super) fn check_transactions(&mut self) {
+        let Some(topic) = self.kind.metadata.topics.get(TOPIC) else {
+            return;
+        };
+        let mut values = Vec::new();
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let leader = self.nodes[partition.leader as usize]
+                .process
+                .as_mut()
+                .expect("the leader runs");
+            let page = leader
+                .broker
+                .browse(TOPIC, index, Some(0), i64::MAX, 1 << 30)
+                .expect("the leader has the log");
+            page.records(|record| {
+                values.push(value_of(record));
+                true
+            });
+        }
+        let state = &mut self.kind.transactions;
+        let visible = state
+            .checker
+            .check_all(values)
+            .unwrap_or_else(|anomaly| panic!("{anomaly}"));
+        let expected: BTreeMap<_, _> = visible
+            .iter()
+            .map(|number| (state.groups[*number as usize].as_str(), *number as i64))
+            .collect();
+        let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
+        let offsets = processes.flat_map(|process| process.broker.committed_offsets());
+        let found: BTreeMap<_, _> = offsets
+            .filter(|one| one.1 == TOPIC)
+            .map(|(group, _, _, offset)| (group, offset))
+            .collect();
+        assert!(
+            found == expected,
+            "torn transaction: the offsets are {found:?}, the records say {expected:?}"
+        );
+    }
+
+    fn next_connection(&mut self, client: usize) -> usize {
+        let state = &mut self.kind.transactions;
+        state.last_connection += 1;
+        state.waiting[client] = state.last_connection;
+        state.last_connection
+    }
+
+    /// The broker, the request, and whether the protocol tolerates its late arrival.
+    fn next_transaction_request(
+        &mut self,
+        client: usize,
+        any: usize,
+    ) -> Option<(usize, Bytes, bool)> {
+        let metadata = self.nodes[any]
+            .process
+            .as_ref()?
+            .broker
+            .cluster_metadata()
+            .clone();
+        if !metadata.has_transactions || !metadata.topics.contains_key(TOPIC) {
+            let frame = match metadata.has_transactions {
+                true => encode(
+                    0,
+                    9,
+                    &MetadataRequest {
+                        topics: Some(vec![MetadataRequestTopic::named(TOPIC)]),
+                        ..Default::default()
+                    },
+                ),
+                false => encode(
+                    0,
+                    3,
+                    &FindCoordinatorRequest {
+                        kind: FindCoordinatorRequest::TRANSACTION,
+                        ..Default::default()
+                    },
+                ),
+            };
+            self.after_on(
+                100,
+                any,
+                Event::TransactionRequest {
+                    connection: FIRST_CONNECTION,
+                    at: any,
+                    frame,
+                    may_be_late: true,
+                },
+            );
+            return None;
+        }
+        let leader = |topic, index| usize::try_from(metadata.partition(topic, index)?.leader).ok();
+        let (state, partitions) = (&mut self.kind.transactions, self.kind.parameters.partitions);
+        let Some(producer) = state.producers.get_mut(client) else {
+            let index = self.rng.i32(0..partitions);
+            return Some((leader(TOPIC, index)?, state.fetch(index), false));
+        };
+        match (self.rng.u8(..200), producer.steps.front()) {
+            // The application restarts, under the same id or another.
+            (0 | 1, _) => *producer = Producer::new(producer.name.clone(), producer.bumps),
+            (2, _) => *producer = Producer::new(state.last_connection.to_string(), producer.bumps),
+            (..25, Some(Step::Produce(..))) => producer.give_up(),
+            (_, Some(_)) => {}
+            (_, None) => {
+                producer.begin(state.groups.len() as u64, partitions, &mut self.rng);
+                state.groups.push(producer.name.clone());
+            }
+        }
+        let (step, own) = (producer.steps[0], coordinator_partition(&producer.name));
+        if step == Step::End(true) {
+            state
+                .checker
+                .committing(producer.transaction, producer.values.iter().copied());
+        }
+        let at = match step {
+            Step::Produce(index, _) => leader(TOPIC, index),
+            Step::CommitOffset => leader("__consumer_offsets", own),
+            _ => leader("__transaction_state", own),
+        };
+        Some((
+            at?,
+            producer.request(step),
+            producer.bumps || matches!(step, Step::Produce(..)),
+        ))
+    }
+}
+
+impl Transactions {
+    fn fetch(&self, index: i32) -> Bytes {
+        let offset = self.positions.get(&index).copied().unwrap_or(0);
+        let partitions = vec![FetchPartition {
+            index,
+            offset,
+            max_bytes: 500,
+            ..Default::default()
+        }];
+        let topics = vec![FetchTopic {
+            name: TOPIC.into(),
+            id: 0,
+            partitions,
+        }];
+        encode(
+            0,
+            12,
+            &FetchRequest {
+                max_wait_ms: 20,
+                min_bytes: 1,
+                max_bytes: 500,
+                isolation: READ_COMMITTED,
+                topics,
+                ..Default::default()
+            },
+        )
+    }
+
+    fn on_fetch(&mut self, mut response: FetchResponse) {
+        let found = response.topics.remove(0).partitions.remove(0);
+        let mut aborted = AbortedFilter::new(found.aborted.unwrap_or_default());
+        for batch in Batch::all(&found.records.unwrap_or_default()) {
+            self.positions
+                .insert(found.index, batch.header.last_offset() + 1);
+            let is_visible = aborted.is_visible(&batch);
+            for record in batch.records().flatten().filter(|_| is_visible) {
+                self.checker
+                    .read(value_of(&record))
+                    .unwrap_or_else(|anomaly| panic!("{anomaly}"));
+            }
+        }
+    }
+}
