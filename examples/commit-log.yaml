@@ -40,6 +40,7 @@ spec:
   #  maxFetchBytes: 16777216
 
   # With `tls: {secretName: NAME}` client and inter-broker connections use TLS.
+  # With `auth: {usersSecretName: NAME, superUsers: ["User:admin"]}` clients must authenticate, and ACLs apply.
 
   #service:
   #  type: ClusterIP

@@ -26,6 +26,9 @@ pub(crate) struct KafkaArgs {
     /// Enables TLS for `--at`, with this CA certificate in PEM format. A local CommitLog uses the CA that its spec names.
     #[arg(long, global = true, value_name = "FILE", requires = "at")]
     pub ca: Option<PathBuf>,
+    /// Authenticates as this user with SCRAM-SHA-512. The password is read from the variable KAFKA_PASSWORD.
+    #[arg(long, global = true, value_name = "NAME")]
+    pub user: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, Reader, Request, encode_request, read_response};
+use quorate_kafka::{ErrorCode, Reader, Request, encode_request, read_response, scram};
 
 use super::tls::TlsConfig;
 
@@ -26,10 +26,24 @@ pub struct Client {
     bootstrap_servers: Vec<String>,
     /// `None` for plaintext.
     trust: Option<TlsConfig>,
+    /// The SASL user and password.
+    login: Option<(String, String)>,
     timeout: Duration,
     brokers: BTreeMap<i32, String>,
     connections: BTreeMap<String, Connection>,
 }
+
+/// A non-retriable error.
+#[derive(Debug)]
+pub struct FatalError(pub ErrorCode);
+
+impl std::fmt::Display for FatalError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+impl std::error::Error for FatalError {}
 
 /// A plaintext or TLS stream.
 trait Stream: Read + Write {}
@@ -46,9 +60,15 @@ impl Client {
             bootstrap_servers: seeds,
             trust,
             timeout: REQUEST_TIMEOUT,
+            login: None,
             brokers: BTreeMap::new(),
             connections: BTreeMap::new(),
         }
+    }
+
+    /// Sets the SASL user and password.
+    pub fn with_login(self, login: Option<(String, String)>) -> Self {
+        Self { login, ..self }
     }
 
     /// Sets the connect and read timeout.
@@ -74,6 +94,10 @@ impl Client {
         self.brokers = brokers.collect();
         let mut topics = response.topics.iter();
         if let Some(bad) = topics.find(|topic| topic.error != ErrorCode::NONE) {
+            ensure!(
+                bad.error != ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                FatalError(bad.error)
+            );
             bail!("topic {}: {}", bad.name, bad.error);
         }
         Ok(response.topics)
@@ -157,7 +181,8 @@ impl Client {
     ) -> Result<R::Response> {
         let asked = match self.connections.remove(address) {
             Some(connection) => Ok(connection),
-            None => Connection::open(address, self.trust.as_ref(), self.timeout),
+            None => Connection::open(address, self.trust.as_ref(), self.timeout)
+                .and_then(|new| new.log_in(self.login.as_ref())),
         };
         let asked = asked
             .and_then(|mut connection| Ok((connection.request(version, request)?, connection)));
@@ -185,13 +210,56 @@ impl Connection {
         })
     }
 
+    fn log_in(mut self, login: Option<&(String, String)>) -> Result<Self> {
+        let Some((user, password)) = login else {
+            return Ok(self);
+        };
+        let hash = scram::Hash::Sha512;
+        let error = self
+            .request(
+                1,
+                &SaslHandshakeRequest {
+                    mechanism: hash.mechanism().into(),
+                },
+            )?
+            .error;
+        ensure!(
+            error == ErrorCode::NONE,
+            "SCRAM-SHA-512 is not enabled: {error}"
+        );
+        let mut exchange = |token: String| {
+            let response = self.request(
+                1,
+                &SaslAuthenticateRequest {
+                    token: token.into(),
+                },
+            )?;
+            ensure!(
+                response.error == ErrorCode::NONE,
+                FatalError(response.error)
+            );
+            Ok(String::from_utf8(response.token.into())?)
+        };
+        let first = scram::client_first(user, &scram::random()?);
+        let challenge = exchange(first.clone())?;
+        let (proof, expected) = scram::client_final(hash, password.as_bytes(), &first, &challenge)
+            .context("the SCRAM challenge is invalid")?;
+        ensure!(
+            exchange(proof)? == expected,
+            "it does not know the password"
+        );
+        Ok(self)
+    }
+
     fn request<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         self.correlation_id += 1;
         let frame = encode_request(self.correlation_id, version, "quorate", request).concat();
         self.stream.write_all(&frame)?;
         self.stream.flush()?;
         let mut length = [0; 4];
-        self.stream.read_exact(&mut length)?;
+        self.stream
+            .read_exact(&mut length)
+            .context("no response; if the broker requires authentication, pass --user")?;
         let length = u32::from_be_bytes(length);
         ensure!(
             length <= MAX_RESPONSE_BYTES,

@@ -37,8 +37,22 @@ pub(crate) async fn kafka(control: Result<Control>, args: KafkaArgs) -> Result<(
             (args.at, args.ca.map(read).transpose()?)
         }
     };
+    let password = || {
+        std::env::var("KAFKA_PASSWORD")
+            .context("--user needs the password in the variable KAFKA_PASSWORD")
+    };
+    let login = args
+        .user
+        .map(|user| password().map(|password| (user, password)))
+        .transpose()?;
     // The client is blocking.
-    tokio::task::spawn_blocking(move || run(Client::new(addresses, trust), args.command)).await?
+    tokio::task::spawn_blocking(move || {
+        run(
+            Client::new(addresses, trust).with_login(login),
+            args.command,
+        )
+    })
+    .await?
 }
 
 fn run(mut client: Client, command: KafkaCommand) -> Result<()> {

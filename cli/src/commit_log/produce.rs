@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
 
-use super::client::Client;
+use super::client::{Client, FatalError};
 
 /// The input buffer size, which bounds how many lines are sent together.
 const INPUT_BUFFER_BYTES: usize = 256 << 10;
@@ -175,18 +175,6 @@ impl<'a> Producer<'a> {
         }
     }
 }
-
-/// A non-retriable error.
-#[derive(Debug)]
-struct FatalError(ErrorCode);
-
-impl std::fmt::Display for FatalError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
-
-impl std::error::Error for FatalError {}
 
 /// Reads one line, and any further complete lines that are buffered. Empty at the end of input.
 fn lines(input: &mut BufReader<impl Read>) -> Result<Vec<Vec<u8>>> {

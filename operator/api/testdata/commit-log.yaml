@@ -72,6 +72,22 @@
   spec: { storage: { storageClassName: fast } }
   error: storage.storageClassName cannot change
 
+# --- authentication
+- case: users and client certificates
+  spec: { tls: { secretName: a }, auth: { usersSecretName: b, clientCaSecretName: c, superUsers: ["User:admin"] } }
+- case: no way to authenticate
+  spec: { auth: { superUsers: ["User:admin"] } }
+  error: auth needs usersSecretName
+- case: users in something that is not a Secret
+  spec: { auth: { usersSecretName: A/b, superUsers: ["User:admin"] } }
+  error: must be names of Secrets
+- case: a super user that is not a principal
+  spec: { auth: { usersSecretName: b, superUsers: [admin] } }
+  error: auth.superUsers needs
+- case: clients with the brokers' CA
+  spec: { tls: { secretName: a }, auth: { clientCaSecretName: a, superUsers: ["User:admin"] } }
+  error: auth.clientCaSecretName needs tls
+
 # --- bad, by the guards alone
 - case: where clients are sent
   spec: { podOverrides: { spec: { containers: [{ name: member, env: [{ name: QUORATE_ADVERTISED_HOST, value: a }] }] } } }

@@ -1,8 +1,10 @@
 //! The CommitLog custom resource: a partitioned log that speaks the Kafka protocol.
 
+mod auth;
 mod spec;
 mod status;
 
+pub use auth::*;
 pub use spec::*;
 pub use status::*;
 

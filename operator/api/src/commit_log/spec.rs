@@ -4,6 +4,7 @@ use quorate_wire::commit_log as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::CommitLogAuth;
 use crate::Storage;
 use crate::rules::{Rule, attach_bounds};
 use crate::spec::custom_resource;
@@ -27,6 +28,12 @@ pub const TLS_IMMUTABLE: Rule = (
      change)",
 );
 
+/// Certificates of the brokers' own CA open their internal ports.
+pub const CLIENT_CA: Rule = (
+    "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && self.tls.secretName != self.auth.clientCaSecretName",
+    "auth.clientCaSecretName needs tls, and must name another Secret than tls.secretName",
+);
+
 /// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'produce')",
@@ -48,7 +55,7 @@ custom_resource! {
         printcolumn(name = "Brokers", type_ = "integer", json_path = ".spec.brokers"),
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas")
     )]
-    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE)]
+    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE, validation = CLIENT_CA)]
     pub struct CommitLogSpec {
         /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
         /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
@@ -66,6 +73,9 @@ custom_resource! {
         /// Per-broker limits.
         #[serde(default)]
         pub limits: CommitLogLimits,
+        /// If set, clients must authenticate, and ACLs decide what they may do.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub auth: Option<CommitLogAuth>,
     }
     slo_classes = SLO_CLASSES;
     describe {
@@ -102,7 +112,8 @@ pub struct CommitLogTopics {
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = limit_rules)]
 pub struct CommitLogLimits {
-    /// Maximum number of partitions on a broker. A topic that would exceed it is refused. Consumer groups use 8.
+    /// Maximum number of partitions on a broker. A topic that would exceed it is refused. Consumer groups use 8, and
+    /// transactions another 8.
     pub partitions_per_broker: i64,
     /// Maximum number of client connections. Further connections are closed.
     pub max_clients: i64,

@@ -21,6 +21,7 @@ mod offsets_topic;
 mod partition;
 mod planted;
 mod replica_manager;
+mod security;
 mod settings;
 mod standalone;
 mod standalone_metadata;
@@ -37,6 +38,7 @@ pub use offsets_topic::partition_for as coordinator_partition;
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
 pub use replica_manager::{Flushes, PageEnd, ProduceOutcome, ReadJob, RecordPage};
+pub use security::{Access, Identity, Policy, Users};
 pub use settings::{Settings, TopicSettings};
 pub use standalone::StandaloneController;
 

@@ -4,6 +4,7 @@
 //! other threads as a group commit: each round covers everything appended to any partition during the previous round.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod auth;
 mod cluster;
 pub mod data;
 mod disk_space;

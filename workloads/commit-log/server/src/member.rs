@@ -15,7 +15,7 @@ use crate::data::{self, Metrics, Mode, Options};
 use crate::http::Api;
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
-use crate::{KIND, cluster, disk_space, limits};
+use crate::{KIND, auth, cluster, disk_space, limits};
 
 /// Runs the broker until a signal stops it.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -30,6 +30,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         max_held_bytes: limits::max_held_bytes(&settings),
         drain_timeout: settings.common.drain_timeout(),
         tls: member.info.tls.clone(),
+        client_ca: settings
+            .client_ca_file
+            .clone()
+            .map(auth::watch_client_ca)
+            .transpose()?,
         heartbeat: member.heartbeat.clone(),
         metrics: Metrics::new(&member.registry)?,
     };
@@ -39,8 +44,19 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         .with_context(|| format!("data-dir: {folder} cannot be used"))?;
     let disk: Disk = Arc::new(disk);
     disk_space::watch(Arc::clone(&disk), &member.registry)?;
-    let broker = Broker::open(Arc::clone(&disk), settings.broker_settings(), data::now())
+    let mut broker = Broker::open(Arc::clone(&disk), settings.broker_settings(), data::now())
         .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
+    if let Some(policy) = settings.policy() {
+        broker.require_authentication(policy);
+    }
+    let users = settings
+        .users_dir
+        .clone()
+        .map(auth::watch_users)
+        .transpose()?;
+    if let Some(users) = &users {
+        broker.set_users(users.borrow().clone());
+    }
     let (mode, group) = if settings.brokers > 1 {
         let (links, group) = cluster::start(&member, &settings).await?;
         (Mode::Cluster(Box::new(links), id), Some(group))
@@ -51,6 +67,9 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
     let incarnation = format!("{:016x}", broker.lifecycle().incarnation());
     let running = data::start(clients, broker, mode, options, member.stop.clone())?;
+    if let Some(users) = users {
+        tokio::spawn(running.broker.clone().follow_users(users));
+    }
 
     let (common, hosts) = (&settings.common, &settings.allowed_hosts);
     let url = (common.scheme(), settings.http_port);

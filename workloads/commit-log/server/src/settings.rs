@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_commit_log_core::log::Retention;
-use quorate_commit_log_core::{Millis, Settings as BrokerSettings, TopicSettings};
+use quorate_commit_log_core::{Millis, Policy, Settings as BrokerSettings, TopicSettings};
 use quorate_member::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_node::config::{ConfigErrors, Settings, check_limits};
 use quorate_node::patterns::Patterns;
@@ -59,6 +59,19 @@ pub struct MemberSettings {
     #[arg(long)]
     pub data_dir: PathBuf,
 
+    /// Directory with one password file per user; if set, clients must authenticate
+    #[arg(long)]
+    pub users_dir: Option<PathBuf>,
+    /// CA certificates of clients; if set, clients must authenticate
+    #[arg(long)]
+    pub client_ca_file: Option<PathBuf>,
+    /// Users that ACLs do not restrict: User:name;User:name;...
+    #[arg(long, default_value = "")]
+    pub super_users: String,
+    /// Whether every authenticated user may use a resource that has no ACL
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub allow_everyone_if_no_acl_found: bool,
+
     /// Default partition count of a new topic
     #[arg(long, default_value_t = limits::PARTITIONS.default as u16)]
     pub partitions: u16,
@@ -105,6 +118,18 @@ impl MemberSettings {
             (Some(name), None) => name.clone(),
             _ => self.common.bind_address.to_string(),
         }
+    }
+
+    /// The authorization settings, if clients must authenticate.
+    pub fn policy(&self) -> Option<Policy> {
+        let super_users = self
+            .super_users
+            .split(';')
+            .filter_map(|one| one.strip_prefix("User:"));
+        (self.users_dir.is_some() || self.client_ca_file.is_some()).then(|| Policy {
+            super_users: super_users.map(Into::into).collect(),
+            allows_without_acl: self.allow_everyone_if_no_acl_found,
+        })
     }
 
     /// The settings for the core broker.
@@ -170,6 +195,19 @@ impl Settings for MemberSettings {
         }
         if let Some(error) = self.allowed_hosts.host_error() {
             errors.add("allowed_hosts", error);
+        }
+        if self.client_ca_file.is_some() && self.common.tls_dir.is_none() {
+            errors.add("client_ca_file", "needs tls-dir");
+        }
+        if self
+            .super_users
+            .split_terminator(';')
+            .any(|one| !one.starts_with("User:") || self.policy().is_none())
+        {
+            errors.add(
+                "super_users",
+                "each must start with User:, and users-dir or client-ca-file must be set",
+            );
         }
         check_limits(self, &limits::LIMITS, &[], errors);
     }

@@ -73,8 +73,18 @@ codes! {
     REBALANCE_IN_PROGRESS = 27;
     /// The memory limit for committed offsets is reached.
     INVALID_COMMIT_OFFSET_SIZE = 28;
+    /// No ACL allows the operation on the topic.
+    TOPIC_AUTHORIZATION_FAILED = 29;
+    /// No ACL allows the operation on the group.
+    GROUP_AUTHORIZATION_FAILED = 30;
+    /// No ACL allows the operation on the cluster.
+    CLUSTER_AUTHORIZATION_FAILED = 31;
     /// A record's timestamp is outside the range that the topic allows.
     INVALID_TIMESTAMP = 32;
+    /// The SASL mechanism is not enabled.
+    UNSUPPORTED_SASL_MECHANISM = 33;
+    /// The SASL request is out of order.
+    ILLEGAL_SASL_STATE = 34;
     /// The API version is not supported.
     UNSUPPORTED_VERSION = 35;
     /// The topic already exists.
@@ -105,10 +115,16 @@ codes! {
     CONCURRENT_TRANSACTIONS = 51;
     /// The marker comes from an earlier coordinator.
     TRANSACTION_COORDINATOR_FENCED = 52;
+    /// No ACL allows the operation on the transactional id.
+    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53;
+    /// The cluster does not authorize clients.
+    SECURITY_DISABLED = 54;
     /// Another part of the request failed.
     OPERATION_NOT_ATTEMPTED = 55;
     /// An I/O error, or corrupt data.
     KAFKA_STORAGE_ERROR = 56;
+    /// The credentials are wrong.
+    SASL_AUTHENTICATION_FAILED = 58;
     /// The group has members.
     NON_EMPTY_GROUP = 68;
     /// There is no such group.

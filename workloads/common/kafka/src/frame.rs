@@ -20,7 +20,7 @@ pub trait Request: Value {
     /// Whether the response header never has tagged fields.
     const HAS_V0_RESPONSE_HEADER: bool = false;
     /// The response type.
-    type Response: Value;
+    type Response: Value + Clone + 'static;
 
     /// The encoding of this API at a version number.
     #[must_use]

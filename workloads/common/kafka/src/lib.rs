@@ -19,6 +19,7 @@ mod frame;
 mod message;
 mod reader;
 mod records;
+pub mod scram;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -40,6 +41,6 @@ pub use frame::{
 pub use reader::{DecodeError, Reader};
 pub use records::Record;
 pub use transaction::{AbortedFilter, Marker, READ_COMMITTED};
-pub use value::Value;
+pub use value::{Float64, Value};
 pub use version::Version;
 pub use writer::Writer;

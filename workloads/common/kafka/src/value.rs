@@ -53,6 +53,20 @@ impl<T: Value> Value for Arc<T> {
     }
 }
 
+/// A `float64`, as its bits, so that messages can be compared.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Float64(pub u64);
+
+impl Value for Float64 {
+    fn read(reader: &mut Reader, _: Version) -> Result<Self, DecodeError> {
+        Ok(Self(reader.rest.try_get_u64()?))
+    }
+
+    fn write(&self, writer: &mut Writer, _: Version) {
+        writer.bytes.put_u64(self.0);
+    }
+}
+
 impl Value for bool {
     fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
         Ok(i8::read(reader, version)? != 0)

@@ -9,6 +9,7 @@ import kafka.protocol.admin as admin
 import kafka.protocol.consumer as consumer
 import kafka.protocol.metadata as metadata
 import kafka.protocol.producer as producer
+import kafka.protocol.sasl as sasl
 
 APIS = {
     "ApiVersions": (0, 4), "Metadata": (0, 12), "Produce": (3, 12), "Fetch": (4, 15), "ListOffsets": (1, 8),
@@ -26,6 +27,13 @@ APIS = {
     "DescribeProducers": (0, 0),
     "DescribeTransactions": (0, 0),
     "ListTransactions": (0, 1),
+    "SaslHandshake": (0, 1),
+    "SaslAuthenticate": (0, 2),
+    "CreateAcls": (1, 3),
+    "DescribeAcls": (1, 3),
+    "DeleteAcls": (1, 3),
+    "DescribeClientQuotas": (0, 1),
+    "AlterClientQuotas": (0, 1),
 }
 rng = random.Random(26)
 
@@ -42,6 +50,8 @@ def value(field, version):
     kind = field.type_str
     if kind.startswith("int"):
         return rng.randrange(1 << int(kind[3:]) - 1)
+    if kind == "float64":
+        return rng.random()
     if kind == "uuid":
         return uuid.UUID(int=rng.getrandbits(128))
     if kind == "bool":
@@ -57,7 +67,7 @@ def values(struct, version):
 
 for name, (oldest, newest) in APIS.items():
     for kind in ("Request", "Response"):
-        module = next(module for module in (metadata, producer, consumer, admin) if hasattr(module, name + kind))
+        module = next(module for module in (metadata, producer, consumer, admin, sasl) if hasattr(module, name + kind))
         message = getattr(module, name + kind)
         for version in range(oldest, newest + 1):
             written = message(version=version, **values(message._struct, version)).encode()

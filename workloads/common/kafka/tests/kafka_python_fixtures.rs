@@ -94,6 +94,13 @@ fn read_and_write(
         "DescribeProducers" => round_trip_api::<DescribeProducersRequest>,
         "DescribeTransactions" => round_trip_api::<DescribeTransactionsRequest>,
         "ListTransactions" => round_trip_api::<ListTransactionsRequest>,
+        "SaslHandshake" => round_trip_api::<SaslHandshakeRequest>,
+        "SaslAuthenticate" => round_trip_api::<SaslAuthenticateRequest>,
+        "CreateAcls" => round_trip_api::<CreateAclsRequest>,
+        "DescribeAcls" => round_trip_api::<DescribeAclsRequest>,
+        "DeleteAcls" => round_trip_api::<DeleteAclsRequest>,
+        "DescribeClientQuotas" => round_trip_api::<DescribeClientQuotasRequest>,
+        "AlterClientQuotas" => round_trip_api::<AlterClientQuotasRequest>,
         other => panic!("{other} is not known"),
     };
     either(is_request, version, bytes)

@@ -6,9 +6,45 @@ use quorate_wire::commit_log::LIMITS;
 use serde_json::json;
 
 use super::ValidCommitLog;
+use crate::pool::Secret;
 
 /// The broker count written for every cluster. It is constant, so that scaling restarts no broker.
 const SEVERAL: i32 = 3;
+const USERS_DIR: &str = "/etc/quorate-users";
+const CLIENT_CA_DIR: &str = "/etc/quorate-client-ca";
+
+/// The Secrets of `spec.auth`.
+pub(super) fn secrets(valid: &ValidCommitLog) -> Vec<Secret> {
+    let named = valid.auth.iter().flat_map(|auth| {
+        [
+            ("quorate-users", &auth.users_secret_name, USERS_DIR),
+            (
+                "quorate-client-ca",
+                &auth.client_ca_secret_name,
+                CLIENT_CA_DIR,
+            ),
+        ]
+    });
+    named
+        .filter_map(|(volume, name, path)| {
+            Some(Secret {
+                volume,
+                name: name.clone()?,
+                path,
+            })
+        })
+        .collect()
+}
+
+/// The variables that name the mounted Secrets.
+pub(super) fn secret_variables(
+    valid: &ValidCommitLog,
+) -> impl Iterator<Item = (&'static str, String)> {
+    secrets(valid).into_iter().map(|secret| match secret.path {
+        USERS_DIR => ("QUORATE_USERS_DIR", USERS_DIR.into()),
+        dir => ("QUORATE_CLIENT_CA_FILE", format!("{dir}/ca.crt")),
+    })
+}
 
 /// The kind-specific lines: cluster mode and the limits.
 pub(super) fn lines(valid: &ValidCommitLog) -> String {
@@ -20,6 +56,15 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
     // An older broker rejects this key, so it is written only when it differs from the default.
     if valid.topics.auto_create == Some(false) {
         others.push_str("autoCreateTopics: false\n");
+    }
+    // Keys and not variables: an older broker must refuse to start rather than serve without authentication.
+    if let Some(auth) = &valid.auth {
+        let _ = writeln!(others, "superUsers: {}", json!(auth.super_users.join(";")));
+        let _ = writeln!(
+            others,
+            "allowEveryoneIfNoAclFound: {}",
+            auth.allow_everyone_if_no_acl_found
+        );
     }
     LIMITS.iter().fold(others, |mut file, limit| {
         let (key, number) = (limit.key(), &numbers[limit.block()][limit.key()]);

@@ -85,7 +85,7 @@ impl Kind for CommitLogs {
             true => &PORTS,
             false => &PORTS[..STANDALONE_PORT_COUNT],
         };
-        let program = Program {
+        let mut program = Program {
             binary: Self::BINARY,
             ports: ports.to_vec(),
             is_zone_aware: valid.is_cluster(),
@@ -94,12 +94,13 @@ impl Kind for CommitLogs {
                 // A variable, because earlier releases reject unknown keys in the shared file.
                 ("QUORATE_ALLOWED_HOSTS", valid.allowed_hosts.join(",")),
             ],
-            secrets: Vec::new(),
+            secrets: config::secrets(valid),
             config: config::lines(valid),
             live_file: None,
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &PROBLEMS,
         };
+        program.environment.extend(config::secret_variables(valid));
         vec![Pool::new(&valid.common, POOL, valid.brokers, program)]
     }
 
@@ -215,7 +216,25 @@ impl Kind for CommitLogs {
             }
             None => "",
         };
-        let client = format!("kcat -b {address}{security} -t greetings");
+        let login = match &resource.spec.auth {
+            None => String::new(),
+            Some(auth) if auth.users_secret_name.is_none() => {
+                " -X ssl.certificate.location=client.crt -X ssl.key.location=client.key".into()
+            }
+            Some(_) => {
+                let transport = if security.is_empty() {
+                    "plaintext"
+                } else {
+                    "ssl"
+                };
+                let credentials =
+                    r#"-X sasl.username="$KAFKA_USER" -X sasl.password="$KAFKA_PASSWORD""#;
+                format!(
+                    " -X security.protocol=sasl_{transport} -X sasl.mechanism=SCRAM-SHA-512 {credentials}"
+                )
+            }
+        };
+        let client = format!("kcat -b {address}{security}{login} -t greetings");
         vec![
             format!("echo hello | {client} -P"),
             format!("{client} -C -e -q"),

@@ -1,5 +1,6 @@
 //! The operator's validation of a CommitLog spec: the CRD's CEL rules, and the checks that they cannot express.
 
+use quorate_api::commit_log::CommitLogAuth;
 use quorate_api::spec::KindSpec;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 
@@ -15,6 +16,7 @@ use crate::{Env, Invalid};
 pub struct ValidCommitLog {
     pub(super) common: CommonSpec,
     pub(super) brokers: i32,
+    pub(super) auth: Option<CommitLogAuth>,
     pub(super) topics: Checked<CommitLogTopics>,
     pub(super) limits: Checked<CommitLogLimits>,
     /// The advertised host, with a variable reference in place of the pod name.
@@ -46,6 +48,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         advertised_host: pod_host(&common.owner, POOL, env, "$(QUORATE_NAME)"),
         common,
         brokers: spec.brokers,
+        auth: spec.auth.clone(),
         topics: Checked::new(spec.topics.clone()),
         limits: Checked::new(spec.limits.clone()),
     };

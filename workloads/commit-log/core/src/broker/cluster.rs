@@ -164,6 +164,7 @@ impl Broker {
         }
         apis::complete_awaiting_metadata(self, now);
         self.retry_verifications(now);
+        self.clients.usage.expire(now);
         if self.lifecycle.is_registered() {
             self.report_failed_replicas(now);
         }

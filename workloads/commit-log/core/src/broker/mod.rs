@@ -13,6 +13,7 @@
 //! `Broker::run_effects`, and the time from [`Broker::tick`].
 
 mod apis;
+mod authentication;
 mod cluster;
 mod markers;
 mod queries;
@@ -36,6 +37,7 @@ use crate::group_coordinator::GroupCoordinator;
 use crate::lifecycle::{BrokerLifecycle, ClusterChannel};
 use crate::log::{CleanJob, Flush, Scrub};
 use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReadJob, ReplicaManager};
+use crate::security::{Identity, Policy, Session, Users};
 use crate::settings::Settings;
 use crate::transaction_coordinator::{Output, TransactionCoordinator};
 
@@ -52,6 +54,9 @@ type Outcomes = std::vec::IntoIter<Outcome>;
 pub struct Broker {
     settings: Settings,
     clients: Clients,
+    /// `None` if clients need not authenticate.
+    policy: Option<Policy>,
+    users: Users,
     channel: ClusterChannel<ControllerCallback>,
     lifecycle: BrokerLifecycle,
     replicas: ReplicaManager,
@@ -78,6 +83,8 @@ impl Broker {
         let lifecycle = BrokerLifecycle::open(Arc::clone(&disk), settings.clone(), &mut rng, now)?;
         Ok(Self {
             clients: Clients::default(),
+            policy: None,
+            users: Users::default(),
             channel: ClusterChannel::new(now),
             replicas: ReplicaManager::open(disk, settings.clone(), lifecycle.session(), now)?,
             groups: GroupCoordinator::new(settings.initial_rebalance_delay, rng.fork(), now),
@@ -106,12 +113,12 @@ impl Broker {
 
     /// Registers a connection with no host.
     pub fn connect(&mut self) -> ClientId {
-        self.connect_from(String::new())
+        self.connect_from(Identity::default(), false)
     }
 
-    /// Registers a connection from a host.
-    pub fn connect_from(&mut self, host: String) -> ClientId {
-        self.clients.connect(host)
+    /// Registers a connection from a host. A user in `identity` is already authenticated.
+    pub fn connect_from(&mut self, identity: Identity, is_encrypted: bool) -> ClientId {
+        self.clients.connect(Session::new(identity, is_encrypted))
     }
 
     /// Removes a connection.

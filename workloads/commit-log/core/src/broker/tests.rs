@@ -9,6 +9,7 @@ mod groups;
 mod isolation;
 mod produce;
 mod scrub;
+mod security;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -163,9 +163,11 @@ impl Broker {
                     .filter_map(|(_, batch)| BatchHeader::read(batch.records.as_ref()?).ok());
                 let header = headers.find(BatchHeader::is_transactional)?;
                 let producer = (header.producer_id, header.producer_epoch);
-                let partitions = batches.filter_map(|(topic, batch)| {
-                    self.replicas.unverified(topic, batch.index, producer)
-                });
+                let partitions = batches
+                    .filter(|(topic, _)| !crate::internal_topics::contains(topic))
+                    .filter_map(|(topic, batch)| {
+                        self.replicas.unverified(topic, batch.index, producer)
+                    });
                 (
                     transaction,
                     producer,

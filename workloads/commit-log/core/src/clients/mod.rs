@@ -1,13 +1,17 @@
 //! A broker's Kafka client connections and their in-flight requests. Each connection gets its responses in request order.
 
 mod isolation;
+mod sessions;
 
+use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_kafka::{Request, encode_response};
 
 use crate::Millis;
+use crate::security::{Quota, QuotaUsage, Session};
 
 /// Identifies a connection.
 pub type ClientId = u64;
@@ -18,7 +22,7 @@ pub type Frame = Vec<Bytes>;
 /// Identifies an in-flight request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId {
-    client: ClientId,
+    pub client: ClientId,
     /// The request's sequence number on its connection.
     number: u64,
 }
@@ -34,12 +38,39 @@ pub struct RequestContext {
     pub correlation: i32,
     /// `client.id`.
     pub client: String,
+    /// What authorization and quotas change in the response.
+    pub amendments: Vec<Amendment>,
+}
+
+type Amend = dyn Fn(&mut dyn Any) + Send + Sync;
+
+/// A change that is applied to a response when it is encoded.
+#[derive(Clone)]
+pub struct Amendment(Arc<Amend>);
+
+impl std::fmt::Debug for Amendment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Amendment")
+    }
 }
 
 impl RequestContext {
     /// Encodes the response to this request.
     pub fn encode<R: Request>(&self, response: &R::Response) -> Frame {
-        encode_response::<R>(self.correlation, self.version, response)
+        let mut response = std::borrow::Cow::Borrowed(response);
+        for Amendment(amend) in &self.amendments {
+            amend(response.to_mut());
+        }
+        encode_response::<R>(self.correlation, self.version, &response)
+    }
+
+    /// This context with a further change to the response, whose type is `T`.
+    pub fn amended<T: 'static>(&self, amend: impl Fn(&mut T) + Send + Sync + 'static) -> Self {
+        let mut call = self.clone();
+        call.amendments.push(Amendment(Arc::new(move |response| {
+            response.downcast_mut().into_iter().for_each(&amend)
+        })));
+        call
     }
 }
 
@@ -53,12 +84,15 @@ pub struct Clients {
     /// Since when each client has had neither a record nor an acknowledgement, while no active controller responds.
     stalled_since: BTreeMap<ClientId, Millis>,
     to_disconnect: Vec<ClientId>,
+    pub usage: QuotaUsage,
 }
 
 #[derive(Debug, Default)]
 struct ResponseQueue {
-    /// The client's host.
-    host: String,
+    session: Session,
+    muted_until: Millis,
+    /// A fetch whose response counts against a quota, and when it arrived.
+    charged: Option<(RequestId, Quota, Millis)>,
     /// The sequence number of the oldest in-flight request.
     first: u64,
     /// One slot per request, starting at `first`.
@@ -68,11 +102,11 @@ struct ResponseQueue {
 }
 
 impl Clients {
-    /// Registers a connection from a host.
-    pub fn connect(&mut self, host: String) -> ClientId {
+    /// Registers a connection.
+    pub fn connect(&mut self, session: Session) -> ClientId {
         self.last += 1;
         let queue = ResponseQueue {
-            host,
+            session,
             ..ResponseQueue::default()
         };
         self.by_id.insert(self.last, queue);
@@ -82,7 +116,7 @@ impl Clients {
     /// The host that sent a request; empty if the connection is closed.
     pub fn host(&self, request_id: RequestId) -> String {
         let known = self.by_id.get(&request_id.client);
-        known.map_or_else(String::new, |known| known.host.clone())
+        known.map_or_else(String::new, |known| known.session.identity.host.clone())
     }
 
     /// Removes a connection.
@@ -130,6 +164,10 @@ impl Clients {
         let Some(queue) = self.by_id.get_mut(&request_id.client) else {
             return;
         };
+        if let Some((_, quota, at)) = queue.charged.take_if(|charged| charged.0 == request_id) {
+            self.usage
+                .record(&quota, frame.iter().map(Bytes::len).sum(), at);
+        }
         let index = request_id.number.checked_sub(queue.first);
         if let Some(response) = index.and_then(|index| queue.responses.get_mut(index as usize)) {
             *response = Some(frame);
@@ -161,7 +199,7 @@ mod tests {
     #[test]
     fn responses_are_sent_in_request_order() {
         let mut clients = Clients::default();
-        let [a, b] = ["a", "b"].map(|host| clients.connect(host.into()));
+        let [a, b] = [(); 2].map(|()| clients.connect(Session::default()));
         let frame = |byte: u8| vec![Bytes::from(vec![byte])];
         let requested = [a, a, b, a, a].map(|client| clients.begin_request(client));
         clients.respond(requested[1], frame(1));

@@ -36,7 +36,7 @@ pub use state::{
     AddPartitions, AllocateProducerIds, AlterIsr, AlterTopic, BrokerRegistration, BrokerSession,
     ClusterMetadata, Command, CreateTopic, Delete, Elect, FEATURE_LEVEL, LogEnd, Outcome,
     PRODUCER_ID_BLOCK_SIZE, PartitionId, PartitionLogEnd, PartitionState, Register, ReplicaFailed,
-    TargetSize, Topic,
+    TargetSize, Topic, acls, quotas,
 };
 pub use transaction_message::*;
 

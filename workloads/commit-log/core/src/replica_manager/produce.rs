@@ -49,6 +49,12 @@ impl ReplicaManager {
         call: &RequestContext,
         now: Millis,
     ) -> Option<ProduceResponse> {
+        // Authorization goes by the transactional id, so a transactional batch must come with one.
+        let verdict = request
+            .transaction
+            .as_ref()
+            .filter(|id| !id.is_empty())
+            .map(|_| verdict);
         let is_known = (-1..=1).contains(&request.acks);
         let acks = match request.acks {
             -1 => Acks::All,
@@ -150,7 +156,7 @@ impl ReplicaManager {
         topic: &str,
         batch: &ProducePartition,
         acks: Acks,
-        verdict: Verdict,
+        verdict: Option<Verdict>,
         now: Millis,
     ) -> Result<(Offset, Offset), ErrorCode> {
         if internal_topics::contains(topic) {
@@ -166,7 +172,12 @@ impl ReplicaManager {
             if acks != Acks::All {
                 return Err(ErrorCode::INVALID_REQUIRED_ACKS);
             }
-            self.check_transaction(topic, batch.index, &header, verdict)?;
+            self.check_transaction(
+                topic,
+                batch.index,
+                &header,
+                verdict.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?,
+            )?;
         }
         let (id, partition) = self.partition(topic, batch.index)?;
         partition.check_limits(records, clocks)?;

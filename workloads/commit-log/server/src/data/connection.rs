@@ -19,6 +19,11 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long shutdown waits for a request other than a write. A parked Fetch or JoinGroup would otherwise keep the broker down for
 /// the whole drain timeout.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
+/// A client must authenticate within this time, with requests of at most this size.
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_UNAUTHENTICATED_BYTES: usize = 16 << 10;
+/// The longest time that a quota mutes a connection. A muted connection does not notice that its client has gone.
+const MAX_MUTE_MS: u64 = 60_000;
 /// Limit on pipelined requests per connection. Reading pauses at the limit.
 const MAX_IN_FLIGHT: usize = 64;
 /// Reading also pauses while this many response bytes are unsent.
@@ -61,8 +66,13 @@ pub async fn serve(
         }
         Ok(())
     };
+    let is_authenticated = async {
+        tokio::time::sleep(AUTHENTICATION_TIMEOUT).await;
+        shard.borrow().broker.is_authenticated(client.0)
+    };
     tokio::select! {
         ended = receive => ended,
+        false = is_authenticated => Err(io::Error::new(ErrorKind::InvalidData, BadRequest::Unauthenticated)),
         ended = send(writer, client.1) => ended,
         () = client.1.evicted.notified() => {
             shard.borrow().metrics.evicted.inc();
@@ -70,7 +80,7 @@ pub async fn serve(
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
         () = client.1.isolated.notified() => {
-            let why = "the request stalled while no controller or coordinator was reachable; another broker may be the leader now";
+            let why = "its password has changed, or its request stalled while no controller or coordinator was reachable";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
     }
@@ -85,7 +95,11 @@ async fn receive(
 ) -> io::Result<()> {
     let (mut input, mut has_grown) = (BytesMut::new(), false);
     loop {
-        let missing = match take_frame(&mut input, max_request_bytes)? {
+        let max_bytes = match shard.borrow().broker.is_authenticated(client) {
+            true => max_request_bytes,
+            false => MAX_UNAUTHENTICATED_BYTES,
+        };
+        let missing = match take_frame(&mut input, max_bytes)? {
             Ok(frame) => {
                 let is_write = Broker::is_pipelined(&frame);
                 let max_in_flight = if is_write { MAX_IN_FLIGHT } else { 1 };
@@ -103,9 +117,17 @@ async fn receive(
                     let metrics = &shard.borrow().metrics;
                     match error {
                         BadRequest::Acks0Failed(_) => metrics.acks0_failures.inc(),
+                        BadRequest::Unauthenticated | BadRequest::Starting => {}
                         _ => metrics.malformed.inc(),
                     }
                     return Err(io::Error::new(ErrorKind::InvalidData, error));
+                }
+                let muted_until = shard.borrow().broker.muted_until(client);
+                if muted_until > 0
+                    && let Ok(pause @ 1..) = u64::try_from(muted_until - now())
+                {
+                    shard.borrow().metrics.throttled.inc();
+                    tokio::time::sleep(Duration::from_millis(pause.min(MAX_MUTE_MS))).await;
                 }
                 continue;
             }

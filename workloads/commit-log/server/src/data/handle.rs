@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use quorate_commit_log_core::Broker;
-use tokio::sync::{mpsc, oneshot};
+use quorate_commit_log_core::{Broker, Users};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::shard::Shard;
 
@@ -27,6 +27,14 @@ pub fn channel() -> (BrokerHandle, JobQueue) {
 }
 
 impl BrokerHandle {
+    /// Passes every change of the users on to the broker.
+    pub async fn follow_users(self, mut users: watch::Receiver<Users>) {
+        while users.changed().await.is_ok() {
+            let users = users.borrow().clone();
+            self.run(|broker| broker.set_users(users)).await;
+        }
+    }
+
     /// Runs a job and returns its result; `None` if the data thread has stopped.
     pub async fn run<T: Send + 'static>(
         &self,

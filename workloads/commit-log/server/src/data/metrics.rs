@@ -22,6 +22,10 @@ pub struct Metrics {
     pub malformed: IntCounter,
     /// Failed produce requests with `acks=0`.
     pub acks0_failures: IntCounter,
+    /// Connections on which SASL failed.
+    pub authentication_failures: IntCounter,
+    /// Requests after which a quota muted the connection.
+    pub throttled: IntCounter,
     /// Connections beyond the limit.
     pub refused: IntCounter,
     /// Stalled connections that were closed to free memory.
@@ -81,6 +85,14 @@ impl Metrics {
             acks0_failures: counter(
                 "quorate_commit_log_acks0_failures_total",
                 "Produce requests with acks=0 that failed: their records were dropped and the connection closed",
+            )?,
+            authentication_failures: counter(
+                "quorate_commit_log_authentication_failures_total",
+                "Connections on which SASL authentication failed",
+            )?,
+            throttled: counter(
+                "quorate_commit_log_throttled_requests_total",
+                "Requests that exceeded a byte-rate quota",
             )?,
             refused: counter(
                 "quorate_commit_log_refused_connections_total",

@@ -1,6 +1,7 @@
 //! The CommitLog broker's event loop, called the data thread. It owns the broker's state and all its connections.
 
 mod cleaner;
+mod client_tls;
 mod connection;
 mod flush;
 mod handle;
@@ -23,11 +24,13 @@ use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use quorate_commit_log_core::{Broker, Millis, StandaloneController};
+use quorate_commit_log_core::{Broker, Identity, Millis, StandaloneController};
 use quorate_member::{Acceptor, Incoming};
+use quorate_node::conn::Conn;
 use quorate_node::health::Heartbeat;
 use quorate_node::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
+use rustls::server::danger::ClientCertVerifier;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{LocalSet, spawn_local};
@@ -37,6 +40,7 @@ pub use handle::BrokerHandle;
 pub use metrics::Metrics;
 
 use crate::cluster::ClusterLinks;
+use client_tls::ClientTls;
 use handle::JobQueue;
 use memory_budget::MemoryBudget;
 use shard::Shard;
@@ -68,6 +72,8 @@ pub struct Options {
     pub drain_timeout: Duration,
     /// If set, clients connect with TLS.
     pub tls: Option<Arc<Tls>>,
+    /// If set, clients may authenticate with a certificate.
+    pub client_ca: Option<watch::Receiver<Arc<dyn ClientCertVerifier>>>,
     /// The liveness signal, touched on every tick.
     pub heartbeat: Heartbeat,
     /// The metrics.
@@ -195,15 +201,22 @@ async fn serve(
     let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
     let scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
     let refused = options.metrics.refused.clone();
+    let client_tls = options
+        .tls
+        .clone()
+        .zip(options.client_ca)
+        .map(|(tls, verifier)| ClientTls { tls, verifier });
+    let tls = options.tls.filter(|_| client_tls.is_none());
     let acceptor = Acceptor {
         on_over_limit: Some(Box::new(move || refused.inc())),
-        ..Acceptor::new("client", listener, options.tls, options.max_clients)
+        ..Acceptor::new("client", listener, tls, options.max_clients)
     };
     let closing = CancellationToken::new();
     let serve = |incoming| {
         connection(
             Rc::clone(&shard),
             incoming,
+            client_tls.clone(),
             options.max_request_bytes,
             closing.clone(),
         )
@@ -235,17 +248,37 @@ async fn serve(
 async fn connection(
     shard: Rc<RefCell<Shard>>,
     incoming: Incoming,
+    client_tls: Option<ClientTls>,
     max_request_bytes: usize,
     stop: CancellationToken,
 ) -> io::Result<()> {
     let from = incoming.from;
-    let conn = tokio::select! {
-        conn = incoming.handshake() => conn?,
+    let handshake = async {
+        match (incoming.handshake().await?, client_tls) {
+            (Conn::Left(tcp), Some(tls)) => tls
+                .accept(tcp)
+                .await
+                .inspect_err(|error| tracing::info!(%from, %error, "a TLS handshake failed")),
+            (conn, _) => Ok((conn, None)),
+        }
+    };
+    let (conn, user) = tokio::select! {
+        conn = handshake => conn?,
         () = stop.cancelled() => return Ok(()),
     };
-    let (client, outbox) = shard.borrow_mut().connect(from.ip().to_string());
+    let (client, outbox) = shard.borrow_mut().connect(
+        Identity {
+            user,
+            host: from.ip().to_string(),
+        },
+        matches!(conn, Conn::Right(_)),
+    );
     let served =
         connection::serve(&shard, conn, (client, &*outbox), max_request_bytes, &stop).await;
+    if shard.borrow().broker.has_failed_authentication(client) {
+        shard.borrow().metrics.authentication_failures.inc();
+        tracing::info!(%from, "a client failed to authenticate");
+    }
     shard.borrow_mut().disconnect(client);
     match served {
         // Log the reason visibly, because the client gets none.

@@ -9,8 +9,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::Message;
 use quorate_commit_log_core::{
-    BadRequest, Broker, CleanJob, ClientId, Flush, Flushes, Frame, Millis, PartitionId, ReadJob,
-    Scrub,
+    BadRequest, Broker, CleanJob, ClientId, Flush, Flushes, Frame, Identity, Millis, PartitionId,
+    ReadJob, Scrub,
 };
 use quorate_store::LogError;
 use quorate_wire::commit_log::CommitLogSize;
@@ -122,9 +122,9 @@ impl Shard {
         }
     }
 
-    pub fn connect(&mut self, host: String) -> (ClientId, Rc<Outbox>) {
+    pub fn connect(&mut self, identity: Identity, is_encrypted: bool) -> (ClientId, Rc<Outbox>) {
         let (client, outbox) = (
-            self.broker.connect_from(host),
+            self.broker.connect_from(identity, is_encrypted),
             Rc::new(Outbox::new(&self.budget)),
         );
         self.clients.insert(client, Rc::clone(&outbox));

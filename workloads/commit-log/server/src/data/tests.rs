@@ -57,6 +57,7 @@ impl Member {
             max_held_bytes: HELD,
             drain_timeout: Duration::from_secs(60),
             tls: None,
+            client_ca: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
         };

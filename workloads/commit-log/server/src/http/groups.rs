@@ -4,13 +4,15 @@
 use std::sync::Arc;
 
 use ::http::Uri;
-use axum::Json;
 use axum::extract::State;
-use quorate_commit_log_core::{Broker, ConsumerPosition, ErrorCode, GroupOverview, Offset};
+use axum::{Extension, Json};
+use quorate_commit_log_core::cluster::acls::Operation;
+use quorate_commit_log_core::{Access, Broker, ConsumerPosition, ErrorCode, GroupOverview, Offset};
 use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::HttpError;
 use serde::Serialize;
 
+use super::auth::require;
 use super::error::{moved, not_found, unavailable};
 use super::{Api, Name, name};
 
@@ -51,6 +53,19 @@ struct Partition {
     read_by: Option<String>,
 }
 
+/// A group without the topics that the client may not describe.
+fn visible_overview(
+    broker: &Broker,
+    access: &Access,
+    group: &str,
+) -> Result<GroupOverview, ErrorCode> {
+    let mut overview = broker.group_overview(group)?;
+    overview
+        .partitions
+        .retain(|(topic, _), _| access.topic(Operation::Describe, topic));
+    Ok(overview)
+}
+
 /// The consumer lag in one partition.
 fn lag(partition: &ConsumerPosition) -> Option<Offset> {
     Some((partition.end? - partition.committed?).max(0))
@@ -83,12 +98,19 @@ impl Partition {
 }
 
 /// `GET /groups`: the groups that this broker coordinates.
-pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, HttpError> {
+pub async fn list(
+    State(api): State<Arc<Api>>,
+    Extension(access): Extension<Access>,
+    uri: Uri,
+) -> Result<Json<Groups>, HttpError> {
     Parameters::of(&uri, &[])?;
-    let job = |broker: &mut Broker| {
-        let names = broker.groups().into_iter();
+    let job = move |broker: &mut Broker| {
+        let names = broker
+            .groups()
+            .into_iter()
+            .filter(|name| access.group(Operation::Describe, name));
         let groups = names.filter_map(|name| {
-            let overview = broker.group_overview(&name).ok()?;
+            let overview = visible_overview(broker, &access, &name).ok()?;
             Some(Group::of(name, overview))
         });
         let groups: Vec<_> = groups.collect();
@@ -109,15 +131,20 @@ pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>,
 /// `GET /groups/{group}`
 pub async fn describe(
     State(api): State<Arc<Api>>,
+    Extension(access): Extension<Access>,
     uri: Uri,
     group: Name,
 ) -> Result<Json<Group>, HttpError> {
     let group = name(group, "group")?;
+    require(
+        access.group(Operation::Describe, &group),
+        "No ACL allows Describe on the group.",
+    )?;
     Parameters::of(&uri, &[])?;
     let requested = group.clone();
     let job = move |broker: &mut Broker| {
         let host = broker.coordinator_host(&requested).map(str::to_owned);
-        (broker.group_overview(&requested), host)
+        (visible_overview(broker, &access, &requested), host)
     };
     let (overview, host) = api.with_broker(job).await?;
     match (overview, host) {

@@ -1,6 +1,7 @@
 //! The CommitLog broker's read-only HTTP API for topics, records and consumer groups. A broker serves what it has, and points to
 //! the broker that has the rest.
 
+mod auth;
 mod error;
 mod groups;
 mod records;
@@ -59,6 +60,7 @@ impl Api {
 
     /// The routes of the listener.
     pub fn routes(self) -> Router {
+        let api = Arc::new(self);
         Router::new()
             .route("/topics", get(topics::list))
             .route("/topics/{topic}", get(topics::describe))
@@ -70,7 +72,8 @@ impl Api {
                 no_such_path(uri.path(), api)
             })
             .method_not_allowed_fallback(method_not_allowed)
-            .with_state(Arc::new(self))
+            .layer(axum::middleware::from_fn_with_state(Arc::clone(&api), auth::authenticate))
+            .with_state(api)
     }
 
     /// Runs a job on the data thread.

@@ -4,16 +4,18 @@
 use std::sync::Arc;
 
 use ::http::Uri;
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use bytes::Bytes;
-use quorate_commit_log_core::{Broker, ErrorCode, Millis, Offset, RecordPage};
+use quorate_commit_log_core::cluster::acls::Operation;
+use quorate_commit_log_core::{Access, Broker, ErrorCode, Millis, Offset, RecordPage};
 use quorate_node::http::base64::Base64;
 use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::{ApiError, HttpError, bad_request, busy, internal};
 use serde::Serialize;
 use tokio::task::spawn_blocking;
 
+use super::auth::require;
 use super::error::{moved, unavailable};
 use super::topics::no_topic;
 use super::{Api, Name, name};
@@ -208,10 +210,15 @@ impl Query {
 /// `GET /topics/{topic}/records?partition=&from=&limit=`: reads one or all partitions, from an offset or else their last records.
 pub async fn records(
     State(api): State<Arc<Api>>,
+    Extension(access): Extension<Access>,
     uri: Uri,
     topic: Name,
 ) -> Result<Json<Records>, HttpError> {
     let topic = name(topic, "topic")?;
+    require(
+        access.topic(Operation::Read, &topic),
+        "No ACL allows Read on the topic.",
+    )?;
     let query = Query::of(&uri)?;
     let permit = api.read_permits.try_acquire();
     let _permit = permit.map_err(|_| busy("too many record reads are in progress"))?;

@@ -5,14 +5,16 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ::http::Uri;
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
+use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_commit_log_core::cluster::{self, PartitionState, Topic};
-use quorate_commit_log_core::{Broker, Offset};
+use quorate_commit_log_core::{Access, Broker, Offset};
 use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::{ApiError, HttpError};
 use serde::Serialize;
 
+use super::auth::require;
 use super::error::not_found;
 use super::{Api, Name, name};
 
@@ -50,10 +52,17 @@ impl TopicSummary {
 }
 
 /// `GET /topics`
-pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Topics>, HttpError> {
+pub async fn list(
+    State(api): State<Arc<Api>>,
+    Extension(access): Extension<Access>,
+    uri: Uri,
+) -> Result<Json<Topics>, HttpError> {
     Parameters::of(&uri, &[])?;
     let state = api.metadata().await?;
-    let topics = state.topics.iter();
+    let topics = state
+        .topics
+        .iter()
+        .filter(|(name, _)| access.topic(Operation::Describe, name));
     let topics = topics.map(|(name, topic)| TopicSummary::of(name, topic));
     Ok(Json(Topics {
         topics: topics.collect(),
@@ -89,10 +98,15 @@ struct Partition {
 /// `GET /topics/{topic}`
 pub async fn describe(
     State(api): State<Arc<Api>>,
+    Extension(access): Extension<Access>,
     uri: Uri,
     topic: Name,
 ) -> Result<Json<TopicDetails>, HttpError> {
     let topic = name(topic, "topic")?;
+    require(
+        access.topic(Operation::Describe, &topic),
+        "No ACL allows Describe on the topic.",
+    )?;
     Parameters::of(&uri, &[])?;
     let requested = topic.clone();
     let job = move |broker: &mut Broker| {
@@ -121,7 +135,11 @@ pub async fn describe(
             None => api.leader_url(&state, partition_state, uri.path()),
         },
     });
-    let settings = known.settings.iter().cloned();
+    let settings = known
+        .settings
+        .iter()
+        .filter(|_| access.topic(Operation::DescribeConfigs, &topic))
+        .cloned();
     let settings = settings.filter_map(|setting| Some((setting.name, setting.value?)));
     Ok(Json(TopicDetails {
         settings: settings.collect(),

@@ -1,6 +1,7 @@
 //! The broker's request dispatch, as in Kafka's `KafkaApis`. The table of supported APIs routes each request to the replica
 //! manager or a coordinator. The submodules handle the APIs that only read the metadata or are forwarded to the controller.
 
+mod acls;
 mod configs;
 mod describe_cluster;
 mod find_coordinator;
@@ -8,6 +9,7 @@ mod metadata;
 mod outcome;
 mod partitions;
 mod producer_id;
+mod quotas;
 mod topics;
 
 use std::ops::RangeInclusive;
@@ -20,6 +22,7 @@ use super::Broker;
 use super::verification::Write;
 use crate::Millis;
 use crate::clients::{ClientId, RequestContext};
+use crate::security::{Authorize, Decision, Session};
 
 pub use metadata::complete_awaiting_metadata;
 
@@ -44,13 +47,19 @@ pub enum BadRequest {
     /// metadata.
     #[error("a produce request with acks=0 failed with {0}, and its records were dropped")]
     Acks0Failed(ErrorCode),
+    /// The client has not authenticated.
+    #[error("the client must authenticate with SASL or a certificate")]
+    Unauthenticated,
+    /// The ACLs are not known yet, and a denial would be fatal for the client.
+    #[error("the broker is starting and has no ACLs yet")]
+    Starting,
 }
 
 struct ApiHandler {
     api: i16,
     type_name: fn() -> &'static str,
     versions: RangeInclusive<i16>,
-    serve: fn(&mut Broker, &mut Reader, &RequestContext, Millis) -> Result<(), DecodeError>,
+    serve: fn(&mut Broker, &mut Reader, &RequestContext, Millis) -> Result<(), BadRequest>,
 }
 
 /// The table entry of a request type. Its handler returns the response, or `None` if it responds later.
@@ -69,8 +78,8 @@ macro_rules! api {
 
 #[rustfmt::skip]
 static HANDLERS: &[ApiHandler] = &[
-    api!(ProduceRequest, |b, request, call, now| b.write(Write::Produce(request), call, now)),
-    api!(FetchRequest, |b, request, call, now| b.replicas.fetch(request, call, now)),
+    api!(ProduceRequest, quotas::produce),
+    api!(FetchRequest, quotas::fetch),
     api!(ListOffsetsRequest, |b, request, _, _| Some(b.replicas.list_offsets(request))),
     api!(MetadataRequest, metadata::metadata),
     api!(OffsetCommitRequest, |b, request, call, now| b.groups.offset_commit(&mut b.replicas, &mut b.clients, request, call, now)),
@@ -105,6 +114,13 @@ static HANDLERS: &[ApiHandler] = &[
     api!(DescribeProducersRequest, |b, request, _, _| Some(b.replicas.describe_producers(request))),
     api!(DescribeTransactionsRequest, |b, request, _, _| Some(b.transactions.describe(&b.replicas, request))),
     api!(ListTransactionsRequest, |b, request, _, now| Some(b.transactions.list(&b.replicas, request, now))),
+    api!(SaslHandshakeRequest, |b, request, call, _| Some(b.sasl_handshake(&request, call))),
+    api!(SaslAuthenticateRequest, |b, request, call, _| Some(b.sasl_authenticate(&request, call))),
+    api!(CreateAclsRequest, acls::create_acls),
+    api!(DescribeAclsRequest, |b, request, _, _| Some(acls::describe_acls(b, &request))),
+    api!(DeleteAclsRequest, acls::delete_acls),
+    api!(DescribeClientQuotasRequest, |b, request, _, _| Some(quotas::describe_quotas(b, &request))),
+    api!(AlterClientQuotasRequest, quotas::alter_quotas),
 ];
 
 /// The key, name and accepted versions of each supported API. `cargo xtask gen` lists them in the docs.
@@ -117,14 +133,28 @@ pub fn supported_apis() -> impl Iterator<Item = (i16, &'static str, RangeInclusi
     })
 }
 
-fn serve<R: Request>(
+fn serve<R: Authorize>(
     broker: &mut Broker,
     reader: &mut Reader,
     call: &RequestContext,
     now: Millis,
     handler: impl FnOnce(&mut Broker, R, &RequestContext, Millis) -> Option<R::Response>,
-) -> Result<(), DecodeError> {
-    let request: R = read_request(reader, call.version)?;
+) -> Result<(), BadRequest> {
+    let mut request: R = read_request(reader, call.version)?;
+    let identity = broker
+        .clients
+        .session_mut(call.request_id.client)
+        .identity
+        .clone();
+    let call = match request.authorize(&broker.access(identity), call.version) {
+        Decision::Allow => call,
+        Decision::Amend(amend) => &call.amended(amend),
+        Decision::Close(error) => return Err(BadRequest::Acks0Failed(error)),
+        Decision::Deny(response) => {
+            broker.clients.respond_with::<R>(call, &response);
+            return Ok(());
+        }
+    };
     if let Some(response) = handler(broker, request, call, now) {
         broker.clients.respond_with::<R>(call, &response);
     }
@@ -138,14 +168,45 @@ pub fn request(
     frame: Bytes,
     now: Millis,
 ) -> Result<(), BadRequest> {
+    if broker.policy.is_some() && broker.version() == 0 {
+        return Err(BadRequest::Starting);
+    }
+    if broker
+        .clients
+        .session(client)
+        .is_some_and(Session::expects_raw_token)
+    {
+        let token = broker
+            .sasl_token(client, &frame)
+            .ok_or(BadRequest::Unauthenticated)?;
+        let (request_id, length) = (
+            broker.clients.begin_request(client),
+            (token.len() as u32).to_be_bytes(),
+        );
+        broker
+            .clients
+            .respond(request_id, vec![Bytes::copy_from_slice(&length), token]);
+        return Ok(());
+    }
     let mut reader = Reader::new(frame, MAX_ELEMENTS);
     let header = RequestHeader::read(&mut reader)?;
     let (api, version) = (header.api, header.version);
+    if !broker.is_authenticated(client)
+        && ![
+            ApiVersionsRequest::KEY,
+            SaslHandshakeRequest::KEY,
+            SaslAuthenticateRequest::KEY,
+        ]
+        .contains(&api)
+    {
+        return Err(BadRequest::Unauthenticated);
+    }
     let served = HANDLERS.iter().find(|served| served.api == api);
     let mut call = RequestContext {
         request_id: broker.clients.begin_request(client),
         version,
         correlation: header.correlation,
+        amendments: Vec::new(),
         client: header.client.unwrap_or_default(),
     };
     match served {

@@ -46,7 +46,13 @@ fn groups_are_listed_described_and_deleted_durably() {
     for group in ["a", "b"] {
         commit(&mut lab, client, group, 3);
     }
-    let member = lab.broker.connect_from("there".into());
+    let member = lab.broker.connect_from(
+        Identity {
+            user: None,
+            host: "there".into(),
+        },
+        false,
+    );
     join(&mut lab, member);
     lab.advance(100);
     let joined = lab.next_response::<JoinGroupRequest>(member, 7).unwrap();

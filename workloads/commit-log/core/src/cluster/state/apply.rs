@@ -1,10 +1,10 @@
 //! The commands that change CommitLog's cluster metadata, and how they are applied. Each is validated against the state that it
 //! was based on, so a stale or duplicate command changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kafka::ErrorCode;
-use quorate_kafka::apis::ConfigEntry;
+use quorate_kafka::apis::{Acl, ConfigEntry, QuotaAlteration};
 
 use super::outcome::{NO_CHANGE, Outcome, refuse};
 use super::{
@@ -48,6 +48,12 @@ choice! {
         14 ElectUnclean(Elect),
         /// Creates the transaction topic.
         15 EnableTransactions(CreateTopic),
+        /// Adds ACL bindings.
+        16 CreateAcls(Vec<Acl>),
+        /// Deletes ACL bindings.
+        17 DeleteAcls(BTreeSet<Acl>),
+        /// Changes the quotas of one entity.
+        18 AlterQuota(QuotaAlteration),
     }
 }
 
@@ -157,6 +163,9 @@ impl ClusterMetadata {
             Command::EnableTransactions(create) => self
                 .create(create)
                 .inspect(|_| self.has_transactions = true),
+            Command::CreateAcls(acls) => self.create_acls(acls),
+            Command::DeleteAcls(acls) => self.delete_acls(&acls),
+            Command::AlterQuota(change) => self.alter_quota(change),
             Command::DeleteTopic(delete) => self.delete(&delete),
             Command::AlterIsr(sync) => self.alter_isr(sync),
             Command::ReplicaFailed(failure) => self.fail_replica(&failure),

@@ -40,7 +40,10 @@ impl Command {
             | Self::Resize(_) => 0,
             Self::AlterTopic(_) | Self::AddPartitions(_) | Self::ElectPreferred(_) => 2,
             Self::ElectUnclean(_) => 4,
-            Self::EnableTransactions(_) => 5,
+            Self::EnableTransactions(_)
+            | Self::CreateAcls(_)
+            | Self::DeleteAcls(_)
+            | Self::AlterQuota(_) => 5,
         }
     }
 }
@@ -53,7 +56,8 @@ pub fn level_of(commands: &[Command]) -> u32 {
 impl ClusterMetadata {
     /// The oldest format that holds all of this metadata.
     pub(crate) fn format(&self) -> u32 {
-        let is_latest = self.has_transactions;
+        let is_latest =
+            self.has_transactions || !self.acls.by_name.is_empty() || !self.quotas.is_empty();
         if is_latest { LATEST_FORMAT } else { FORMAT }
     }
 }

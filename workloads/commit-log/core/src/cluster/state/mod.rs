@@ -1,6 +1,7 @@
 //! CommitLog's cluster metadata: brokers, topics and partition states. It is replicated by Raft and changes only through
 //! [`Command`]s.
 
+pub mod acls;
 mod alter;
 mod apply;
 mod level;
@@ -9,11 +10,13 @@ mod partition_id;
 mod partition_state;
 mod placement;
 mod preferred_leader;
+pub mod quotas;
 mod reassignment;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate_kafka::apis::ConfigEntry;
 
@@ -48,6 +51,10 @@ quorate_kafka::message! {
         size: TargetSize [3..],
         /// Whether the transaction topic exists. Older builds would serve aborted records, and cannot read this metadata.
         has_transactions: bool [4..],
+        /// The ACLs.
+        acls: Arc<acls::Acls> [4..],
+        /// The client quotas.
+        quotas: quotas::Quotas [4..],
     }
 
     /// A broker's registration.
