@@ -72,6 +72,10 @@
   spec: { storage: { storageClassName: fast } }
   error: storage.storageClassName cannot change
 
+- case: partitions that never finish moving
+  spec: { rebalance: { bytesPerSecond: 0 } }
+  error: rebalance.bytesPerSecond must be at least
+
 # --- authentication
 - case: users and client certificates
   spec: { tls: { secretName: a }, auth: { usersSecretName: b, clientCaSecretName: c, superUsers: ["User:admin"] } }

@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use quorate_commit_log_core::cluster::{Command, ControllerRequest, Envelope, Message, Reassign};
 use quorate_store::FileSystem;
 
 use super::failover::BlockedReplication;
@@ -64,6 +65,36 @@ impl World {
         {
             self.random_fault(at);
         }
+    }
+
+    /// Moves a partition to three random brokers, or cancels its move.
+    pub(super) fn reassign(&mut self, _: usize) {
+        let (Some(controller), Some(topic)) = (
+            self.group_leader(),
+            self.rng.choice(self.kind.metadata.topics.values()),
+        ) else {
+            return;
+        };
+        let mut brokers: Vec<_> = (0..self.nodes.len() as i32).collect();
+        self.rng.shuffle(&mut brokers);
+        brokers.truncate(3);
+        let reassign = Reassign {
+            topic: topic.id,
+            index: self.rng.i32(0..topic.partitions.len() as i32),
+            target: (self.rng.u8(..4) > 0).then_some(brokers),
+        };
+        let message = Message::Request(ControllerRequest {
+            number: 0,
+            commands: vec![Command::Reassign(reassign)],
+        });
+        self.counters.add("reassignments");
+        self.controller_event(
+            controller,
+            Envelope {
+                message,
+                ..Envelope::default()
+            },
+        );
     }
 
     /// A controlled shutdown, cut short by a kill after a random grace period.

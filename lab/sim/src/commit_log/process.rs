@@ -48,6 +48,7 @@ impl World {
             max_request_bytes: 4 << 20,
             max_partitions: 100,
             max_fetch_bytes: 2000,
+            move_bytes_per_second: 200_000,
             initial_rebalance_delay: 0,
             scrub_interval: 200,
             topic: TopicSettings {

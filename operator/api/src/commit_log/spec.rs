@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CommitLogAuth;
 use crate::Storage;
-use crate::rules::{Rule, attach_bounds};
+use crate::rules::{Rule, attach, attach_bounds};
 use crate::spec::custom_resource;
 
 /// Two brokers are not allowed: every write would need both.
@@ -59,7 +59,7 @@ custom_resource! {
     pub struct CommitLogSpec {
         /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
         /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
-        /// from one broker replicates its topics; scaling up from several spreads new topics over all brokers. Scaling down, to no
+        /// from one broker replicates its topics; scaling up from several moves partitions to the new brokers. Scaling down, to no
         /// fewer than 3, removes the highest ordinals after their partitions have been reassigned.
         #[serde(default = "default_brokers")]
         #[x_kube(validation = BROKERS)]
@@ -76,6 +76,9 @@ custom_resource! {
         /// If set, clients must authenticate, and ACLs decide what they may do.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub auth: Option<CommitLogAuth>,
+        /// How partitions move between brokers.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub rebalance: Option<CommitLogRebalance>,
     }
     slo_classes = SLO_CLASSES;
     describe {
@@ -121,6 +124,29 @@ pub struct CommitLogLimits {
     pub max_request_bytes: i64,
     /// Maximum size of the records in a fetch response, in bytes. A larger batch is sent alone.
     pub max_fetch_bytes: i64,
+}
+
+/// How partitions move between brokers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[schemars(transform = rebalance_rules)]
+pub struct CommitLogRebalance {
+    /// Whether partitions are spread evenly again after the number of brokers has changed. True when absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub automatic: Option<bool>,
+    /// The rate at which each broker copies moving partitions. It must exceed their write rate. 50 MiB/s when absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<i64>,
+}
+
+fn rebalance_rules(schema: &mut schemars::Schema) {
+    attach(
+        schema,
+        &[(
+            "!has(self.bytesPerSecond) || self.bytesPerSecond >= 1024",
+            "rebalance.bytesPerSecond must be at least 1024",
+        )],
+    );
 }
 
 fn default_brokers() -> i32 {

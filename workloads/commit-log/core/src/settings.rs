@@ -42,6 +42,8 @@ pub struct Settings {
     pub max_partitions: usize,
     /// `fetch.max.bytes`.
     pub max_fetch_bytes: usize,
+    /// The rate at which this broker copies records to the new replicas of moving partitions.
+    pub move_bytes_per_second: u64,
     /// `group.initial.rebalance.delay.ms`.
     pub initial_rebalance_delay: Millis,
     /// The interval between full checksum scrubs of each partition.

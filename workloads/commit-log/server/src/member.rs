@@ -67,6 +67,17 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
     let incarnation = format!("{:016x}", broker.lifecycle().incarnation());
     let running = data::start(clients, broker, mode, options, member.stop.clone())?;
+    if let Some(group) = group.as_ref().map(MetadataGroup::handle) {
+        let broker = running.broker.clone();
+        tokio::spawn(async move {
+            loop {
+                let quorum = cluster::next_quorum(&group, id).await;
+                broker
+                    .run(move |broker| broker.publish_quorum(&quorum))
+                    .await;
+            }
+        });
+    }
     if let Some(users) = users {
         tokio::spawn(running.broker.clone().follow_users(users));
     }

@@ -84,6 +84,12 @@ pub struct MemberSettings {
     /// How long a new consumer group waits for more members before its first rebalance
     #[arg(long, default_value_t = 1000)]
     pub first_rebalance_delay_ms: u32,
+    /// Whether partitions move by themselves after the number of brokers has changed
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = true)]
+    pub rebalance: bool,
+    /// Rate at which this broker copies moving partitions to their new replicas
+    #[arg(long, default_value_t = 50 << 20)]
+    pub rebalance_bytes_per_second: u64,
 
     /// Maximum number of partition replicas on this broker
     #[arg(long, default_value_t = limits::PARTITIONS_PER_BROKER.default as usize)]
@@ -152,6 +158,7 @@ impl MemberSettings {
             max_request_bytes: self.max_request_bytes,
             max_partitions: self.partitions_per_broker,
             max_fetch_bytes: self.max_fetch_bytes,
+            move_bytes_per_second: self.rebalance_bytes_per_second,
             initial_rebalance_delay: self.first_rebalance_delay_ms.into(),
             scrub_interval: SCRUB_INTERVAL,
             topic: TopicSettings {
@@ -184,6 +191,9 @@ impl Settings for MemberSettings {
             ("bus_port", self.bus_port),
         ];
         self.common.check(&ports, errors);
+        if self.rebalance_bytes_per_second == 0 {
+            errors.add("rebalance_bytes_per_second", "must be at least 1");
+        }
         if self.brokers == 0 {
             errors.add("brokers", "must be at least 1");
         }

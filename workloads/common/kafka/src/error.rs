@@ -147,6 +147,8 @@ codes! {
     ELIGIBLE_LEADERS_NOT_AVAILABLE = 83;
     /// The partition already has the leader that the election would choose.
     ELECTION_NOT_NEEDED = 84;
+    /// The partition is not being reassigned.
+    NO_REASSIGNMENT_IN_PROGRESS = 85;
     /// The group is subscribed to the topic.
     GROUP_SUBSCRIBED_TO_TOPIC = 86;
     /// A record fails validation.

@@ -34,6 +34,9 @@ APIS = {
     "DeleteAcls": (1, 3),
     "DescribeClientQuotas": (0, 1),
     "AlterClientQuotas": (0, 1),
+    "AlterPartitionReassignments": (0, 0),
+    "ListPartitionReassignments": (0, 0),
+    "DescribeQuorum": (0, 1),
 }
 rng = random.Random(26)
 

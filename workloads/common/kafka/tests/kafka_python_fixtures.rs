@@ -101,6 +101,9 @@ fn read_and_write(
         "DeleteAcls" => round_trip_api::<DeleteAclsRequest>,
         "DescribeClientQuotas" => round_trip_api::<DescribeClientQuotasRequest>,
         "AlterClientQuotas" => round_trip_api::<AlterClientQuotasRequest>,
+        "AlterPartitionReassignments" => round_trip_api::<AlterPartitionReassignmentsRequest>,
+        "ListPartitionReassignments" => round_trip_api::<ListPartitionReassignmentsRequest>,
+        "DescribeQuorum" => round_trip_api::<DescribeQuorumRequest>,
         other => panic!("{other} is not known"),
     };
     either(is_request, version, bytes)

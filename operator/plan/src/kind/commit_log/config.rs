@@ -57,6 +57,12 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
     if valid.topics.auto_create == Some(false) {
         others.push_str("autoCreateTopics: false\n");
     }
+    if valid.rebalance.automatic == Some(false) {
+        others.push_str("rebalance: false\n");
+    }
+    if let Some(rate) = valid.rebalance.bytes_per_second {
+        let _ = writeln!(others, "rebalanceBytesPerSecond: {rate}");
+    }
     // Keys and not variables: an older broker must refuse to start rather than serve without authentication.
     if let Some(auth) = &valid.auth {
         let _ = writeln!(others, "superUsers: {}", json!(auth.super_users.join(";")));

@@ -52,7 +52,7 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
             0 => Step::default(),
             moving => Step::waits(
                 Reason::SCALING,
-                format!("{moving} partitions are being reassigned from the leaving brokers"),
+                format!("{moving} partitions are being reassigned"),
             ),
         };
     }

@@ -1,6 +1,6 @@
 //! The operator's validation of a CommitLog spec: the CRD's CEL rules, and the checks that they cannot express.
 
-use quorate_api::commit_log::CommitLogAuth;
+use quorate_api::commit_log::{CommitLogAuth, CommitLogRebalance};
 use quorate_api::spec::KindSpec;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 
@@ -16,6 +16,7 @@ use crate::{Env, Invalid};
 pub struct ValidCommitLog {
     pub(super) common: CommonSpec,
     pub(super) brokers: i32,
+    pub(super) rebalance: CommitLogRebalance,
     pub(super) auth: Option<CommitLogAuth>,
     pub(super) topics: Checked<CommitLogTopics>,
     pub(super) limits: Checked<CommitLogLimits>,
@@ -48,6 +49,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         advertised_host: pod_host(&common.owner, POOL, env, "$(QUORATE_NAME)"),
         common,
         brokers: spec.brokers,
+        rebalance: spec.rebalance.clone().unwrap_or_default(),
         auth: spec.auth.clone(),
         topics: Checked::new(spec.topics.clone()),
         limits: Checked::new(spec.limits.clone()),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_kafka::apis::Quorum;
 use quorate_kafka::{ErrorCode, Request};
 
 use super::{Broker, ControllerCallback, Outcomes, apis};
@@ -71,6 +72,7 @@ impl Broker {
                     .verify(&mut self.replicas, from, &request, now)
             }
             Message::TransactionVerified(response) => self.on_verified(&response, now),
+            Message::Quorum(quorum) => self.quorum = Some((now, quorum)),
             Message::WriteMarkers(write) => self.write_markers(from, write, now),
             Message::MarkersWritten(written) => {
                 self.transactions
@@ -84,6 +86,18 @@ impl Broker {
     /// Queues a message under this broker's identity. The local controller sends through it.
     pub fn send_message(&mut self, to: i32, message: Message) {
         self.channel.send(to, message);
+    }
+
+    /// Tells all live brokers the state of the metadata group, which this broker leads.
+    pub fn publish_quorum(&mut self, quorum: &Quorum) {
+        let metadata = self.lifecycle.metadata();
+        for to in metadata
+            .brokers
+            .keys()
+            .filter(|one| metadata.has_level_5() && metadata.is_live(**one))
+        {
+            self.channel.send(*to, Message::Quorum(quorum.clone()));
+        }
     }
 
     /// Takes the outgoing messages, including those for the local controller.

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_kafka::Request;
-use quorate_kafka::apis::{MetadataRequest, OffsetCommitRequest, ProduceRequest};
+use quorate_kafka::apis::{MetadataRequest, OffsetCommitRequest, ProduceRequest, Quorum};
 use quorate_store::{Disk, LogError};
 
 use crate::Millis;
@@ -57,6 +57,8 @@ pub struct Broker {
     /// `None` if clients need not authenticate.
     policy: Option<Policy>,
     users: Users,
+    /// The last report of the metadata group's leader, and when it arrived.
+    quorum: Option<(Millis, Quorum)>,
     channel: ClusterChannel<ControllerCallback>,
     lifecycle: BrokerLifecycle,
     replicas: ReplicaManager,
@@ -84,6 +86,7 @@ impl Broker {
         Ok(Self {
             clients: Clients::default(),
             policy: None,
+            quorum: None,
             users: Users::default(),
             channel: ClusterChannel::new(now),
             replicas: ReplicaManager::open(disk, settings.clone(), lifecycle.session(), now)?,

@@ -50,7 +50,8 @@ impl Broker {
         IsrStats {
             leaders: self.count(|state, _| state.leader == own),
             under_replicated: self.count(|state, _| {
-                let is_out_of_sync = |replica| !state.isr.contains(replica);
+                let is_out_of_sync =
+                    |replica| !state.isr.contains(replica) && !state.adding.contains(replica);
                 state.leader == own && state.replicas.iter().any(is_out_of_sync)
             }),
             under_min_isr: self

@@ -60,6 +60,7 @@ impl Harness {
             max_request_bytes: 4 << 20,
             max_partitions: 50,
             max_fetch_bytes: 1 << 20,
+            move_bytes_per_second: 1 << 20,
             initial_rebalance_delay: 100,
             scrub_interval: 10_000,
             topic: TopicSettings {

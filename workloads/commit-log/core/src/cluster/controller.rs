@@ -51,6 +51,8 @@ pub struct Controller {
     since: Duration,
     /// The feature level that all brokers support.
     level: u32,
+    /// Whether partitions move by themselves after the broker count has changed.
+    pub rebalances: bool,
     state: Arc<ClusterMetadata>,
     /// Since when all replicas are in sync, or the last preferred election round. `None` while a partition is under-replicated.
     stable_since: Option<Duration>,
@@ -97,6 +99,7 @@ impl Controller {
             leader: None,
             since: now,
             level: 0,
+            rebalances: true,
             state: Arc::default(),
             stable_since: None,
             last_heartbeats: BTreeMap::new(),
@@ -250,6 +253,9 @@ impl Controller {
         commands.extend(self.fencing_commands(now));
         commands.append(&mut self.one_way_commands);
         commands.extend(self.preferred_elections(now));
+        if self.level >= 5 && commands.is_empty() {
+            commands = self.state.rebalance_commands(self.rebalances);
+        }
         if commands.is_empty() {
             return;
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_kafka::DecodeError;
+use quorate_kafka::apis::Quorum;
 
 use super::state::{ClusterMetadata, Command, Outcome, format_of};
 use super::transaction_message::{
@@ -148,6 +149,8 @@ choice! {
         10 WriteMarkers(WriteMarkers),
         /// Leader to transaction coordinator.
         11 MarkersWritten(MarkersWritten),
+        /// The metadata group's leader to all brokers, from feature level 5.
+        12 Quorum(Quorum),
     }
 }
 

@@ -33,10 +33,10 @@ mod wire;
 pub use machine::MetadataMachine;
 pub use message::*;
 pub use state::{
-    AddPartitions, AllocateProducerIds, AlterIsr, AlterTopic, BrokerRegistration, BrokerSession,
-    ClusterMetadata, Command, CreateTopic, Delete, Elect, FEATURE_LEVEL, LogEnd, Outcome,
-    PRODUCER_ID_BLOCK_SIZE, PartitionId, PartitionLogEnd, PartitionState, Register, ReplicaFailed,
-    TargetSize, Topic, acls, quotas,
+    AddAssigned, AddPartitions, AllocateProducerIds, AlterIsr, AlterTopic, BrokerRegistration,
+    BrokerSession, ClusterMetadata, Command, CreateAssigned, CreateTopic, Delete, Elect,
+    FEATURE_LEVEL, LogEnd, Outcome, PRODUCER_ID_BLOCK_SIZE, PartitionId, PartitionLogEnd,
+    PartitionState, Reassign, Rebalance, Register, ReplicaFailed, TargetSize, Topic, acls, quotas,
 };
 pub use transaction_message::*;
 

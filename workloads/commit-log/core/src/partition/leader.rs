@@ -72,6 +72,8 @@ impl LeaderState {
         self.isr.clone_from(&partition_state.isr);
         self.joining.clear();
         self.proposed.clear();
+        self.followers
+            .retain(|broker, _| partition_state.replicas.contains(broker));
         self.is_sole_isr = partition_state.isr.len() == 1;
     }
 
@@ -206,8 +208,11 @@ impl LeaderState {
         }
         for (broker, follower) in &mut self.followers {
             if follower.flushed >= Some(follower.catch_up_target.0) {
+                // After a long copy the follower is far behind again, and joining would stall the producers.
+                let is_close =
+                    follower.flushed >= Some(end) || now <= follower.catch_up_target.1 + lag / 4;
                 follower.catch_up_target = (end, now);
-                follower.caught_up_at = Some(now);
+                follower.caught_up_at = is_close.then_some(now);
             }
             let is_slow = now > follower.catch_up_target.1 + lag;
             if self.isr.contains(broker) {

@@ -70,6 +70,8 @@ pub struct Partition {
     /// When the last full scrub finished.
     scrubbed: Option<Millis>,
     purgatory: Purgatory,
+    /// The replicas that a move has added and that are not in sync. Their copying is throttled.
+    pub throttled: Vec<i32>,
 }
 
 impl Partition {
@@ -90,6 +92,7 @@ impl Partition {
             has_append_time: false,
             scrubbed: None,
             purgatory: Purgatory::default(),
+            throttled: Vec::new(),
         }
     }
 
@@ -105,6 +108,11 @@ impl Partition {
             return false;
         }
         self.revision = partition_state.revision;
+        self.throttled = partition_state
+            .adding
+            .difference(&partition_state.isr)
+            .copied()
+            .collect();
         // Keep the high watermark, in case this broker leads again before it learns a newer one.
         let acknowledged = self.high_watermark().unwrap_or(0);
         self.known_high_watermark = self.known_high_watermark.max(acknowledged);

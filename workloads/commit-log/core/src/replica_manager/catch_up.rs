@@ -7,9 +7,9 @@ use bytes::Bytes;
 use quorate_store::LogError;
 
 use super::ReplicaManager;
-use crate::Offset;
 use crate::cluster::PartitionId;
 use crate::log::LogSnapshot;
+use crate::{Millis, Offset};
 
 /// The size limit per partition and response, unless a batch is larger.
 pub const MAX_PARTITION_BYTES: usize = 1 << 20;
@@ -23,6 +23,8 @@ type FetchOffset = (i32, Offset);
 #[derive(Debug, Default)]
 pub struct CatchUp {
     queue: VecDeque<PartitionId>,
+    /// The queue of partitions that move to this follower.
+    throttled: VecDeque<PartitionId>,
     /// The partitions that are queued or being read.
     requested: BTreeSet<PartitionId>,
     /// The finished reads.
@@ -31,21 +33,32 @@ pub struct CatchUp {
 
 impl CatchUp {
     /// Queues a read unless the partition has one.
-    pub fn request(&mut self, id: PartitionId) {
+    pub fn request(&mut self, id: PartitionId, is_throttled: bool) {
+        let queue = if is_throttled {
+            &mut self.throttled
+        } else {
+            &mut self.queue
+        };
         if self.requested.insert(id) {
-            self.queue.push_back(id);
+            queue.push_back(id);
         }
     }
 
-    fn next(&mut self) -> Option<PartitionId> {
-        let in_flight = self.requested.len() - self.queue.len();
-        (in_flight + self.ready.len() < MAX_READS).then(|| self.queue.pop_front())?
+    /// The next partition to read, and whether it is throttled.
+    fn next(&mut self, may_move: bool) -> Option<(PartitionId, bool)> {
+        let in_flight = self.requested.len() - self.queue.len() - self.throttled.len();
+        if in_flight + self.ready.len() >= MAX_READS {
+            return None;
+        }
+        let urgent = self.queue.pop_front().map(|id| (id, false));
+        urgent.or_else(|| Some((self.throttled.pop_front_if(|_| may_move)?, true)))
     }
 }
 
 /// A read of one partition for one follower.
 pub struct FollowerRead {
     follower: i32,
+    is_throttled: bool,
     id: PartitionId,
     from: FetchOffset,
     end: Offset,
@@ -65,13 +78,15 @@ impl FollowerRead {
 impl ReplicaManager {
     pub(super) fn begin_follower_read(&mut self) -> Option<FollowerRead> {
         for (follower, state) in &mut self.followers {
-            while let Some(id) = state.catch_up.next() {
+            while let Some((id, is_throttled)) = state.catch_up.next(self.moves_resume_at.is_none())
+            {
                 if let Some(partition) = self.partitions.get(&id)
                     && let (Some(from), Ok(log)) =
                         (partition.follower_offset(*follower), partition.log())
                 {
                     return Some(FollowerRead {
                         follower: *follower,
+                        is_throttled,
                         id,
                         from,
                         end: log.end_offset(),
@@ -85,14 +100,18 @@ impl ReplicaManager {
         None
     }
 
-    pub(super) fn end_follower_read(&mut self, read: FollowerRead) {
+    pub(super) fn end_follower_read(&mut self, read: FollowerRead, now: Millis) {
+        if let (true, Ok(batches)) = (read.is_throttled, &read.result) {
+            let pause = (batches.len() as u64 * 1000).div_ceil(self.settings.move_bytes_per_second);
+            *self.moves_resume_at.get_or_insert(now) += pause as Millis;
+        }
         let catch_up = &mut self.followers.entry(read.follower).or_default().catch_up;
         catch_up.requested.remove(&read.id);
         let Some(partition) = self.partitions.get_mut(&read.id) else {
             return;
         };
         if !partition.log().is_ok_and(|log| log.is_current(&read.log)) {
-            return catch_up.request(read.id);
+            return catch_up.request(read.id, read.is_throttled);
         }
         match partition.check_storage(read.result) {
             Ok(batches) => drop(catch_up.ready.insert(read.id, (read.from, batches))),

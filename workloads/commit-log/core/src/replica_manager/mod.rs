@@ -73,6 +73,8 @@ pub struct ReplicaManager {
     leaders: BTreeMap<i32, replication::Leader>,
     last_request: i64,
     resend_at: Millis,
+    /// Until when the throttle pauses the copying of moving partitions.
+    moves_resume_at: Option<Millis>,
     /// Offline replicas that have been reported to the controller.
     repairing: BTreeSet<PartitionId>,
     delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
@@ -119,6 +121,7 @@ impl ReplicaManager {
             leaders: BTreeMap::new(),
             last_request: 0,
             resend_at: now,
+            moves_resume_at: None,
             repairing: BTreeSet::new(),
             delayed_produces: BTreeMap::new(),
             produce_outcomes: Vec::new(),
@@ -288,6 +291,7 @@ impl ReplicaManager {
 
     /// Completes the delayed operations that have timed out.
     pub fn expire_delayed(&mut self, now: Millis) {
+        self.moves_resume_at.take_if(|at| *at <= now);
         while let Some((_, request_id)) = self
             .deadlines
             .first()
@@ -303,7 +307,12 @@ impl ReplicaManager {
 
     /// The earliest deadline of a delayed operation.
     pub fn deadline(&self) -> Option<Millis> {
-        self.deadlines.first().map(|(due, _)| *due)
+        self.deadlines
+            .first()
+            .map(|(due, _)| *due)
+            .into_iter()
+            .chain(self.moves_resume_at)
+            .min()
     }
 
     /// The produce and fetch requests that are waiting.

@@ -37,7 +37,7 @@ impl ReplicaManager {
     pub fn end_read(&mut self, job: ReadJob, now: Millis) {
         match job.0 {
             Read::Consumer(read) => self.end_consumer_read(*read, now),
-            Read::Follower(read) => self.end_follower_read(*read),
+            Read::Follower(read) => self.end_follower_read(*read, now),
         }
     }
 }

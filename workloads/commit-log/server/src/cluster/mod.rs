@@ -2,6 +2,7 @@
 //! brokers.
 
 mod admin;
+mod quorum;
 
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,7 @@ use tokio::sync::mpsc;
 
 use crate::settings::MemberSettings;
 use admin::ResizeApi;
+pub use quorum::next_quorum;
 
 /// The group's directory, inside the data directory.
 const GROUP_DIR: &str = "group";
@@ -47,7 +49,8 @@ pub async fn start(
     let mut group = MetadataGroup::start(member, settings.data_dir.join(GROUP_DIR), peer).await?;
     let (inbox, events) = mpsc::channel(QUEUE_CAPACITY);
     let (outbox, from_controller) = mpsc::channel(QUEUE_CAPACITY);
-    let controller = Controller::new(settings.broker_id(), SESSION_TIMEOUT, Duration::ZERO);
+    let mut controller = Controller::new(settings.broker_id(), SESSION_TIMEOUT, Duration::ZERO);
+    controller.rebalances = settings.rebalance;
     let origin = Instant::now();
     group.spawn_controller(
         controller,

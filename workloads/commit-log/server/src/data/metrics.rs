@@ -44,6 +44,7 @@ pub struct Metrics {
     unassigned: IntGauge,
     clients: IntGauge,
     leaders: IntGauge,
+    moving: IntGauge,
     open_transactions: IntGauge,
     under_replicated: IntGauge,
     under_min_isr: IntGauge,
@@ -152,6 +153,10 @@ impl Metrics {
                 "quorate_commit_log_open_transactions",
                 "Open transactions in the partitions that this broker leads, counted once per partition",
             )?,
+            moving: gauge(
+                "quorate_commit_log_moving_partitions",
+                "Partitions of the cluster that are being reassigned",
+            )?,
             offsets: OffsetMetrics::new(registry)?,
         })
     }
@@ -184,6 +189,9 @@ impl Metrics {
         self.under_min_isr.set(isr.under_min_isr as i64);
         self.open_transactions
             .set(broker.open_transactions() as i64);
+        let metadata = broker.cluster_metadata();
+        self.moving
+            .set((metadata.moving_partitions() + metadata.reassigning_partitions()) as i64);
         self.offsets.refresh(broker, now);
     }
 }

@@ -265,7 +265,8 @@ impl Shard {
         let size = CommitLogSize {
             generation: metadata.size.generation.try_into().unwrap_or(0),
             needed: metadata.required_brokers().try_into().unwrap_or(0),
-            moving_partitions: metadata.reassigning_partitions() as u64,
+            moving_partitions: metadata.reassigning_partitions() as u64
+                + metadata.rebalance.remaining as u64,
         };
         let report = Report {
             topics,

@@ -43,6 +43,7 @@ impl Member {
             max_request_bytes: 4 << 20,
             max_partitions: 10,
             max_fetch_bytes: 1 << 20,
+            move_bytes_per_second: 1 << 20,
             initial_rebalance_delay: 0,
             scrub_interval: 1000,
             topic: TopicSettings::default(),

@@ -16,6 +16,8 @@ use crate::{Millis, internal_topics, offsets_topic};
 
 /// An error code with its message.
 type ApiError = (ErrorCode, String);
+/// The validated change of one resource; `None` if there is nothing to do.
+type Alteration = Result<Option<AlterTopic>, ApiError>;
 
 /// The configs of list type.
 const LIST_CONFIGS: [&str; 3] = [
@@ -104,9 +106,18 @@ pub fn incremental_alter_configs(
     now: Millis,
 ) -> Option<AlterConfigsResponse> {
     let wanted = request.resources.into_iter().map(|resource| {
+        // No dynamic broker config exists, so deleting one succeeds. `kafka-reassign-partitions.sh --verify` does that.
+        if resource.kind == ResourceKind::BROKER
+            && resource
+                .settings
+                .iter()
+                .all(|one| one.operation == AlterConfigOp::DELETE)
+        {
+            return (resource.kind, resource.name, Ok(None));
+        }
         let known = alterable(broker, resource.kind, &resource.name);
         let altered = known.and_then(|topic| incremental_alter(broker, topic, resource.settings));
-        (resource.kind, resource.name, altered)
+        (resource.kind, resource.name, altered.map(Some))
     });
     let wanted = wanted.collect();
     alter::<IncrementalAlterConfigsRequest>(broker, call, wanted, request.validate_only, now);
@@ -124,7 +135,7 @@ pub fn alter_configs(
         let known = alterable(broker, resource.kind, &resource.name);
         let altered =
             known.and_then(|topic| validate_alter(broker, topic, resource.settings, true));
-        (resource.kind, resource.name, altered)
+        (resource.kind, resource.name, altered.map(Some))
     });
     let wanted = wanted.collect();
     alter::<AlterConfigsRequest>(broker, call, wanted, request.validate_only, now);
@@ -370,20 +381,20 @@ fn validate_alter(
 fn alter<R: Request<Response = AlterConfigsResponse> + 'static>(
     broker: &mut Broker,
     call: &RequestContext,
-    wanted: Vec<(i8, String, Result<AlterTopic, ApiError>)>,
+    wanted: Vec<(i8, String, Alteration)>,
     validate_only: bool,
     now: Millis,
 ) {
     let alterations = wanted
         .iter()
-        .filter_map(|(_, _, alter)| alter.as_ref().ok());
+        .filter_map(|(_, _, alter)| alter.as_ref().ok()?.as_ref());
     let alterations = alterations.filter(|_| !validate_only);
     let alterations = alterations.cloned().map(Command::AlterTopic).collect();
     let then = move |_: &mut Broker, mut outcomes: Outcomes| {
         let resources = wanted.into_iter().map(|(kind, name, alter)| {
             let outcome = match alter {
                 Err((error, reason)) => rejected(error, Some(reason)),
-                Ok(_) if validate_only => Outcome::default(),
+                Ok(alter) if validate_only || alter.is_none() => Outcome::default(),
                 Ok(_) => outcomes.next().unwrap_or_else(timed_out),
             };
             AlterConfigsResourceResponse {

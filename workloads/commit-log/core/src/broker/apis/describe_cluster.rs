@@ -1,11 +1,45 @@
-//! The broker's handlers for Kafka's DescribeCluster and DescribeLogDirs.
+//! The broker's handlers for Kafka's DescribeCluster, DescribeQuorum and DescribeLogDirs.
 
 use std::collections::BTreeMap;
 
+use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
+use crate::Millis;
 use crate::broker::Broker;
 use crate::log_dirs::TOPICS_DIR;
+
+/// A report of the metadata group's leader is served for this long.
+const QUORUM_MAX_AGE: Millis = 3000;
+
+/// Handles DescribeQuorum. A single broker is its own quorum.
+pub fn describe_quorum(broker: &Broker, now: Millis) -> DescribeQuorumResponse {
+    let (id, end) = (broker.settings.broker, broker.version());
+    let quorum = match &broker.quorum {
+        Some((at, quorum)) if now < at + QUORUM_MAX_AGE => quorum.clone(),
+        _ if broker.settings.brokers == 1 => Quorum {
+            leader: id,
+            high_watermark: end,
+            voters: vec![QuorumReplica {
+                id,
+                end,
+                ..Default::default()
+            }],
+            ..Default::default()
+        },
+        _ => Quorum {
+            error: ErrorCode::LEADER_NOT_AVAILABLE,
+            ..Default::default()
+        },
+    };
+    DescribeQuorumResponse {
+        error: ErrorCode::NONE,
+        topics: vec![QuorumTopic {
+            name: "__cluster_metadata".into(),
+            partitions: vec![quorum],
+        }],
+    }
+}
 
 /// Handles DescribeCluster.
 pub fn describe_cluster(

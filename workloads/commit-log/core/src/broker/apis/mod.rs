@@ -10,6 +10,7 @@ mod outcome;
 mod partitions;
 mod producer_id;
 mod quotas;
+mod reassignments;
 mod topics;
 
 use std::ops::RangeInclusive;
@@ -121,6 +122,9 @@ static HANDLERS: &[ApiHandler] = &[
     api!(DeleteAclsRequest, acls::delete_acls),
     api!(DescribeClientQuotasRequest, |b, request, _, _| Some(quotas::describe_quotas(b, &request))),
     api!(AlterClientQuotasRequest, quotas::alter_quotas),
+    api!(AlterPartitionReassignmentsRequest, reassignments::alter),
+    api!(ListPartitionReassignmentsRequest, |b, request, _, _| Some(reassignments::list(b, &request))),
+    api!(DescribeQuorumRequest, |b, _, _, now| Some(describe_cluster::describe_quorum(b, now))),
 ];
 
 /// The key, name and accepted versions of each supported API. `cargo xtask gen` lists them in the docs.

@@ -6,7 +6,7 @@ use quorate_kafka::apis::*;
 use super::outcome::{rejected, timed_out};
 use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
-use crate::cluster::{AddPartitions, Command, Elect};
+use crate::cluster::{AddAssigned, AddPartitions, Command, Elect};
 use crate::{Millis, internal_topics};
 
 /// Handles CreatePartitions.
@@ -20,7 +20,13 @@ pub fn create_partitions(
     for topic in &request.topics {
         let validated = validate_add_partitions(broker, topic, request.validate_only);
         refused.push(validated.as_ref().err().cloned());
-        growth.extend(validated.map(Command::AddPartitions));
+        growth.extend(validated.map(|growth| match &topic.assignments {
+            Some(assigned) if !assigned.is_empty() => Command::AddAssigned(AddAssigned {
+                growth,
+                replicas: assigned.iter().map(|one| one.brokers.clone()).collect(),
+            }),
+            _ => Command::AddPartitions(growth),
+        }));
     }
     let then = move |_: &mut Broker, mut outcomes: Outcomes| {
         let topics = request.topics.into_iter().zip(refused);
@@ -127,10 +133,7 @@ fn validate_add_partitions(
                 .into();
         return Err((ErrorCode::INVALID_PARTITIONS, reason));
     }
-    if wanted.assignments.is_some() {
-        let reason = "manual replica assignment is not supported".into();
-        return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason));
-    }
+
     let has = topic.partitions.len();
     if wanted.partitions <= has as i32 {
         let reason = format!("the topic has {has} partitions; the new count must be higher");

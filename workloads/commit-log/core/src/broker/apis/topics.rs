@@ -7,7 +7,7 @@ use super::configs::{check_lengths, check_max_message_bytes, created_settings};
 use super::outcome::{rejected, timed_out};
 use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
-use crate::cluster::{Command, CreateTopic, Delete, Outcome};
+use crate::cluster::{Command, CreateAssigned, CreateTopic, Delete, Outcome};
 use crate::internal_topics::TRANSACTION_STATE;
 use crate::settings::DEFAULT_REPLICATION_FACTOR;
 use crate::{Millis, offsets_topic};
@@ -91,8 +91,16 @@ fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (ErrorCod
             "the first transactional producer creates this topic".into(),
         ));
     }
-    if !topic.assignments.is_empty() {
-        let reason = "manual replica assignment is not supported";
+    if !topic.assignments.is_empty() && (topic.partitions, topic.replicas) != (-1, -1) {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "an assignment excludes a partition count and a replication factor".into(),
+        ));
+    }
+    let indexes: std::collections::BTreeSet<_> =
+        topic.assignments.iter().map(|one| one.partition).collect();
+    if !indexes.into_iter().eq(0..topic.assignments.len() as i32) {
+        let reason = "assigned partitions must be numbered from 0, without gaps";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason.into()));
     }
     check_lengths(&topic.settings)?;
@@ -145,6 +153,23 @@ fn created(broker: &Broker, topic: &NewTopic, outcome: Outcome) -> CreatedTopic 
     }
 }
 
+fn with_assignment(topic: CreateTopic, mut assigned: Vec<NewAssignment>) -> Command {
+    let Some(first) = assigned.first() else {
+        return Command::CreateTopic(topic);
+    };
+    let topic = CreateTopic {
+        partitions: assigned.len() as i32,
+        replicas: first.brokers.len() as i32,
+        allows_fewer_replicas: false,
+        ..topic
+    };
+    assigned.sort_by_key(|one| one.partition);
+    Command::CreateAssigned(CreateAssigned {
+        topic,
+        replicas: assigned.into_iter().map(|one| one.brokers).collect(),
+    })
+}
+
 /// Handles CreateTopics.
 pub fn create_topics(
     broker: &mut Broker,
@@ -157,7 +182,7 @@ pub fn create_topics(
     for topic in &request.topics {
         let validated = validate_new_topic(broker, topic);
         if validated.is_ok() {
-            creations.push(create_topic_command(
+            let new = new_topic(
                 broker,
                 TopicSpec {
                     name: topic.name.clone(),
@@ -166,7 +191,8 @@ pub fn create_topics(
                     settings: topic.settings.clone(),
                     validate_only: request.validate_only,
                 },
-            ));
+            );
+            creations.push(with_assignment(new, topic.assignments.clone()));
         }
         refused.push(validated.err());
     }

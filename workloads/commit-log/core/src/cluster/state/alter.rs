@@ -73,7 +73,11 @@ impl ClusterMetadata {
         Ok(0)
     }
 
-    pub(super) fn add_partitions(&mut self, grow: &AddPartitions) -> Result<i64, Outcome> {
+    pub(super) fn add_partitions(
+        &mut self,
+        grow: &AddPartitions,
+        assigned: Option<&[Vec<i32>]>,
+    ) -> Result<i64, Outcome> {
         let topic = self.topics.values().find(|known| known.id == grow.topic);
         let Some(topic) = topic else {
             return no_topic();
@@ -83,8 +87,11 @@ impl ClusterMetadata {
             return NO_CHANGE;
         }
         let replicas = (topic.replicas as usize).min(self.loads().len());
+        if let Some(assigned) = assigned {
+            self.check_assignment(assigned, more, replicas)?;
+        }
         let max = grow.max_partitions_per_broker;
-        let Some(placed) = self.place(more, replicas, max as usize) else {
+        let Some(placed) = self.place(more, replicas, max as usize, assigned) else {
             let reason = format!("a broker can host at most {max} partitions");
             return refuse(ErrorCode::INVALID_PARTITIONS, reason);
         };

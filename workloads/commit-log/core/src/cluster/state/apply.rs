@@ -8,8 +8,8 @@ use quorate_kafka::apis::{Acl, ConfigEntry, QuotaAlteration};
 
 use super::outcome::{NO_CHANGE, Outcome, refuse};
 use super::{
-    AddPartitions, AlterTopic, BrokerRegistration, ClusterMetadata, Elect, LogEnd,
-    PRODUCER_ID_BLOCK_SIZE, PartitionState, TargetSize, Topic,
+    AddAssigned, AddPartitions, AlterTopic, BrokerRegistration, ClusterMetadata, CreateAssigned,
+    Elect, LogEnd, PRODUCER_ID_BLOCK_SIZE, PartitionState, Reassign, Rebalance, TargetSize, Topic,
 };
 use crate::cluster::wire::choice;
 use crate::planted::planted; // test-only bugs that the simulator must find
@@ -54,6 +54,14 @@ choice! {
         17 DeleteAcls(BTreeSet<Acl>),
         /// Changes the quotas of one entity.
         18 AlterQuota(QuotaAlteration),
+        /// Moves a partition.
+        19 Reassign(Reassign),
+        /// Records the progress of rebalancing.
+        20 SetRebalance(Rebalance),
+        /// Creates a topic with given replicas.
+        21 CreateAssigned(CreateAssigned),
+        /// Adds partitions with given replicas.
+        22 AddAssigned(AddAssigned),
     }
 }
 
@@ -159,9 +167,9 @@ impl ClusterMetadata {
             Command::Register(register) => self.register(register),
             Command::Fence(whom) => self.fence(&whom),
             Command::Unfence(target) => self.unfence(&target),
-            Command::CreateTopic(create) => self.create(create),
+            Command::CreateTopic(create) => self.create(create, None),
             Command::EnableTransactions(create) => self
-                .create(create)
+                .create(create, None)
                 .inspect(|_| self.has_transactions = true),
             Command::CreateAcls(acls) => self.create_acls(acls),
             Command::DeleteAcls(acls) => self.delete_acls(&acls),
@@ -171,7 +179,14 @@ impl ClusterMetadata {
             Command::ReplicaFailed(failure) => self.fail_replica(&failure),
             Command::Resize(size) => self.resize(size),
             Command::AlterTopic(alter) => self.alter(&alter),
-            Command::AddPartitions(grow) => self.add_partitions(&grow),
+            Command::AddPartitions(grow) => self.add_partitions(&grow, None),
+            Command::CreateAssigned(new) => self.create(new.topic, Some(&new.replicas)),
+            Command::AddAssigned(new) => self.add_partitions(&new.growth, Some(&new.replicas)),
+            Command::Reassign(reassign) => self.reassign(reassign),
+            Command::SetRebalance(progress) => {
+                self.rebalance = progress;
+                Ok(0)
+            }
             Command::ElectPreferred(elect) => self.elect_preferred(&elect),
             Command::ElectUnclean(elect) => self.elect_unclean(&elect),
             Command::AllocateProducerIds(_) => {
@@ -268,7 +283,11 @@ impl ClusterMetadata {
         }
     }
 
-    fn create(&mut self, create: CreateTopic) -> Result<i64, Outcome> {
+    fn create(
+        &mut self,
+        create: CreateTopic,
+        assigned: Option<&[Vec<i32>]>,
+    ) -> Result<i64, Outcome> {
         if let Some(known) = self.topics.get(&create.name) {
             return match known.id == create.id {
                 true => NO_CHANGE,
@@ -277,6 +296,13 @@ impl ClusterMetadata {
                     "the topic already exists".into(),
                 ),
             };
+        }
+        if let Some(assigned) = assigned {
+            self.check_assignment(
+                assigned,
+                create.partitions as usize,
+                create.replicas as usize,
+            )?;
         }
         let brokers = self.loads().len() as i32;
         let replicas = match create.allows_fewer_replicas {
@@ -290,7 +316,12 @@ impl ClusterMetadata {
             return refuse(ErrorCode::INVALID_REPLICATION_FACTOR, reason);
         }
         let (partitions, max) = (create.partitions.max(0), create.max_partitions_per_broker);
-        let placed = self.place(partitions as usize, replicas as usize, max as usize);
+        let placed = self.place(
+            partitions as usize,
+            replicas as usize,
+            max as usize,
+            assigned,
+        );
         let Some(partitions) = placed.filter(|placed| !placed.is_empty()) else {
             let reason = format!(
                 "a topic needs at least one partition, and a broker can host at most {max}"
@@ -347,6 +378,7 @@ impl ClusterMetadata {
         if let Some(topic) = self.topics.values_mut().find(|one| one.id == sync.topic) {
             topic.raise_min_isr();
         }
+        self.complete_move(sync.topic, sync.index);
         self.complete_reassignments(sync.topic);
         Ok(revision)
     }

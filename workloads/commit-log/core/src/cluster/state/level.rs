@@ -43,7 +43,11 @@ impl Command {
             Self::EnableTransactions(_)
             | Self::CreateAcls(_)
             | Self::DeleteAcls(_)
-            | Self::AlterQuota(_) => 5,
+            | Self::AlterQuota(_)
+            | Self::Reassign(_)
+            | Self::SetRebalance(_)
+            | Self::CreateAssigned(_)
+            | Self::AddAssigned(_) => 5,
         }
     }
 }
@@ -56,8 +60,11 @@ pub fn level_of(commands: &[Command]) -> u32 {
 impl ClusterMetadata {
     /// The oldest format that holds all of this metadata.
     pub(crate) fn format(&self) -> u32 {
-        let is_latest =
-            self.has_transactions || !self.acls.by_name.is_empty() || !self.quotas.is_empty();
+        let is_latest = self.has_transactions
+            || !self.acls.by_name.is_empty()
+            || !self.quotas.is_empty()
+            || self.has_level_5()
+            || self.moving_partitions() > 0;
         if is_latest { LATEST_FORMAT } else { FORMAT }
     }
 }

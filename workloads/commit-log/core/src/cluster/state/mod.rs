@@ -5,6 +5,7 @@ pub mod acls;
 mod alter;
 mod apply;
 mod level;
+mod moves;
 mod outcome;
 mod partition_id;
 mod partition_state;
@@ -12,6 +13,7 @@ mod placement;
 mod preferred_leader;
 pub mod quotas;
 mod reassignment;
+mod rebalance;
 #[cfg(test)]
 mod tests;
 
@@ -26,10 +28,12 @@ pub use apply::{
     Register, ReplicaFailed,
 };
 pub use level::{FEATURE_LEVEL, format_of, level_of};
+pub use moves::{AddAssigned, CreateAssigned, Reassign};
 pub use outcome::Outcome;
 pub use partition_id::PartitionId;
 pub use partition_state::{LogEnd, PartitionState};
 pub use reassignment::TargetSize;
+pub use rebalance::Rebalance;
 
 /// The number of producer ids in a block allocated to a broker.
 pub const PRODUCER_ID_BLOCK_SIZE: i64 = 1000;
@@ -55,6 +59,8 @@ quorate_kafka::message! {
         acls: Arc<acls::Acls> [4..],
         /// The client quotas.
         quotas: quotas::Quotas [4..],
+        /// The progress of rebalancing.
+        rebalance: Rebalance [4..],
     }
 
     /// A broker's registration.

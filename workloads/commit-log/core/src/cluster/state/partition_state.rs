@@ -41,6 +41,10 @@ quorate_kafka::message! {
         /// Former ISR or ELR members that may have lost a log tail. If the ISR meets its minimum, the leader must clear this set
         /// before it acknowledges more.
         unverified: BTreeMap<i32, LogEnd> [3..],
+        /// The replicas after the current move; empty if there is none.
+        target: Vec<i32> [4..],
+        /// The replicas that the move has added.
+        adding: BTreeSet<i32> [4..],
     }
 
     /// The end of a log.
@@ -79,7 +83,10 @@ impl PartitionState {
     /// Whether this broker is a follower outside the ISR, which makes the partition under-replicated.
     pub fn is_out_of_sync(&self, broker: i32) -> bool {
         let is_led = self.leader != Self::NO_LEADER && self.leader != broker;
-        is_led && self.replicas.contains(&broker) && !self.isr.contains(&broker)
+        is_led
+            && self.replicas.contains(&broker)
+            && !self.isr.contains(&broker)
+            && !self.adding.contains(&broker)
     }
 
     /// Moves a fenced broker from the ISR to the ELR.

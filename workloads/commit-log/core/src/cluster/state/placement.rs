@@ -9,6 +9,8 @@ use super::{ClusterMetadata, PartitionState};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Load {
     leaders: usize,
+    /// Its preferred leaderships among the partitions being placed.
+    new_leaders: usize,
     replicas: usize,
 }
 
@@ -22,10 +24,18 @@ impl ClusterMetadata {
         partitions: usize,
         replicas: usize,
         max: usize,
+        assigned: Option<&[Vec<i32>]>,
     ) -> Option<Vec<PartitionState>> {
         let mut loads = self.loads();
-        let placed = (0..partitions).map(|_| {
-            let replicas = self.choose_replicas(Vec::new(), replicas, max, &mut loads)?;
+        let placed = (0..partitions).map(|index| {
+            let given = assigned.map_or_else(Vec::new, |assigned| assigned[index].clone());
+            for broker in &given {
+                loads
+                    .get_mut(broker)
+                    .filter(|load| load.replicas < max)?
+                    .replicas += 1;
+            }
+            let replicas = self.choose_replicas(given, replicas, max, &mut loads)?;
             let there = replicas.iter().copied().filter(|one| self.is_live(*one));
             Some(PartitionState {
                 isr: there.collect(),
@@ -67,7 +77,7 @@ impl ClusterMetadata {
                 .filter(|(broker, load)| !chosen.contains(*broker) && load.replicas < max);
             let best = free.min_by_key(|(broker, load)| {
                 let neighbours = chosen.iter().filter(|other| zone(other) == zone(broker));
-                let leads = if replica_index == 0 { load.leaders } else { 0 };
+                let leads = (replica_index == 0).then_some((load.new_leaders, load.leaders));
                 let is_away = !self.is_live(**broker);
                 (is_away, neighbours.count(), leads, load.replicas, **broker)
             });
@@ -75,6 +85,8 @@ impl ClusterMetadata {
             let load = loads.entry(best).or_default();
             load.replicas += 1;
             load.leaders += usize::from(replica_index == 0);
+            // Every broker must compute the same placement, and older builds go by the totals alone.
+            load.new_leaders += usize::from(replica_index == 0 && self.has_level_5());
             chosen.push(best);
         }
         Some(chosen)

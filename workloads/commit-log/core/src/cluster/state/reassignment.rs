@@ -33,6 +33,16 @@ impl ClusterMetadata {
             return refuse(ErrorCode::INVALID_REQUEST, reason);
         }
         self.size = size;
+        // A move to a departing broker ends where it is, and the departing replicas are then replaced like any others.
+        for state in self
+            .topics
+            .values_mut()
+            .flat_map(|topic| &mut topic.partitions)
+        {
+            if !state.target.iter().all(|one| self.size.includes(*one)) {
+                state.set_replicas(state.replicas.clone());
+            }
+        }
         self.start_reassignments();
         let topics: Vec<_> = self.topics.values().map(|topic| topic.id).collect();
         topics
@@ -73,7 +83,7 @@ impl ClusterMetadata {
             let wanted = (topic.replicas as usize).min(all);
             for (partition_state, index) in topic.partitions.iter().zip(0..) {
                 let (staying, going) = split(partition_state, &self.size);
-                if staying.len() < wanted {
+                if staying.len() < wanted && partition_state.target.is_empty() {
                     let chosen = self.choose_replicas(staying, wanted, usize::MAX, &mut loads);
                     let replicas = chosen.map(|chosen| [chosen, going].concat());
                     grown.push((topic.id, index, replicas));
@@ -103,7 +113,11 @@ impl ClusterMetadata {
         for partition_state in &mut topic.partitions {
             let (staying, going) = split(partition_state, &size);
             let have_all = staying.iter().all(|one| partition_state.isr.contains(one));
-            if going.is_empty() || staying.len() < wanted || !have_all {
+            if going.is_empty()
+                || staying.len() < wanted
+                || !have_all
+                || !partition_state.target.is_empty()
+            {
                 continue;
             }
             // `min.insync.replicas` cannot exceed the remaining replicas.

@@ -47,6 +47,17 @@ on_cluster!(
     DescribeClientQuotasResponse
 );
 on_cluster!(Alter, ElectLeadersRequest, ElectLeadersResponse);
+on_cluster!(
+    Alter,
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse
+);
+on_cluster!(
+    Describe,
+    ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsResponse
+);
+on_cluster!(Describe, DescribeQuorumRequest, DescribeQuorumResponse);
 alters_configs!(AlterConfigsRequest);
 alters_configs!(IncrementalAlterConfigsRequest);
 
