@@ -65,6 +65,8 @@ pub(crate) enum KafkaCommand {
         #[arg(long)]
         keys: bool,
     },
+    /// Prints the latest value of each key of a topic, now or as of an offset or a time.
+    Replay(ReplayArgs),
     /// Lists consumer groups with their state, member count and lag.
     Groups,
     /// Shows a consumer group's committed offset, lag and consumer for each partition.
@@ -77,4 +79,19 @@ pub(crate) enum KafkaCommand {
         /// The topics to verify. The default is all.
         topics: Vec<String>,
     },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ReplayArgs {
+    /// The topic. Records without a key are skipped.
+    pub topic: String,
+    /// Replays only this partition.
+    #[arg(long)]
+    pub partition: Option<i32>,
+    /// The last offset to apply.
+    #[arg(long)]
+    pub offset: Option<i64>,
+    /// Skips records with a later timestamp than this, such as 2026-05-01T12:00:00Z.
+    #[arg(long)]
+    pub time: Option<jiff::Timestamp>,
 }

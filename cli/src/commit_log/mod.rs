@@ -5,6 +5,7 @@ pub(crate) mod client;
 pub(crate) mod fetch;
 mod groups;
 pub(crate) mod produce;
+pub(crate) mod replay;
 mod show;
 mod tls;
 
@@ -80,11 +81,11 @@ fn run(mut client: Client, command: KafkaCommand) -> Result<()> {
                 with_keys: keys,
             };
             let shown = show::tail(client, &topic, shown, &mut BufWriter::new(stdout().lock()));
-            return shown.or_else(|error| match error.downcast_ref::<io::Error>() {
-                // The reader closed the pipe, as `head` does.
-                Some(gone) if gone.kind() == ErrorKind::BrokenPipe => Ok(()),
-                _ => Err(error),
-            });
+            return shown.or_else(ignore_broken_pipe);
+        }
+        KafkaCommand::Replay(args) => {
+            return replay::replay(client, &args, &mut BufWriter::new(stdout().lock()))
+                .or_else(ignore_broken_pipe);
         }
         KafkaCommand::Verify { topics } => {
             let (rows, is_whole) = show::verify(client, &topics)?;
@@ -97,6 +98,14 @@ fn run(mut client: Client, command: KafkaCommand) -> Result<()> {
         }
     };
     print(&lines(&rows))
+}
+
+/// The reader may close the pipe, as `head` does.
+fn ignore_broken_pipe(error: anyhow::Error) -> Result<()> {
+    match error.downcast_ref::<io::Error>() {
+        Some(gone) if gone.kind() == ErrorKind::BrokenPipe => Ok(()),
+        _ => Err(error),
+    }
 }
 
 /// The broker addresses and TLS configuration of the selected CommitLog.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
 use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
+use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch, partition_for};
 
 use super::client::{Client, FatalError};
 
@@ -126,18 +126,7 @@ impl<'a> Producer<'a> {
             sequence,
         };
         let batch = build_batch(&records, stamp);
-        let request = ProduceRequest {
-            acks: -1,
-            timeout_ms: TIMEOUT_MS,
-            topics: vec![ProduceTopic {
-                name: self.topic.clone(),
-                partitions: vec![ProducePartition {
-                    index: partition as i32,
-                    records: Some(batch.into()),
-                }],
-            }],
-            ..ProduceRequest::default()
-        };
+        let request = ProduceRequest::single(&self.topic, partition as i32, batch, TIMEOUT_MS);
         let first = self.retry(|writer| writer.send(partition, &request))?;
         // Sequence numbers wrap to 0.
         let next = (i64::from(sequence) + records.len() as i64) & i64::from(i32::MAX);
@@ -148,14 +137,12 @@ impl<'a> Producer<'a> {
     fn send(&mut self, partition: usize, request: &ProduceRequest) -> Result<i64> {
         let leader = self.leaders.get(partition).copied().unwrap_or(-1);
         let response = self.client.request(leader, 9, request)?;
-        let topic = response.topics.first();
-        let result = topic.and_then(|topic| topic.partitions.first());
-        let result = result.context("the response contains no partition")?;
-        match result.error {
-            ErrorCode::NONE => Ok(result.base_offset),
-            error if RETRIABLE_ERRORS.contains(&error) => bail!("{error}"),
-            error => Err(FatalError(error).into()),
-        }
+        response
+            .base_offset()
+            .or_else(|error| match RETRIABLE_ERRORS.contains(&error) {
+                true => bail!("{error}"),
+                false => Err(FatalError(error).into()),
+            })
     }
 
     /// Retries `step` until it succeeds, fails permanently or times out.
@@ -208,48 +195,9 @@ fn split<'l>(line: &'l [u8], separator: Option<&str>) -> Result<(Option<&'l [u8]
     Ok((Some(&line[..position]), &line[position + separator.len()..]))
 }
 
-/// The partition of a key, as the Java client's default partitioner computes it.
-fn partition_for(key: &[u8], partitions: usize) -> usize {
-    (murmur2(key) & i32::MAX as u32) as usize % partitions
-}
-
-fn murmur2(bytes: &[u8]) -> u32 {
-    const MIX: u32 = 0x5bd1_e995;
-    let mut hash = 0x9747_b28c ^ bytes.len() as u32;
-    let (words, rest) = bytes.as_chunks();
-    for word in words {
-        let word = u32::from_le_bytes(*word).wrapping_mul(MIX);
-        let word = (word ^ (word >> 24)).wrapping_mul(MIX);
-        hash = hash.wrapping_mul(MIX) ^ word;
-    }
-    if !rest.is_empty() {
-        let rest = rest.iter().rev();
-        hash ^= rest.fold(0, |word, byte| (word << 8) | u32::from(*byte));
-        hash = hash.wrapping_mul(MIX);
-    }
-    hash = (hash ^ (hash >> 13)).wrapping_mul(MIX);
-    hash ^ (hash >> 15)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn keys_are_partitioned_as_in_the_java_client() {
-        for (key, hash) in [
-            ("21", -973_932_308),
-            ("foobar", -790_332_482),
-            ("a-little-bit-long-string", -985_981_536),
-            ("abc", 479_470_107),
-        ] {
-            assert_eq!(murmur2(key.as_bytes()).cast_signed(), hash, "{key}");
-        }
-        assert_eq!(
-            partition_for(b"21", 3),
-            (-973_932_308_i32 & i32::MAX) as usize % 3
-        );
-    }
 
     #[test]
     fn buffered_lines_are_batched_and_a_line_without_a_key_is_rejected() {

@@ -174,7 +174,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
 }
 
 /// Whether the topic is compacted, so that offsets may be missing.
-fn is_compacted(client: &mut Client, topic: &str) -> Result<bool> {
+pub fn is_compacted(client: &mut Client, topic: &str) -> Result<bool> {
     let resource = DescribeConfigsResource {
         kind: ResourceKind::TOPIC,
         name: topic.to_owned(),
@@ -197,7 +197,8 @@ fn is_compacted(client: &mut Client, topic: &str) -> Result<bool> {
     }))
 }
 
-fn for_each_record(
+/// Visits the records of a batch until `visit` fails.
+pub fn for_each_record(
     batch: &Batch<'_>,
     mut visit: impl FnMut(&Record<'_>) -> Result<()>,
 ) -> Result<()> {

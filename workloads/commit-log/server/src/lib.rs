@@ -1,6 +1,6 @@
 //! The CommitLog broker process: serves the Kafka protocol on top of `quorate-commit-log-core`.
 //!
-//! The [`data`] thread owns the broker and all client connections. The read-only `http` API submits jobs to it. Fsyncs run on
+//! The [`data`] thread owns the broker and all client connections. The `http` API submits jobs to it. Fsyncs run on
 //! other threads as a group commit: each round covers everything appended to any partition during the previous round.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

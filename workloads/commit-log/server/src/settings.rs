@@ -49,7 +49,7 @@ pub struct MemberSettings {
     /// Port for Kafka clients
     #[arg(long, default_value_t = 9092)]
     pub client_port: u16,
-    /// Port for the read-only HTTP API for topics and groups
+    /// Port for the HTTP API for topics and groups
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
     /// Host names that plain HTTP clients may use besides the broker's own: name,*.name,...

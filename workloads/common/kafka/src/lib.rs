@@ -17,6 +17,7 @@ mod error;
 mod filter;
 mod frame;
 mod message;
+mod partitioner;
 mod reader;
 mod records;
 pub mod scram;
@@ -38,6 +39,7 @@ pub use filter::Filtered;
 pub use frame::{
     Request, RequestHeader, encode_request, encode_response, read_request, read_response,
 };
+pub use partitioner::partition_for;
 pub use reader::{DecodeError, Reader};
 pub use records::Record;
 pub use transaction::{AbortedFilter, Marker, READ_COMMITTED};

@@ -27,10 +27,9 @@ impl Broker {
     /// Whether a connection may send requests other than those that authenticate it.
     pub fn is_authenticated(&self, client: ClientId) -> bool {
         self.policy.is_none()
-            || self
-                .clients
-                .session(client)
-                .is_some_and(|session| session.identity.user.is_some())
+            || self.clients.session(client).is_some_and(|session| {
+                session.identity.user.is_some() || session.identity.is_broker
+            })
     }
 
     /// Whether SASL has failed on a connection.
@@ -52,7 +51,7 @@ impl Broker {
         (self.policy.is_none() || user.is_some()).then(|| {
             self.access(Arc::new(Identity {
                 user,
-                host: String::new(),
+                ..Identity::default()
             }))
         })
     }

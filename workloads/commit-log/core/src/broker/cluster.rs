@@ -73,6 +73,8 @@ impl Broker {
             }
             Message::TransactionVerified(response) => self.on_verified(&response, now),
             Message::Quorum(quorum) => self.quorum = Some((now, quorum)),
+            Message::RelayRequest(request) => self.serve_relayed(from, session, request, now),
+            Message::RelayResponse(response) => self.on_relayed_response(response),
             Message::WriteMarkers(write) => self.write_markers(from, write, now),
             Message::MarkersWritten(written) => {
                 self.transactions
@@ -102,6 +104,7 @@ impl Broker {
 
     /// Takes the outgoing messages, including those for the local controller.
     pub fn take_messages(&mut self) -> Vec<(i32, Envelope)> {
+        self.send_relayed_responses();
         for (to, message) in self.replicas.take_messages() {
             self.channel.send(to, message);
         }
@@ -178,6 +181,7 @@ impl Broker {
         }
         apis::complete_awaiting_metadata(self, now);
         self.retry_verifications(now);
+        self.relay.expire(now);
         self.clients.usage.expire(now);
         if self.lifecycle.is_registered() {
             self.report_failed_replicas(now);

@@ -17,6 +17,7 @@ mod authentication;
 mod cluster;
 mod markers;
 mod queries;
+mod relay;
 #[cfg(test)]
 pub(crate) mod tests;
 mod verification;
@@ -57,6 +58,7 @@ pub struct Broker {
     /// `None` if clients need not authenticate.
     policy: Option<Policy>,
     users: Users,
+    relay: relay::Relay,
     /// The last report of the metadata group's leader, and when it arrived.
     quorum: Option<(Millis, Quorum)>,
     channel: ClusterChannel<ControllerCallback>,
@@ -86,6 +88,7 @@ impl Broker {
         Ok(Self {
             clients: Clients::default(),
             policy: None,
+            relay: Default::default(),
             quorum: None,
             users: Users::default(),
             channel: ClusterChannel::new(now),

@@ -186,6 +186,27 @@ impl Clients {
         self.respond(call.request_id, call.encode::<R>(response));
     }
 
+    /// Takes the responses of the connections that `claim` knows, and removes those connections.
+    pub fn finish_one_shots<T>(
+        &mut self,
+        mut claim: impl FnMut(ClientId) -> Option<T>,
+    ) -> Vec<(T, Frame)> {
+        let mut claims = Vec::new();
+        let taken: Vec<_> = self
+            .ready
+            .extract_if(.., |(client, _)| {
+                claim(*client).map(|one| claims.push(one)).is_some()
+            })
+            .collect();
+        taken
+            .iter()
+            .for_each(|(client, _)| self.disconnect(*client));
+        claims
+            .into_iter()
+            .zip(taken.into_iter().map(|(_, frame)| frame))
+            .collect()
+    }
+
     /// Takes the responses that are ready to send.
     pub fn take_responses(&mut self) -> Vec<(ClientId, Frame)> {
         std::mem::take(&mut self.ready)

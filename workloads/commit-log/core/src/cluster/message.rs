@@ -51,6 +51,28 @@ quorate_kafka::message! {
         outcomes: Vec<Outcome>,
     }
 
+    /// A Kafka request on behalf of the HTTP API.
+    struct RelayRequest {
+        /// The request number, echoed in the response.
+        number: i64,
+        /// The authenticated user.
+        user: Option<String>,
+        /// Whether the broker itself asks.
+        is_broker: bool,
+        /// The request.
+        frame: Bytes,
+    }
+
+    /// The response to a relayed request.
+    struct RelayResponse {
+        /// The session of the process that asked.
+        session: i64,
+        /// The request number.
+        number: i64,
+        /// The response.
+        frame: Bytes,
+    }
+
     /// Names the active controller.
     struct ControllerHint {
         /// The broker that hosts it, or -1 if unknown.
@@ -151,6 +173,10 @@ choice! {
         11 MarkersWritten(MarkersWritten),
         /// The metadata group's leader to all brokers, from feature level 5.
         12 Quorum(Quorum),
+        /// Broker to broker, from feature level 5.
+        13 RelayRequest(RelayRequest),
+        /// Its response.
+        14 RelayResponse(RelayResponse),
     }
 }
 
@@ -200,7 +226,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(kind in 0..13u8, bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn no_bytes_make_it_panic(kind in 0..16u8, bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let beat = Envelope::default().encode();
             // The message's type tag and the heartbeat's version are the last 9 bytes.
             let head = &beat[..beat.len() - 9];

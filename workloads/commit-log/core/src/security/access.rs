@@ -18,6 +18,8 @@ pub struct Identity {
     pub user: Option<String>,
     /// Its IP address. If it is empty, every host's denies apply and no host's allows.
     pub host: String,
+/// Whether it is a service of the broker itself, which neither ACLs nor quotas restrict.
+pub is_broker: bool,
 }
 
 /// The authorization settings of a broker that requires authentication.
@@ -45,7 +47,7 @@ impl Access {
         metadata: Arc<ClusterMetadata>,
     ) -> Self {
         Self {
-            is_unrestricted: policy.is_none_or(|policy| {
+            is_unrestricted: identity.is_broker || policy.is_none_or(|policy| {
                 identity
                     .user
                     .as_ref()
@@ -150,7 +152,7 @@ impl Access {
         };
         let Identity {
             user: Some(user),
-            host,
+            host, ..
         } = &*self.identity
         else {
             return false;

@@ -3,9 +3,12 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use quorate_commit_log_core::{Broker, Users};
+use bytes::Bytes;
+use quorate_commit_log_core::{Broker, Identity, Users};
+use quorate_kafka::{Reader, Request, encode_request, read_response};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::now;
 use super::shard::Shard;
 
 /// Capacity of the job queue. Callers wait when it is full.
@@ -35,6 +38,23 @@ impl BrokerHandle {
         }
     }
 
+    /// Sends a Kafka request to any broker, once; `None` if there is no response.
+    pub async fn request<R: Request>(
+        &self,
+        to: i32,
+        identity: Identity,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
+        let frame = Bytes::from(encode_request(0, version, "http", request).concat()).slice(4..);
+        let (sender, receiver) = oneshot::channel();
+        let then = Box::new(move |frame| drop(sender.send(frame)));
+        self.run(move |broker| broker.relay(to, identity, frame, then, now()))
+            .await?;
+        let mut reader = Reader::new(receiver.await.ok()?, usize::MAX);
+        Some(read_response::<R>(&mut reader, version).ok()?.1)
+    }
+
     /// Runs a job and returns its result; `None` if the data thread has stopped.
     pub async fn run<T: Send + 'static>(
         &self,
@@ -53,6 +73,7 @@ impl JobQueue {
     pub async fn run(mut self, shard: Rc<RefCell<Shard>>) {
         while let Some(job) = self.0.recv().await {
             job(&mut shard.borrow_mut().broker);
+            shard.borrow_mut().deliver();
         }
     }
 }

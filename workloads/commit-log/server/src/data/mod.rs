@@ -269,6 +269,7 @@ async fn connection(
     let (client, outbox) = shard.borrow_mut().connect(
         Identity {
             user,
+            is_broker: false,
             host: from.ip().to_string(),
         },
         matches!(conn, Conn::Right(_)),

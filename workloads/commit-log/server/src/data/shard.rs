@@ -313,7 +313,8 @@ impl Shard {
         self.broker.close().map_err(io::Error::other)
     }
 
-    fn deliver(&mut self) {
+    /// Sends what the broker has queued, and wakes the tasks that have work.
+    pub fn deliver(&mut self) {
         if let Some(transport) = &mut self.transport {
             transport.exchange_messages(&mut self.broker, now());
         }

@@ -1,4 +1,4 @@
-//! Error and redirect responses of the broker's read-only HTTP API.
+//! Error and redirect responses of the broker's HTTP API.
 
 use std::time::Duration;
 

@@ -1,9 +1,10 @@
-//! The CommitLog broker's read-only HTTP API for topics, records and consumer groups. A broker serves what it has, and points to
+//! The CommitLog broker's HTTP API for topics, records and consumer groups. A broker serves what it has, and points to
 //! the broker that has the rest.
 
 mod auth;
 mod error;
 mod groups;
+mod produce;
 mod records;
 #[cfg(test)]
 mod tests;
@@ -32,11 +33,14 @@ use crate::data::BrokerHandle;
 const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on concurrent record reads, because decompression takes memory.
 const MAX_CONCURRENT_READS: usize = 4;
+/// Limit on concurrent writes, which bounds the memory of their bodies.
+const MAX_CONCURRENT_WRITES: usize = 64;
 
 /// The state that the handlers share.
 pub struct Api {
     broker: BrokerHandle,
     read_permits: Semaphore,
+    write_permits: Semaphore,
     broker_id: i32,
     /// The scheme and port of this API, which are the same on all brokers.
     scheme: &'static str,
@@ -52,6 +56,7 @@ impl Api {
         Self {
             broker,
             read_permits: Semaphore::new(MAX_CONCURRENT_READS),
+            write_permits: Semaphore::new(MAX_CONCURRENT_WRITES),
             broker_id,
             scheme,
             port,
@@ -64,7 +69,7 @@ impl Api {
         Router::new()
             .route("/topics", get(topics::list))
             .route("/topics/{topic}", get(topics::describe))
-            .route("/topics/{topic}/records", get(records::records))
+            .route("/topics/{topic}/records", get(records::records).post(produce::produce))
             .route("/groups", get(groups::list))
             .route("/groups/{group}", get(groups::describe))
             .fallback(|uri: Uri| async move {

@@ -12,7 +12,7 @@ use quorate_commit_log_core::{Access, Broker, ErrorCode, Millis, Offset, RecordP
 use quorate_node::http::base64::Base64;
 use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::{ApiError, HttpError, bad_request, busy, internal};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
 use super::auth::require;
@@ -81,7 +81,7 @@ struct Record {
 }
 
 /// A key or a value.
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Payload {
     Text(String),
@@ -89,6 +89,13 @@ pub enum Payload {
 }
 
 impl Payload {
+    pub fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Text(text) => text.as_bytes(),
+            Self::Binary { base64 } => &base64.0,
+        }
+    }
+
     /// Uses text for UTF-8 without control characters other than line ends and tabs, and base64 otherwise.
     pub fn of(bytes: &[u8]) -> Self {
         let shown = &bytes[..bytes.len().min(MAX_SHOWN_BYTES)];

@@ -1,4 +1,4 @@
-//! Tests of the read-only HTTP API against a running broker.
+//! Tests of the HTTP API against a running broker.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -31,8 +31,20 @@ impl TestServer {
 
     /// Sends a request and returns the status and the JSON body.
     fn request(&self, request: &str) -> (u16, Value) {
+        self.send(request, &Value::Null)
+    }
+
+    fn send(&self, request: &str, body: &Value) -> (u16, Value) {
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
         let mut stream = TcpStream::connect(self.address).unwrap();
-        let head = format!("{request} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
+        let head = format!(
+            "{request} HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
         stream.write_all(head.as_bytes()).unwrap();
         let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
@@ -106,5 +118,24 @@ fn topics_and_groups_are_listed_and_errors_name_the_field() {
         let (found, problem) = server.request(request);
         assert_eq!((found, &problem["field"]), (status, &field), "{request}");
     }
+    server.member.stop();
+}
+
+#[test]
+fn posted_records_are_appended_or_rejected_together() {
+    let server = TestServer::start();
+    server.member.write(&[b"a"]);
+    let post = |body| server.send("POST /topics/t/records", &body);
+    assert_eq!(
+        post(json!({ "records": [{ "value": "b" }, { "value": 1 }] })).0,
+        400
+    );
+    assert_eq!(post(json!({ "partition": 1, "records": [{}] })).0, 400);
+    let written = post(json!({ "records": [{ "key": "k", "value": { "base64": "Yg==" } }] }));
+    assert_eq!(written, (200, json!({ "partition": 0, "offset": 1 })));
+    assert_eq!(
+        server.get("/topics/t/records")["partitions"][0]["records"][1]["value"],
+        "b"
+    );
     server.member.stop();
 }

@@ -16,6 +16,44 @@ impl Request for ProduceRequest {
     type Response = ProduceResponse;
 }
 
+impl ProduceRequest {
+    /// A request with one batch and `acks=all`.
+    #[must_use]
+    pub fn single(topic: &str, index: i32, batch: Vec<u8>, timeout_ms: i32) -> Self {
+        let partitions = vec![ProducePartition {
+            index,
+            records: Some(batch.into()),
+        }];
+        Self {
+            transaction: None,
+            acks: -1,
+            timeout_ms,
+            topics: vec![ProduceTopic {
+                name: topic.into(),
+                partitions,
+            }],
+        }
+    }
+}
+
+impl ProduceResponse {
+    /// The base offset of the first batch.
+    ///
+    /// # Errors
+    /// That batch failed.
+    pub fn base_offset(&self) -> Result<i64, ErrorCode> {
+        let first = self
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .next()
+            .ok_or(ErrorCode::INVALID_REQUEST)?;
+        (first.error == ErrorCode::NONE)
+            .then_some(first.base_offset)
+            .ok_or(first.error)
+    }
+}
+
 crate::message! {
     /// Appends batches.
     struct ProduceRequest {

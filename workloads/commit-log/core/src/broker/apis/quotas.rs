@@ -15,6 +15,9 @@ use crate::security::Quota;
 
 fn quota(broker: &Broker, name: &'static str, call: &RequestContext) -> Option<Quota> {
     let identity = &broker.clients.session(call.request_id.client)?.identity;
+    if identity.is_broker {
+        return None;
+    }
     Quota::find(
         &broker.cluster_metadata().quotas,
         name,

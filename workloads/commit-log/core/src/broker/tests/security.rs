@@ -23,6 +23,7 @@ impl Harness {
         self.broker.connect_from(
             Identity {
                 user: Some(user.into()),
+                is_broker: false,
                 host: "10.0.0.1".into(),
             },
             true,

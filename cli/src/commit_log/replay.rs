@@ -1,0 +1,88 @@
+//! `quorate kafka replay`: rebuilds the table of a keyed topic, as of an offset or a time.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use anyhow::{Result, ensure};
+
+use super::args::ReplayArgs;
+use super::client::Client;
+use super::fetch::{Cursor, fetch, start_cursors};
+use super::show::{for_each_record, is_compacted};
+
+/// The latest value of each key.
+pub type Table = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// Prints the table, one key and value per line.
+pub fn replay(client: &mut Client, args: &ReplayArgs, out: &mut impl Write) -> Result<()> {
+    let topics = client.topics(Some(std::slice::from_ref(&args.topic)), false)?;
+    let mut cursors = start_cursors(client, &topics)?;
+    cursors.retain(|cursor| args.partition.is_none_or(|index| index == cursor.index));
+    ensure!(
+        !cursors.is_empty(),
+        "topic {} has no such partition",
+        args.topic
+    );
+    if let Some(offset) = args.offset {
+        ensure!(
+            cursors.len() == 1,
+            "offsets count per partition: select one with --partition"
+        );
+        let Cursor { start, end, .. } = cursors[0];
+        ensure!(
+            (start..end).contains(&offset),
+            "the partition has the offsets from {start} to below {end}"
+        );
+        cursors[0].end = offset + 1;
+    }
+    if cursors.iter().any(|cursor| cursor.start > 0) {
+        eprintln!("warning: the topic's oldest records are deleted, so keys may be missing");
+    }
+    if (args.offset.is_some() || args.time.is_some()) && is_compacted(client, &args.topic)? {
+        eprintln!(
+            "warning: the topic is compacted, so keys that were written again later may be missing"
+        );
+    }
+    let mut table = Table::new();
+    apply(
+        client,
+        &mut cursors,
+        args.time.map_or(i64::MAX, |time| time.as_millisecond()),
+        &mut table,
+    )?;
+    for (key, value) in table {
+        out.write_all(&[&key[..], b"\t", &value, b"\n"].concat())?;
+    }
+    Ok(out.flush()?)
+}
+
+/// Applies the records up to each cursor's end whose timestamp is at most `until`.
+pub fn apply(
+    client: &mut Client,
+    cursors: &mut [Cursor],
+    until: i64,
+    table: &mut Table,
+) -> Result<()> {
+    for cursor in cursors {
+        while cursor.next < cursor.end {
+            fetch(
+                client,
+                std::slice::from_mut(cursor),
+                500,
+                |cursor, batch| {
+                    for_each_record(batch, |record| {
+                        let applies = (cursor.next..cursor.end).contains(&record.offset)
+                            && record.timestamp <= until;
+                        match (record.key.filter(|_| applies), record.value) {
+                            (Some(key), Some(value)) => table.insert(key.into(), value.into()),
+                            (Some(key), None) => table.remove(key),
+                            (None, _) => None,
+                        };
+                        Ok(())
+                    })
+                },
+            )?;
+        }
+    }
+    Ok(())
+}
