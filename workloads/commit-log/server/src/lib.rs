@@ -11,6 +11,7 @@ mod disk_space;
 mod http;
 mod limits;
 mod member;
+mod registry;
 mod settings;
 mod status;
 

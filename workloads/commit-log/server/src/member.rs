@@ -7,7 +7,7 @@ use quorate_commit_log_core::{Broker, StandaloneController};
 use quorate_member::Member;
 use quorate_member::metadata::MetadataGroup;
 use quorate_node::conn::ClientAuth;
-use quorate_node::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
+use quorate_node::http_listeners::HttpListener;
 use quorate_node::patterns::Patterns;
 use quorate_store::{Disk, RealFs};
 
@@ -89,7 +89,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         listener: http,
         client_auth: ClientAuth::Disabled,
         origin_policy: common.origin_policy(hosts, Patterns::default()),
-        max_connections: ADMIN_MAX_CONNECTIONS,
+        max_connections: limits::HTTP_MAX_CONNECTIONS,
         routes: Api::new(running.broker.clone(), id, url).routes(),
     });
     let status = StatusReporter {

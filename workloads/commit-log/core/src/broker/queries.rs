@@ -24,6 +24,11 @@ pub struct IsrStats {
 }
 
 impl Broker {
+    /// The broker id.
+    pub fn id(&self) -> i32 {
+        self.settings.broker
+    }
+
     /// The number of topics, and of local replicas.
     pub fn size(&self) -> (usize, usize) {
         (

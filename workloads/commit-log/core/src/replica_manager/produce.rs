@@ -120,6 +120,30 @@ impl ReplicaManager {
         None
     }
 
+    /// The rejection of a conditional write, whose only batch must get the base offset that it names.
+    pub fn offset_conflict(&self, request: &ProduceRequest) -> Option<ProduceResponse> {
+        let topic = request.topics.first()?;
+        let batch = topic.partitions.first()?;
+        let expected = BatchHeader::read(batch.records.as_ref()?).ok()?.base_offset;
+        let end = self
+            .replica(&topic.name, batch.index)?
+            .log()
+            .ok()?
+            .end_offset();
+        let partitions = vec![ProducedPartition {
+            index: batch.index,
+            error: ErrorCode::OFFSET_OUT_OF_RANGE,
+            ..Default::default()
+        }];
+        (expected != end).then(|| ProduceResponse {
+            topics: vec![ProducedTopic {
+                name: topic.name.clone(),
+                partitions,
+            }],
+            throttle_ms: 0,
+        })
+    }
+
     /// Sets how far the machine's clock is ahead of `now`. A record timestamp is valid if it is valid by either clock.
     pub fn set_clock_skew(&mut self, skew: Millis) {
         self.clock_skew = skew;

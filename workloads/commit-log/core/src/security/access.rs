@@ -18,7 +18,7 @@ pub struct Identity {
     pub user: Option<String>,
     /// Its IP address. If it is empty, every host's denies apply and no host's allows.
     pub host: String,
-/// Whether it is a service of the broker itself, which neither ACLs nor quotas restrict.
+/// Whether it is a service of the broker itself, which neither ACLs nor quotas restrict. Its writes are conditional.
 pub is_broker: bool,
 }
 

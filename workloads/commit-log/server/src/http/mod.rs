@@ -72,8 +72,9 @@ impl Api {
             .route("/topics/{topic}/records", get(records::records).post(produce::produce))
             .route("/groups", get(groups::list))
             .route("/groups/{group}", get(groups::describe))
+            .merge(crate::registry::routes(api.broker.clone()))
             .fallback(|uri: Uri| async move {
-                let api = "/topics, /topics/{topic}, /topics/{topic}/records, /groups and /groups/{group}";
+                let api = "/topics, /topics/{topic}, /topics/{topic}/records, /groups, /groups/{group} and /subjects";
                 no_such_path(uri.path(), api)
             })
             .method_not_allowed_fallback(method_not_allowed)

@@ -139,3 +139,38 @@ fn posted_records_are_appended_or_rejected_together() {
     );
     server.member.stop();
 }
+
+#[test]
+fn the_registry_assigns_ids_once_and_deletes_in_two_steps() {
+    let server = TestServer::start();
+    let register = |subject: &str, schema: &str| {
+        server
+            .send(
+                &format!("POST /subjects/{subject}/versions"),
+                &json!({ "schema": schema }),
+            )
+            .1
+    };
+    for (subject, schema, id) in [
+        ("a", "\"int\"", 1),
+        ("a", " \"int\" ", 1),
+        ("b", "\"int\"", 1),
+        ("a", "\"long\"", 2),
+    ] {
+        assert_eq!(register(subject, schema)["id"], id);
+    }
+    for (schema, code) in [("\"string\"", 409), ("\"nothing\"", 42201)] {
+        assert_eq!(register("a", schema)["error_code"], code);
+    }
+    assert_eq!(
+        server.request("DELETE /subjects/a?permanent=true").1["error_code"],
+        40405
+    );
+    assert_eq!(server.request("DELETE /subjects/a").1, json!([1, 2]));
+    assert_eq!(server.get("/subjects"), json!(["b"]));
+    assert_eq!(server.get("/schemas/ids/2")["schema"], "\"long\"");
+    server.request("DELETE /subjects/a?permanent=true");
+    assert_eq!(server.request("GET /schemas/ids/2").1["error_code"], 40403);
+    assert_eq!(register("a", "\"string\"")["id"], 3);
+    server.member.stop();
+}

@@ -33,6 +33,13 @@ pub fn produce(
     call: &RequestContext,
     now: Millis,
 ) -> Option<ProduceResponse> {
+    let is_broker = broker
+        .clients
+        .session(call.request_id.client)
+        .is_some_and(|session| session.identity.is_broker);
+    if is_broker && let Some(conflict) = broker.replicas.offset_conflict(&request) {
+        return Some(conflict);
+    }
     let Some(quota) = quota(broker, PRODUCER_BYTE_RATE, call) else {
         return broker.write(Write::Produce(request), call, now);
     };

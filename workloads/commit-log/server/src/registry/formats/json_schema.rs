@@ -1,0 +1,350 @@
+//! JSON schemas. A reader is compatible if it accepts every document that the writer accepts. That is not decidable in general,
+//! so a constraint that this module cannot compare must be unchanged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use super::Imports;
+
+const TYPES: [&str; 7] = [
+    "null", "boolean", "object", "array", "number", "integer", "string",
+];
+const LOWER_BOUNDS: [&str; 5] = [
+    "minimum",
+    "exclusiveMinimum",
+    "minLength",
+    "minItems",
+    "minProperties",
+];
+const UPPER_BOUNDS: [&str; 5] = [
+    "maximum",
+    "exclusiveMaximum",
+    "maxLength",
+    "maxItems",
+    "maxProperties",
+];
+/// The keywords that hold a map of schemas, and those that hold one or a list.
+const MAPS: [&str; 5] = [
+    "properties",
+    "patternProperties",
+    "definitions",
+    "$defs",
+    "dependentSchemas",
+];
+const NESTED: [&str; 13] = [
+    "items",
+    "prefixItems",
+    "additionalItems",
+    "additionalProperties",
+    "allOf",
+    "anyOf",
+    "oneOf",
+    "not",
+    "if",
+    "then",
+    "else",
+    "contains",
+    "propertyNames",
+];
+/// Further constraints. All other keywords are annotations.
+const OTHERS: [&str; 12] = [
+    "pattern",
+    "uniqueItems",
+    "dependencies",
+    "dependentRequired",
+    "dependentSchemas",
+    "patternProperties",
+    "minContains",
+    "maxContains",
+    "unevaluatedItems",
+    "unevaluatedProperties",
+    "$dynamicRef",
+    "$recursiveRef",
+];
+/// Limits on the pairs of subschemas in one comparison, and on their nesting.
+const MAX_STEPS: usize = 200_000;
+const MAX_DEPTH: usize = 256;
+
+/// A schema, under the empty name, and its references.
+#[derive(PartialEq)]
+pub struct JsonSchema(BTreeMap<String, Value>);
+
+/// A subschema. `Null` stands for an absent one, which accepts everything.
+#[derive(Clone, Copy)]
+struct Node<'a> {
+    schema: &'a JsonSchema,
+    document: &'a Value,
+    value: &'a Value,
+}
+
+impl JsonSchema {
+    pub fn parse(text: &str, imports: &Imports) -> Result<Self> {
+        let texts = imports
+            .iter()
+            .map(|(name, text)| (name.as_str(), text.as_str()))
+            .chain([("", text)]);
+        let schema = Self(
+            texts
+                .map(|(name, text)| Ok((name.to_owned(), serde_json::from_str(text)?)))
+                .collect::<Result<_>>()?,
+        );
+        schema.root().validate()?;
+        Ok(schema)
+    }
+
+    pub fn can_read(&self, writer: &Self) -> Result<()> {
+        Comparison::default().check(self.root(), writer.root())
+    }
+
+    fn root(&self) -> Node<'_> {
+        Node {
+            schema: self,
+            document: &self.0[""],
+            value: &self.0[""],
+        }
+    }
+}
+
+/// The elements of an array, or the value itself.
+fn list(value: &Value) -> &[Value] {
+    match value {
+        Value::Null => &[],
+        Value::Array(items) => items,
+        one => std::slice::from_ref(one),
+    }
+}
+
+impl<'a> Node<'a> {
+    fn at(self, value: &'a Value) -> Self {
+        Self { value, ..self }
+    }
+
+    fn get(self, keyword: &str) -> Self {
+        self.at(&self.value[keyword])
+    }
+
+    fn entries(self) -> impl Iterator<Item = (&'a String, &'a Value)> {
+        self.value.as_object().into_iter().flatten()
+    }
+
+    /// The schema of a property.
+    fn property(self, name: &str) -> Self {
+        self.value["properties"]
+            .get(name)
+            .map_or(self.get("additionalProperties"), |value| self.at(value))
+    }
+
+    /// What its `$ref` points to.
+    fn target(self) -> Result<Option<Self>> {
+        let Some(reference) = self.value["$ref"].as_str() else {
+            return Ok(None);
+        };
+        let (name, pointer) = reference.split_once('#').unwrap_or((reference, ""));
+        let document = match name {
+            "" => Some(self.document),
+            _ => self
+                .schema
+                .0
+                .get(name)
+                .or_else(|| self.schema.0.values().find(|one| one["$id"] == name)),
+        };
+        let target = document.and_then(|document| {
+            Some(Self {
+                document,
+                value: document.pointer(pointer)?,
+                ..self
+            })
+        });
+        target.map(Some).with_context(|| {
+            format!("$ref {reference} is neither in the schema nor among its references")
+        })
+    }
+
+    fn validate(self) -> Result<()> {
+        ensure!(
+            self.value.is_object() || self.value.is_boolean(),
+            "a schema must be an object or a boolean"
+        );
+        self.target()?;
+        for (keyword, value) in self.entries() {
+            let is_valid = match keyword.as_str() {
+                "type" => list(value)
+                    .iter()
+                    .all(|name| TYPES.iter().any(|known| name == known)),
+                "required" => value
+                    .as_array()
+                    .is_some_and(|names| names.iter().all(Value::is_string)),
+                "enum" => value.is_array(),
+                "pattern" | "$ref" => value.is_string(),
+                name if LOWER_BOUNDS.contains(&name) || UPPER_BOUNDS.contains(&name) => {
+                    value.is_number() || name.starts_with("exclusive") && value.is_boolean()
+                }
+                name if MAPS.contains(&name) => self
+                    .at(value)
+                    .entries()
+                    .try_for_each(|(_, one)| self.at(one).validate())
+                    .map(|()| value.is_object())?,
+                name if NESTED.contains(&name) => list(value)
+                    .iter()
+                    .try_for_each(|one| self.at(one).validate())
+                    .map(|()| true)?,
+                _ => true,
+            };
+            ensure!(is_valid, "the value of {keyword} is not valid");
+        }
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+struct Comparison {
+    /// The pairs being compared. A recursive schema comes back to one of them.
+    open: BTreeSet<(*const Value, *const Value)>,
+    steps: usize,
+}
+
+impl Comparison {
+    fn check(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<()> {
+        self.steps += 1;
+        ensure!(
+            self.steps <= MAX_STEPS && self.open.len() <= MAX_DEPTH,
+            "the schemas are too complex to compare"
+        );
+        let pair = (&raw const *reader.value, &raw const *writer.value);
+        if writer.value == false || !self.open.insert(pair) {
+            return Ok(());
+        }
+        let mut keywords = reader.entries();
+        let result = match reader.value == false {
+            true => Err(anyhow::anyhow!("a value is no longer allowed")),
+            false => {
+                keywords.try_for_each(|(keyword, _)| self.check_keyword(keyword, reader, writer))
+            }
+        };
+        let result = result.or_else(|error| {
+            if self.accepts_parts(reader, writer)? {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        });
+        self.open.remove(&pair);
+        result
+    }
+
+    /// Whether the reader accepts one schema that the writer requires, or all of the writer's alternatives.
+    fn accepts_parts(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<bool> {
+        let mut required = list(&writer.value["allOf"])
+            .iter()
+            .map(|one| writer.at(one))
+            .chain(writer.target()?);
+        let mut choices = ["anyOf", "oneOf"]
+            .into_iter()
+            .filter_map(|keyword| writer.value.get(keyword));
+        Ok(required.any(|one| self.check(reader, one).is_ok())
+            || choices.any(|all| {
+                list(all)
+                    .iter()
+                    .all(|one| self.check(reader, writer.at(one)).is_ok())
+            }))
+    }
+
+    fn check_keyword(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>) -> Result<()> {
+        let (new, old) = (&reader.value[keyword], &writer.value[keyword]);
+        let numbers = new.as_f64().zip(old.as_f64());
+        let holds = match keyword {
+            "$ref" => {
+                return reader
+                    .target()?
+                    .map_or(Ok(()), |target| self.check(target, writer));
+            }
+            "allOf" => {
+                return list(new)
+                    .iter()
+                    .try_for_each(|one| self.check(reader.at(one), writer));
+            }
+            "properties" | "additionalProperties" => {
+                return self.check_properties(keyword, reader, writer);
+            }
+            "items"
+                if !new.is_array()
+                    && !old.is_array()
+                    && reader.value["prefixItems"] == writer.value["prefixItems"] =>
+            {
+                return self.check(reader.at(new), writer.at(old));
+            }
+            // The branches of `oneOf` are taken to exclude each other.
+            "anyOf" | "oneOf" => {
+                let mut accepts = |writer| {
+                    list(new)
+                        .iter()
+                        .any(|one| self.check(reader.at(one), writer).is_ok())
+                };
+                !old.is_null() && list(old).iter().all(|one| accepts(writer.at(one)))
+                    || accepts(writer)
+            }
+            "type" => {
+                !old.is_null()
+                    && list(old).iter().all(|old| {
+                        list(new)
+                            .iter()
+                            .any(|new| new == old || new == "number" && old == "integer")
+                    })
+            }
+            "enum" | "const" => allowed(writer)
+                .zip(allowed(reader))
+                .is_some_and(|(old, new)| old.is_subset(&new)),
+            "required" => {
+                let known = BTreeSet::from_iter(list(old).iter().filter_map(Value::as_str));
+                list(new).iter().filter_map(Value::as_str).all(|name| {
+                    known.contains(name) || reader.property(name).value.get("default").is_some()
+                })
+            }
+            _ if new == old => true,
+            "multipleOf" => numbers.is_some_and(|(new, old)| old % new == 0.0),
+            _ if LOWER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new <= old),
+            _ if UPPER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new >= old),
+            _ => !NESTED.contains(&keyword) && !OTHERS.contains(&keyword),
+        };
+        ensure!(holds, "{keyword} is new or stricter");
+        Ok(())
+    }
+
+    fn check_properties(
+        &mut self,
+        keyword: &str,
+        reader: Node<'_>,
+        writer: Node<'_>,
+    ) -> Result<()> {
+        let has_same_patterns =
+            reader.value["patternProperties"] == writer.value["patternProperties"];
+        ensure!(has_same_patterns, "patternProperties differs");
+        let is_declared = keyword == "properties";
+        let names = if is_declared { reader } else { writer }
+            .get("properties")
+            .entries();
+        for (name, _) in
+            names.filter(|(name, _)| is_declared || reader.value["properties"].get(name).is_none())
+        {
+            self.check(reader.property(name), writer.property(name))
+                .map_err(|why| anyhow::anyhow!("property {name}: {why}"))?;
+        }
+        if is_declared {
+            Ok(())
+        } else {
+            self.check(reader.get(keyword), writer.get(keyword))
+        }
+    }
+}
+
+/// The values that `const` or `enum` allows.
+fn allowed(node: Node<'_>) -> Option<BTreeSet<String>> {
+    let values = node
+        .value
+        .get("const")
+        .map(std::slice::from_ref)
+        .or(node.value.get("enum").map(list))?;
+    Some(values.iter().map(Value::to_string).collect())
+}

@@ -1,0 +1,160 @@
+//! Protobuf schemas, as source text or as a file descriptor in base64. Compatibility goes by the wire format.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use protox::file::{File, FileResolver, GoogleFileResolver};
+use protox::prost::Message;
+use protox::prost_reflect::prost_types::FileDescriptorProto;
+use protox::prost_reflect::{
+    Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
+};
+
+use super::Imports;
+
+/// The file name of the schema itself.
+const ROOT: &str = "default";
+
+/// Resolves imports to references and to Google's well-known types.
+struct Resolver(Imports);
+
+impl FileResolver for Resolver {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        let Some(text) = self.0.get(name) else {
+            return GoogleFileResolver::new().open_file(name);
+        };
+        match BASE64_STANDARD.decode(text) {
+            Ok(mut bytes) => {
+                // The last value of a field wins.
+                bytes.extend(
+                    FileDescriptorProto {
+                        name: Some(name.into()),
+                        ..Default::default()
+                    }
+                    .encode_to_vec(),
+                );
+                File::decode_file_descriptor_proto(&bytes[..]).map_err(protox::Error::new)
+            }
+            Err(_) => File::from_source(name, text),
+        }
+    }
+}
+
+pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
+    ensure!(!text.is_empty(), "it is empty");
+    imports.insert(ROOT.into(), text.into());
+    let mut compiler = protox::Compiler::with_file_resolver(Resolver(imports));
+    compiler
+        .open_file(ROOT)?
+        .descriptor_pool()
+        .get_file_by_name(ROOT)
+        .context("it defines no file")
+}
+
+pub fn serialized(file: &FileDescriptor) -> String {
+    BASE64_STANDARD.encode(file.encode_to_vec())
+}
+
+pub fn can_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Result<()> {
+    ensure!(
+        reader.package_name() == writer.package_name(),
+        "the package differs"
+    );
+    let (mut open, mut seen) = (Vec::from_iter(writer.messages()), BTreeSet::new());
+    while let Some(old) = open.pop() {
+        let name = old.full_name();
+        if !seen.insert(name.to_owned()) {
+            continue;
+        }
+        let new = reader
+            .parent_pool()
+            .get_message_by_name(name)
+            .with_context(|| format!("message {name} is missing"))?;
+        check_fields(&new, &old)?;
+        open.extend(old.child_messages().filter(|child| !child.is_map_entry()));
+        let kept = old
+            .fields()
+            .filter(|field| new.get_field(field.number()).is_some());
+        open.extend(kept.filter_map(|field| value_kind(&field).as_message().cloned()));
+    }
+    Ok(())
+}
+
+fn check_fields(new: &MessageDescriptor, old: &MessageDescriptor) -> Result<()> {
+    let required = |message: &MessageDescriptor| {
+        BTreeSet::from_iter(
+            message
+                .fields()
+                .filter(|one| one.cardinality() == Cardinality::Required)
+                .map(|one| one.number()),
+        )
+    };
+    ensure!(
+        required(new) == required(old),
+        "the required fields of {} differ",
+        old.full_name()
+    );
+    for field in old.fields() {
+        let name = field.full_name();
+        match new.get_field(field.number()) {
+            Some(same) => ensure!(
+                encoding(&same) == encoding(&field),
+                "the type of {name} differs"
+            ),
+            None => ensure!(
+                field
+                    .containing_oneof()
+                    .is_none_or(|oneof| oneof.fields().len() == 1),
+                "{name} is missing from its oneof"
+            ),
+        }
+    }
+    for oneof in new.oneofs() {
+        let known = oneof
+            .fields()
+            .filter_map(|field| old.get_field(field.number()));
+        let origins = BTreeSet::from_iter(known.map(|field| {
+            field
+                .containing_oneof()
+                .map_or(field.name().to_owned(), |oneof| oneof.name().to_owned())
+        }));
+        ensure!(
+            origins.len() <= 1,
+            "{} joins fields that could be set together",
+            oneof.full_name()
+        );
+    }
+    Ok(())
+}
+
+fn value_kind(field: &FieldDescriptor) -> Kind {
+    match field.kind() {
+        Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
+        kind => kind,
+    }
+}
+
+/// Fields with the same encoding can read each other. Repeated numbers are packed, unlike strings and messages.
+fn encoding(field: &FieldDescriptor) -> String {
+    let number = match field.kind() {
+        Kind::Message(entry) if field.is_map() => {
+            return format!(
+                "map<{}, {}>",
+                encoding(&entry.map_entry_key_field()),
+                encoding(&entry.map_entry_value_field())
+            );
+        }
+        Kind::Message(message) => return format!(".{}", message.full_name()),
+        Kind::String | Kind::Bytes => return "bytes".into(),
+        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {
+            "varint"
+        }
+        Kind::Sint32 | Kind::Sint64 => "zigzag",
+        Kind::Fixed32 | Kind::Sfixed32 => "fixed32",
+        Kind::Fixed64 | Kind::Sfixed64 => "fixed64",
+        Kind::Float => "float",
+        Kind::Double => "double",
+    };
+    format!("{number} {}", field.is_list())
+}

@@ -1,0 +1,131 @@
+//! Tests of the parsing and compatibility of each schema format.
+
+use super::*;
+
+/// Each case has an old schema, a new one, and whether the new one can read the old one's data.
+fn check(format: Format, wrap: fn(&str) -> String, cases: &[(&str, &str, bool)]) {
+    for (old, new, is_compatible) in cases {
+        let [writer, reader] =
+            [old, new].map(|text| Parsed::new(format, &wrap(text), Imports::new()).unwrap());
+        assert_eq!(
+            reader.can_read(&writer).is_ok(),
+            *is_compatible,
+            "{old} to {new}"
+        );
+        assert!(
+            reader.can_read(&reader).is_ok() && !reader.is_same(&writer),
+            "{new}"
+        );
+    }
+}
+
+#[test]
+fn avro_follows_schema_resolution() {
+    check(
+        Format::Avro,
+        |fields| format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#),
+        &[
+            ("", r#"{"name":"a","type":"int"}"#, false),
+            (
+                "",
+                r#"{"name":"a","type":["null","R"],"default":null}"#,
+                true,
+            ),
+            (
+                r#"{"name":"a","type":["null","int"]}"#,
+                r#"{"name":"a","type":"int"}"#,
+                false,
+            ),
+        ],
+    );
+}
+
+#[test]
+fn protobuf_follows_the_wire_format() {
+    check(
+        Format::Protobuf,
+        |fields| format!("syntax = 'proto3'; message M {{ {fields} }}"),
+        &[
+            ("int32 a = 1;", "int64 renamed = 1; M next = 2;", true),
+            ("int32 a = 1;", "string a = 1;", false),
+            (
+                "map<string, int32> a = 1;",
+                "map<string, string> a = 1;",
+                false,
+            ),
+            (
+                "int32 a = 1;",
+                "oneof o { int32 a = 1; int32 b = 2; }",
+                true,
+            ),
+            (
+                "int32 a = 1; int32 b = 2;",
+                "oneof o { int32 a = 1; int32 b = 2; }",
+                false,
+            ),
+            ("message N {}", "", false),
+        ],
+    );
+}
+
+#[test]
+fn a_json_reader_must_accept_all_that_the_writer_did() {
+    check(
+        Format::Json,
+        |keywords| format!("{{{keywords}}}"),
+        &[
+            (
+                r#""type":"integer","maximum":5"#,
+                r#""type":["number","null"],"maximum":9"#,
+                true,
+            ),
+            (r#""maximum":9"#, r#""maximum":5"#, false),
+            ("", r#""properties":{"a":{"type":"string"}}"#, false),
+            (
+                r#""additionalProperties":false"#,
+                r##""additionalProperties":false,"properties":{"a":{"$ref":"#"}}"##,
+                true,
+            ),
+            (
+                r#""additionalProperties":false,"properties":{"a":{}}"#,
+                r#""additionalProperties":false"#,
+                false,
+            ),
+            ("", r#""required":["a"]"#, false),
+            (r#""enum":[1,2]"#, r#""enum":[1]"#, false),
+            (
+                r#""type":"string""#,
+                r#""oneOf":[{"type":"null"},{"type":"string"}]"#,
+                true,
+            ),
+            (r#""pattern":"a""#, r#""pattern":"b""#, false),
+        ],
+    );
+}
+
+#[test]
+fn references_resolve_only_to_imports() {
+    for (format, text, name, import) in [
+        (
+            Format::Avro,
+            r#"["null","E"]"#,
+            "E",
+            r#"{"type":"enum","name":"E","symbols":["A"]}"#,
+        ),
+        (
+            Format::Protobuf,
+            "import 'Cargo.toml';",
+            "Cargo.toml",
+            "message M {}",
+        ),
+        (
+            Format::Json,
+            r#"{"$ref":"https://example.invalid/a"}"#,
+            "https://example.invalid/a",
+            "{}",
+        ),
+    ] {
+        assert!(Parsed::new(format, text, Imports::new()).is_err());
+        Parsed::new(format, text, [(name.into(), import.into())].into()).unwrap();
+    }
+}

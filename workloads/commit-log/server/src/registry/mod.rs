@@ -1,0 +1,18 @@
+//! The schema registry, with Confluent's REST API. Its state is the compacted topic `_schemas`, which every broker reads.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `routes` | the HTTP routes and their permissions |
+//! | `store` | reads the topic, and appends to it on the condition that nothing was written in between |
+//! | `state` | subjects, versions and compatibility levels, as the records define them |
+//! | `subjects` | registration, lookup and deletion |
+//! | `formats` | parsing and compatibility of Avro, Protobuf and JSON Schema |
+
+mod error;
+mod formats;
+mod routes;
+mod state;
+mod store;
+mod subjects;
+
+pub use routes::routes;

@@ -1,0 +1,429 @@
+//! The schema registry's HTTP routes. A subject is protected by the ACLs of the topic that has its name, without `-key` or `-value`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::http::header::CONTENT_TYPE;
+use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
+use axum::routing::{get, post};
+use axum::{Extension, Json, Router};
+use quorate_commit_log_core::Access;
+use quorate_commit_log_core::cluster::acls::Operation::{
+    self, AlterConfigs, Delete, Describe, Write,
+};
+use quorate_node::http::body;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::error::{Code, Error, Result};
+use super::state::{Key, Level, Record, Schema, State, Version};
+use super::store::Store;
+use crate::data::BrokerHandle;
+
+const MAX_BODY_BYTES: usize = 512 << 10;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Reply = Result<Json<Value>>;
+
+/// The routes. They need the client's `Access` as an extension.
+pub fn routes<S: Clone + Send + Sync + 'static>(broker: BrokerHandle) -> Router<S> {
+    Router::new()
+        .route("/subjects", get(subjects))
+        .route("/subjects/{subject}", post(look_up).delete(delete))
+        .route("/subjects/{subject}/versions", get(versions).post(register))
+        .route(
+            "/subjects/{subject}/versions/{version}",
+            get(version).delete(delete),
+        )
+        .route(
+            "/subjects/{subject}/versions/{version}/schema",
+            get(version_text),
+        )
+        .route(
+            "/subjects/{subject}/versions/{version}/referencedby",
+            get(referrers),
+        )
+        .route("/schemas/types", get(types))
+        .route("/schemas/ids/{id}", get(by_id))
+        .route("/schemas/ids/{id}/schema", get(text_by_id))
+        .route("/schemas/ids/{id}/subjects", get(subjects_by_id))
+        .route("/schemas/ids/{id}/versions", get(versions_by_id))
+        .route(
+            "/compatibility/subjects/{subject}/versions",
+            post(compatibility),
+        )
+        .route(
+            "/compatibility/subjects/{subject}/versions/{version}",
+            post(compatibility),
+        )
+        .route("/config", get(level).put(set_level).delete(delete_level))
+        .route(
+            "/config/{subject}",
+            get(level).put(set_level).delete(delete_level),
+        )
+        .route("/mode", get(mode))
+        .layer(Extension(Arc::new(Store::new(broker))))
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Target {
+    subject: Option<String>,
+    version: Option<String>,
+    id: i32,
+}
+
+/// A request to the registry.
+struct Call {
+    store: Arc<Store>,
+    access: Access,
+    target: Target,
+    query: Vec<(String, String)>,
+    body: Map<String, Value>,
+}
+
+impl<S: Send + Sync> FromRequest<S> for Call {
+    type Rejection = Error;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self> {
+        let (mut head, content) = request.into_parts();
+        let Path(target) = Path::from_request_parts(&mut head, state)
+            .await
+            .map_err(|why| Code::BadRequest.with(why))?;
+        let Query(query) =
+            Query::try_from_uri(&head.uri).map_err(|why| Code::BadRequest.with(why))?;
+        let bytes = body::read(content, BODY_TIMEOUT, MAX_BODY_BYTES, "")
+            .await
+            .map_err(|_| {
+                Code::BadRequest.with("The body must have at most 512 KiB, and arrive within 10 s.")
+            })?;
+        let mut body = Map::new();
+        if !bytes.is_empty() {
+            // A web page cannot send these types to another origin.
+            let kind = head
+                .headers
+                .get(CONTENT_TYPE)
+                .and_then(|kind| kind.to_str().ok()?.split(';').next());
+            Code::BadRequest.unless(
+                kind.is_some_and(|kind| kind.ends_with("json")),
+                "The Content-Type must be a JSON type.",
+            )?;
+            body = serde_json::from_slice(&bytes).map_err(|why| Code::BadRequest.with(why))?;
+            body.retain(|_, value| !value.is_null());
+        }
+        let (store, access) = head
+            .extensions
+            .remove()
+            .zip(head.extensions.remove())
+            .ok_or_else(|| Code::Forbidden.with("The client is not authenticated."))?;
+        Ok(Self {
+            store,
+            access,
+            target,
+            query,
+            body,
+        })
+    }
+}
+
+impl Call {
+    fn subject(&self) -> &str {
+        self.target.subject.as_deref().unwrap_or_default()
+    }
+
+    fn parameter(&self, name: &str) -> &str {
+        self.query
+            .iter()
+            .find(|one| one.0 == name)
+            .map_or("", |one| &one.1)
+    }
+
+    fn flag(&self, name: &str) -> bool {
+        self.parameter(name).eq_ignore_ascii_case("true")
+    }
+
+    fn allows(&self, operation: Operation, subject: &str) -> bool {
+        self.access.topic(
+            operation,
+            subject
+                .strip_suffix("-key")
+                .or(subject.strip_suffix("-value"))
+                .unwrap_or(subject),
+        )
+    }
+
+    /// Applies `offset` and `limit` to a list.
+    fn page<T: Into<Value>>(&self, items: impl IntoIterator<Item = T>) -> Value {
+        items
+            .into_iter()
+            .skip(self.parameter("offset").parse().unwrap_or(0))
+            .take(self.parameter("limit").parse().unwrap_or(usize::MAX))
+            .collect()
+    }
+
+    fn only_fields(&self, known: &[&str]) -> Result<()> {
+        let unknown = self
+            .body
+            .keys()
+            .find(|field| !known.contains(&field.as_str()));
+        unknown.map_or(Ok(()), |field| {
+            Err(Code::NotPermitted.with(format!("The field {field} is not supported.")))
+        })
+    }
+
+    fn schema(&self, state: &State) -> Result<Schema> {
+        self.only_fields(&["schema", "schemaType", "references"])?;
+        let mut schema =
+            Schema::deserialize(&self.body).map_err(|why| Code::InvalidSchema.with(why))?;
+        for to in &mut schema.references {
+            Code::Forbidden.unless(
+                self.allows(Describe, &to.subject),
+                "No ACL allows Describe on a referenced subject.",
+            )?;
+            if to.version == -1 {
+                to.version = state.version(&to.subject, "latest", false)?.version;
+            }
+        }
+        Ok(schema)
+    }
+
+    fn version<'s>(&self, state: &'s State) -> Result<&'s Version> {
+        state.version(
+            self.subject(),
+            self.target.version.as_deref().unwrap_or_default(),
+            self.flag("deleted"),
+        )
+    }
+
+    /// The versions with the requested id that the client may see. There is at least one.
+    fn with_id<'s>(&self, state: &'s State) -> Result<Vec<&'s Version>> {
+        let found: Vec<_> = state
+            .with_id(self.target.id)
+            .filter(|one| self.allows(Describe, &one.subject))
+            .collect();
+        Code::SchemaNotFound
+            .unless(!found.is_empty(), "Schema not found.")
+            .map(|()| found)
+    }
+
+    /// A version in the requested `format`.
+    fn formatted(&self, state: &State, version: &Version) -> Result<Version> {
+        let mut version = version.clone();
+        if self.parameter("format") == "serialized"
+            && let Some(text) = state.parse(&version.schema)?.serialized()
+        {
+            version.schema.text = text;
+        }
+        Ok(version)
+    }
+
+    async fn read(self, query: fn(&Self, &State) -> Result<Value>) -> Reply {
+        self.write(Describe, move |call, state| {
+            Ok((query(call, state)?, Vec::new()))
+        })
+        .await
+    }
+
+    async fn write(
+        self,
+        operation: Operation,
+        change: impl Fn(&Self, &State) -> Result<(Value, Vec<Record>)> + Send + Sync + 'static,
+    ) -> Reply {
+        let is_allowed = match &self.target.subject {
+            Some(subject) => self.allows(operation, subject),
+            None => operation == Describe || self.access.cluster(operation),
+        };
+        Code::Forbidden.unless(is_allowed, &format!("No ACL allows {operation:?}."))?;
+        Arc::clone(&self.store)
+            .update(move |state| change(&self, state))
+            .await
+            .map(Json)
+    }
+}
+
+fn text(Json(found): Json<Value>) -> String {
+    found["schema"].as_str().unwrap_or_default().into()
+}
+
+async fn types() -> Json<Value> {
+    Json(json!(["AVRO", "JSON", "PROTOBUF"]))
+}
+
+async fn mode() -> Json<Value> {
+    Json(json!({ "mode": "READWRITE" }))
+}
+
+async fn subjects(call: Call) -> Reply {
+    call.read(|call, state| {
+        let prefix = call.parameter("subjectPrefix").trim_start_matches(":*:");
+        let exists = |name| match state.versions(name, false) {
+            Ok(_) => !call.flag("deletedOnly"),
+            Err(_) => {
+                (call.flag("deleted") || call.flag("deletedOnly"))
+                    && state.versions(name, true).is_ok()
+            }
+        };
+        Ok(
+            call.page(state.subjects.keys().map(String::as_str).filter(|name| {
+                name.starts_with(prefix) && call.allows(Describe, name) && exists(name)
+            })),
+        )
+    })
+    .await
+}
+
+async fn versions(call: Call) -> Reply {
+    call.read(|call, state| {
+        let only_deleted = call.flag("deletedOnly");
+        let all = state.versions(call.subject(), only_deleted || call.flag("deleted"))?;
+        Ok(call.page(
+            all.iter()
+                .filter(|one| one.deleted || !only_deleted)
+                .map(|one| one.version),
+        ))
+    })
+    .await
+}
+
+async fn version(call: Call) -> Reply {
+    call.read(|call, state| Ok(json!(call.formatted(state, call.version(state)?)?)))
+        .await
+}
+
+async fn version_text(call: Call) -> Result<String> {
+    version(call).await.map(text)
+}
+
+async fn referrers(call: Call) -> Reply {
+    call.read(|call, state| {
+        let version = call.version(state)?.version;
+        let found = state
+            .referrers(call.subject())
+            .filter(|(from, to)| !from.deleted && *to == version);
+        Ok(call.page(BTreeSet::from_iter(found.map(|(from, _)| from.id))))
+    })
+    .await
+}
+
+async fn look_up(call: Call) -> Reply {
+    call.read(|call, state| {
+        Ok(json!(call.formatted(
+            state,
+            state.look_up(call.subject(), &call.schema(state)?, call.flag("deleted"))?
+        )?))
+    })
+    .await
+}
+
+async fn register(call: Call) -> Reply {
+    call.write(Write, |call, state| {
+        state.register(call.subject(), &call.schema(state)?)
+    })
+    .await
+}
+
+async fn delete(call: Call) -> Reply {
+    call.write(Delete, |call, state| {
+        state.delete(
+            call.subject(),
+            call.target.version.as_deref(),
+            call.flag("permanent"),
+        )
+    })
+    .await
+}
+
+async fn by_id(call: Call) -> Reply {
+    call.read(|call, state| {
+        Ok(json!(
+            call.formatted(state, call.with_id(state)?[0])?.schema
+        ))
+    })
+    .await
+}
+
+async fn text_by_id(call: Call) -> Result<String> {
+    by_id(call).await.map(text)
+}
+
+async fn subjects_by_id(call: Call) -> Reply {
+    call.read(|call, state| {
+        let found = call
+            .with_id(state)?
+            .into_iter()
+            .filter(|one| !one.deleted || call.flag("deleted"));
+        Ok(call.page(BTreeSet::from_iter(found.map(|one| one.subject.as_str()))))
+    })
+    .await
+}
+
+async fn versions_by_id(call: Call) -> Reply {
+    call.read(|call, state| {
+        let found = call
+            .with_id(state)?
+            .into_iter()
+            .filter(|one| !one.deleted || call.flag("deleted"));
+        Ok(call.page(found.map(|one| json!({ "subject": one.subject, "version": one.version }))))
+    })
+    .await
+}
+
+async fn compatibility(call: Call) -> Reply {
+    call.read(|call, state| {
+        let versions = match call.target.version.as_deref() {
+            None => state.versions(call.subject(), false).unwrap_or_default(),
+            Some("latest") => Vec::from_iter(call.version(state)),
+            Some(_) => vec![call.version(state)?],
+        };
+        let why = state.incompatibility(call.subject(), &call.schema(state)?, &versions)?;
+        Ok(json!({ "is_compatible": why.is_none(), "messages": why.as_slice() }))
+    })
+    .await
+}
+
+async fn level(call: Call) -> Reply {
+    call.read(|call, state| {
+        let subject = &call.target.subject;
+        Code::LevelNotConfigured.unless(
+            subject.is_none() || call.flag("defaultToGlobal") || state.levels.contains_key(subject),
+            "The subject has no compatibility level of its own.",
+        )?;
+        Ok(json!({ "compatibilityLevel": state.level(subject.as_deref()) }))
+    })
+    .await
+}
+
+async fn set_level(call: Call) -> Reply {
+    call.write(AlterConfigs, |call, _| {
+        call.only_fields(&["compatibility"])?;
+        let name = call
+            .body
+            .get("compatibility")
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_uppercase();
+        let level = Level::deserialize(json!(name)).map_err(|why| Code::InvalidLevel.with(why))?;
+        Ok((
+            json!({ "compatibility": level }),
+            vec![(
+                Key::Config {
+                    subject: call.target.subject.clone(),
+                },
+                json!({ "compatibilityLevel": level }),
+            )],
+        ))
+    })
+    .await
+}
+
+async fn delete_level(call: Call) -> Reply {
+    call.write(AlterConfigs, |call, state| {
+        let subject = call.target.subject.clone();
+        Ok((
+            json!({ "compatibilityLevel": state.level(subject.as_deref()) }),
+            vec![(Key::Config { subject }, Value::Null)],
+        ))
+    })
+    .await
+}

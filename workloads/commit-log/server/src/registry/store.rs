@@ -1,0 +1,257 @@
+//! Keeps a broker's copy of the schema registry current, and appends to its topic. A write names the offset that it must get,
+//! so two brokers never assign one id or version twice.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_commit_log_core::Identity;
+use quorate_kafka::apis::*;
+use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, Request, build_batch};
+use serde_json::{Value, json};
+use tokio::sync::{Mutex, RwLock, oneshot};
+
+use super::error::{Code, Result};
+use super::formats::STACK_BYTES;
+use super::state::{Record, State};
+use crate::data::{BrokerHandle, now};
+
+const TOPIC: &str = "_schemas";
+/// How long a request is retried. It covers a failover.
+const TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// An older copy is read again, because compaction may have removed tombstones.
+const MAX_AGE: Duration = Duration::from_secs(12 * 3600);
+const FETCH_BYTES: i32 = 1 << 20;
+const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
+
+/// How far the topic has been read.
+#[derive(Default)]
+struct Position {
+    topic: u128,
+    next: i64,
+    read_at: Option<Instant>,
+}
+
+/// A broker's access to the registry.
+pub struct Store {
+    broker: BrokerHandle,
+    /// Held during a whole attempt.
+    position: Mutex<Position>,
+    state: Arc<RwLock<State>>,
+}
+
+impl Store {
+    pub fn new(broker: BrokerHandle) -> Self {
+        Self {
+            broker,
+            position: Mutex::default(),
+            state: Arc::default(),
+        }
+    }
+
+    /// Runs an operation on the latest state, and responds once its records are committed.
+    pub async fn update(
+        &self,
+        operation: impl Fn(&State) -> Result<(Value, Vec<Record>)> + Send + Sync + 'static,
+    ) -> Result<Value> {
+        let (operation, mut last_error) = (Arc::new(operation), ErrorCode::REQUEST_TIMED_OUT);
+        let attempts = async {
+            loop {
+                let mut position = self.position.lock().await;
+                last_error = match self.catch_up(&mut position).await {
+                    Ok(leader) => {
+                        let (operation, state) = (
+                            Arc::clone(&operation),
+                            Arc::clone(&self.state).read_owned().await,
+                        );
+                        let (response, records) = on_large_stack(move || operation(&state)).await?;
+                        match self.append(leader, position.next, &records).await {
+                            Ok(()) => return Ok(response),
+                            Err(ErrorCode::MESSAGE_TOO_LARGE) => {
+                                return Err(Code::NotPermitted
+                                    .with("The change exceeds max.message.bytes of _schemas."));
+                            }
+                            Err(error) => error,
+                        }
+                    }
+                    Err(error) => error,
+                };
+                drop(position);
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
+        };
+        let result = tokio::time::timeout(TIMEOUT, attempts).await;
+        result.unwrap_or_else(|_| {
+            Err(Code::Store.with(format!("The topic {TOPIC} is not available: {last_error}.")))
+        })
+    }
+
+    /// Reads to the high watermark. Returns the leader, or `None` if the topic does not exist.
+    async fn catch_up(&self, position: &mut Position) -> Result<Option<i32>, ErrorCode> {
+        let metadata = self
+            .broker
+            .run(|broker| Arc::clone(broker.cluster_metadata()))
+            .await;
+        let metadata = metadata
+            .filter(|one| one.version > 0)
+            .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+        let topic = metadata.topics.get(TOPIC);
+        let id = topic.map_or(0, |topic| topic.id);
+        if id != position.topic || position.read_at.is_some_and(|at| at.elapsed() > MAX_AGE) {
+            *self.state.write().await = State::default();
+            *position = Position {
+                topic: id,
+                ..Position::default()
+            };
+        }
+        let Some(topic) = topic else { return Ok(None) };
+        // Retention would delete the schemas of a topic that a client has created by accident.
+        if !topic.settings.contains(&compacted()) {
+            return Err(ErrorCode::INVALID_CONFIG);
+        }
+        let leader = topic.partitions[0].leader;
+        loop {
+            let partitions = vec![FetchPartition {
+                offset: position.next,
+                max_bytes: FETCH_BYTES,
+                ..Default::default()
+            }];
+            let request = FetchRequest {
+                max_bytes: FETCH_BYTES,
+                topics: vec![FetchTopic {
+                    id,
+                    partitions,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            };
+            let found = self
+                .request(leader, 13, &request)
+                .await?
+                .topics
+                .pop()
+                .and_then(|mut topic| topic.partitions.pop());
+            let found = found.ok_or(ErrorCode::INVALID_REQUEST)?;
+            if found.error != ErrorCode::NONE {
+                return Err(found.error);
+            }
+            let mut state = self.state.write().await;
+            for batch in Batch::all(&found.records.unwrap_or_default()) {
+                batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+                    let key = serde_json::from_slice(record.key.unwrap_or_default()).ok();
+                    let value = serde_json::from_slice(record.value.unwrap_or(b"null")).ok();
+                    key.zip(value).and_then(|record| state.apply(record));
+                });
+                position.next = batch.header.last_offset() + 1;
+            }
+            if (0..=position.next).contains(&found.high_watermark) {
+                position.read_at = Some(Instant::now());
+                return Ok(Some(leader));
+            }
+        }
+    }
+
+    async fn append(
+        &self,
+        leader: Option<i32>,
+        offset: i64,
+        records: &[Record],
+    ) -> Result<(), ErrorCode> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let Some(leader) = leader else {
+            return self
+                .create_topic()
+                .await
+                .and(Err(ErrorCode::LEADER_NOT_AVAILABLE));
+        };
+        let texts: Vec<_> = records
+            .iter()
+            .map(|(key, value)| {
+                (
+                    json!(key).to_string(),
+                    (!value.is_null()).then(|| value.to_string()),
+                )
+            })
+            .collect();
+        let records: Vec<_> = texts
+            .iter()
+            .map(|(key, value)| NewRecord {
+                timestamp: now(),
+                key: Some(key.as_bytes()),
+                value: value.as_ref().map(String::as_bytes),
+            })
+            .collect();
+        let mut batch = build_batch(&records, ProducerStamp::NONE);
+        batch[..8].copy_from_slice(&offset.to_be_bytes());
+        self.request(leader, 9, &ProduceRequest::single(TOPIC, 0, batch, 5000))
+            .await?
+            .base_offset()
+            .map(drop)
+    }
+
+    async fn create_topic(&self) -> Result<(), ErrorCode> {
+        let topics = vec![NewTopic {
+            name: TOPIC.into(),
+            partitions: 1,
+            replicas: -1,
+            assignments: Vec::new(),
+            settings: vec![compacted()],
+        }];
+        let own = self.broker.run(|broker| broker.id()).await.unwrap_or(-1);
+        let created = self
+            .request(
+                own,
+                5,
+                &CreateTopicsRequest {
+                    topics,
+                    ..Default::default()
+                },
+            )
+            .await?;
+        created
+            .topics
+            .iter()
+            .map(|topic| topic.error)
+            .find(|error| *error != ErrorCode::NONE)
+            .map_or(Ok(()), Err)
+    }
+
+    async fn request<R: Request>(
+        &self,
+        to: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, ErrorCode> {
+        let identity = Identity {
+            is_broker: true,
+            ..Identity::default()
+        };
+        self.broker
+            .request(to, identity, version, request)
+            .await
+            .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)
+    }
+}
+
+fn compacted() -> ConfigEntry {
+    ConfigEntry {
+        name: "cleanup.policy".into(),
+        value: Some("compact".into()),
+    }
+}
+
+/// The schema parsers are recursive.
+async fn on_large_stack<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (sender, receiver) = oneshot::channel();
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    thread
+        .spawn(move || drop(sender.send(work())))
+        .map_err(|error| Code::Store.with(error))?;
+    receiver
+        .await
+        .map_err(|_| Code::InvalidSchema.with("The schema cannot be processed."))?
+}
