@@ -9,7 +9,7 @@
 mod broker;
 mod clients;
 pub mod cluster;
-mod dedup;
+mod consumer_group; mod dedup;
 mod document;
 mod group_coordinator;
 mod groups;

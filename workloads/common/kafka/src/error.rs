@@ -161,6 +161,16 @@ codes! {
     UNKNOWN_TOPIC_ID = 100;
     /// There is no such transactional id.
     TRANSACTIONAL_ID_NOT_FOUND = 105;
+    /// The member must give up its partitions and rejoin.
+    FENCED_MEMBER_EPOCH = 110;
+    /// Another member still uses this `group.instance.id`.
+    UNRELEASED_INSTANCE_ID = 111;
+    /// The server-side assignor is unknown.
+    UNSUPPORTED_ASSIGNOR = 112;
+    /// The member must retry with its new epoch.
+    STALE_MEMBER_EPOCH = 113;
+    /// The subscribed pattern is not valid.
+    INVALID_REGULAR_EXPRESSION = 128;
 }
 
 impl Value for ErrorCode {

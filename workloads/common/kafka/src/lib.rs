@@ -43,6 +43,6 @@ pub use partitioner::partition_for;
 pub use reader::{DecodeError, Reader};
 pub use records::Record;
 pub use transaction::{AbortedFilter, Marker, READ_COMMITTED};
-pub use value::{Float64, Value};
+pub use value::{Float64, Nullable, Value};
 pub use version::Version;
 pub use writer::Writer;

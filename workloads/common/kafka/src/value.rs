@@ -67,6 +67,24 @@ impl Value for Float64 {
     }
 }
 
+/// A nullable struct, which follows a byte that says whether it is present.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Nullable<T>(pub Option<T>);
+
+impl<T: Value> Value for Nullable<T> {
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
+        (i8::read(reader, version)? >= 0)
+            .then(|| T::read(reader, version))
+            .transpose()
+            .map(Self)
+    }
+
+    fn write(&self, writer: &mut Writer, version: Version) {
+        writer.bytes.put_i8(if self.0.is_some() { 1 } else { -1 });
+        self.0.iter().for_each(|value| value.write(writer, version));
+    }
+}
+
 impl Value for bool {
     fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
         Ok(i8::read(reader, version)? != 0)

@@ -64,6 +64,15 @@ impl Broker {
         )
     }
 
+    /// The permissions of a request's sender.
+    pub(super) fn access_of(&self, call: &RequestContext) -> Access {
+        self.access(
+            self.clients
+                .session(call.request_id.client)
+                .map_or_else(Arc::default, |session| Arc::clone(&session.identity)),
+        )
+    }
+
     pub(super) fn sasl_handshake(
         &mut self,
         request: &SaslHandshakeRequest,

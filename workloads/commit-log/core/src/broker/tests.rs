@@ -4,6 +4,7 @@ mod admin;
 mod browse;
 mod cold_reads;
 mod configs;
+mod consumer_protocol;
 mod fetch;
 mod groups;
 mod isolation;

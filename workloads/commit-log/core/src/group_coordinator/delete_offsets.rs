@@ -85,9 +85,9 @@ impl GroupCoordinator {
         let is_known = self
             .check_coordinator(replicas, &request.group)
             .and_then(|()| {
-                let knows = self.groups.contains_key(&request.group)
-                    || self.offsets.contains_key(&request.group);
-                knows.then_some(()).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)
+                self.knows(&request.group)
+                    .then_some(())
+                    .ok_or(ErrorCode::GROUP_ID_NOT_FOUND)
             });
         if let Err(error) = is_known {
             return Some(OffsetDeleteResponse {
@@ -98,7 +98,10 @@ impl GroupCoordinator {
         let mut topic_partitions = PartitionSet::new();
         let topics = request.topics.into_iter().map(|topic| {
             let group = self.groups.get(&request.group);
-            let is_read = group.is_some_and(|group| group.is_subscribed_to(&topic.name));
+            let is_read = group.is_some_and(|group| group.is_subscribed_to(&topic.name))
+                || self
+                    .consumer_group(&request.group)
+                    .is_some_and(|group| group.is_subscribed_to(&topic.name));
             let partitions = topic.partitions.iter().map(|index| CommittedPartition {
                 index: *index,
                 error: match is_read {
@@ -147,7 +150,9 @@ impl GroupCoordinator {
     ) -> Result<PartitionSet, ErrorCode> {
         self.check_coordinator(replicas, group)?;
         // A group whose last member has just left stays in the map until the next tick.
-        if self.groups.get(group).is_some_and(|one| !one.is_empty()) {
+        if self.groups.get(group).is_some_and(|one| !one.is_empty())
+            || self.consumer_group(group).is_some()
+        {
             return Err(ErrorCode::NON_EMPTY_GROUP);
         }
         let known = self.offsets.get(group);
@@ -257,10 +262,11 @@ impl GroupCoordinator {
         for (group, known) in &self.offsets {
             let active_at = self.group_active_at.entry(group.clone()).or_insert(now);
             let committed = known.values().map(|committed| committed.time).max();
-            *active_at = match self.groups.contains_key(group) {
-                true => now,
-                false => committed.max(Some(*active_at)).unwrap_or(now),
-            };
+            *active_at =
+                match self.groups.contains_key(group) || self.consumer_groups.contains_key(group) {
+                    true => now,
+                    false => committed.max(Some(*active_at)).unwrap_or(now),
+                };
         }
         let expired = self.group_active_at.iter();
         let expired = expired.filter(|(_, active_at)| **active_at < now - OFFSETS_RETENTION);

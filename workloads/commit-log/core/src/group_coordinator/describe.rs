@@ -13,7 +13,8 @@ use crate::dedup::dedup_by_key;
 use crate::groups::{EMPTY, Group};
 use crate::replica_manager::ReplicaManager;
 
-/// The only supported group type.
+/// The group types. A group without members counts as classic.
+const CONSUMER: &str = "consumer";
 const CLASSIC: &str = "classic";
 
 /// The state and offsets of a consumer group.
@@ -52,11 +53,14 @@ impl GroupCoordinator {
             let (kind, state) = group.map_or((CONSUMER_PROTOCOL_TYPE, EMPTY), |one| {
                 (one.protocol_type(), one.state())
             });
+            let (state, group_type) = self
+                .consumer_group(name)
+                .map_or((state, CLASSIC), |one| (one.state(), CONSUMER));
             ListedGroup {
                 group: name.to_owned(),
                 kind: kind.to_owned(),
                 state: state.to_owned(),
-                group_type: CLASSIC.to_owned(),
+                group_type: group_type.to_owned(),
             }
         });
         let groups = groups.filter(|one| {
@@ -87,11 +91,16 @@ impl GroupCoordinator {
         }
     }
 
-    /// The groups that this broker coordinates. `None` is a group with only committed offsets.
+    /// The groups that this broker coordinates. `None` is a group without classic members.
     pub fn known_groups(&self) -> Vec<(&str, Option<&Group>)> {
+        let new = self
+            .consumer_groups
+            .keys()
+            .filter(|name| !self.offsets.contains_key(*name) && self.knows(name));
         let left = self
             .offsets
             .keys()
+            .chain(new)
             .filter(|name| !self.groups.contains_key(*name));
         let left = left.map(|name| (name.as_str(), None));
         let groups = self.groups.iter();
@@ -108,7 +117,7 @@ impl GroupCoordinator {
     ) -> Result<GroupOverview, ErrorCode> {
         self.check_coordinator(replicas, name)?;
         let known = self.offsets.get(name);
-        if known.is_none() && !self.groups.contains_key(name) {
+        if !self.knows(name) {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
         }
         let described = self.describe_group(replicas, clients, name.to_owned());
@@ -156,6 +165,9 @@ impl GroupCoordinator {
                 group: name,
                 ..DescribedGroup::default()
             };
+        }
+        if let Some(group) = self.consumer_group(&name) {
+            return group.describe_as_classic(name, replicas.metadata());
         }
         if let Some(group) = self.groups.get(&name) {
             return group.describe(&name, |caller| clients.host(caller));

@@ -7,6 +7,7 @@
 
 use quorate_kafka::{DecodeError, ErrorCode, Record};
 
+use super::consumer_protocol::store_members;
 use super::records::{append, await_commit};
 use super::{GroupCoordinator, reply};
 use crate::clients::{Clients, RequestId};
@@ -72,7 +73,11 @@ impl GroupCoordinator {
         replies: Replies,
         now: Millis,
     ) {
-        if let Some(end) = self.store_group(replicas, clients, &group, now)
+        let members = self
+            .consumer_groups
+            .get_mut(&group)
+            .and_then(|found| store_members(replicas, &group, found, now));
+        if let Some(end) = self.store_group(replicas, clients, &group, now).or(members)
             && await_commit(replicas, &group, end, request_id, (0, 0)) == Ok(true)
         {
             let due = now + COMMIT_TIMEOUT;

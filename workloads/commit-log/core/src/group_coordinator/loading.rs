@@ -4,7 +4,7 @@
 use quorate_kafka::{Batch, DecodeError, ErrorCode, Marker, Record};
 
 use super::records::OffsetCommitKey;
-use super::{GroupCoordinator, group_store, reply};
+use super::{GroupCoordinator, consumer_protocol, group_store, reply};
 use crate::clients::Clients;
 use crate::cluster::PartitionId;
 use crate::groups::Replies;
@@ -43,6 +43,8 @@ impl GroupCoordinator {
             self.offsets
                 .retain(|group, _| partition_for(group) != id.index);
             self.pending.remove_partition(id.index);
+            self.consumer_groups
+                .retain(|group, _| partition_for(group) != id.index);
             let moved = self
                 .groups
                 .extract_if(.., |group, _| partition_for(group) == id.index);
@@ -123,6 +125,7 @@ impl GroupCoordinator {
         for record in batch.records().map_while(Result::ok) {
             // Records with unknown keys are skipped.
             let _ = match record.key.and_then(|key| decode(key).ok()) {
+                Some(consumer_protocol::KEY_VERSION) => self.load_member(&record, now),
                 Some(group_store::KEY_VERSION) => self.load_group(&record, now),
                 _ => self.load_record(&record, producer),
             };

@@ -10,9 +10,9 @@ use crate::groups::{Group, Replies};
 use crate::replica_manager::ReplicaManager;
 
 /// Above this memory use of all groups, new members are rejected.
-const SOFT_LIMIT_BYTES: usize = 32 << 20;
+pub const SOFT_LIMIT_BYTES: usize = 32 << 20;
 /// Above this, JoinGroup and SyncGroup are rejected for existing members too.
-const HARD_LIMIT_BYTES: usize = 2 * SOFT_LIMIT_BYTES;
+pub const HARD_LIMIT_BYTES: usize = 2 * SOFT_LIMIT_BYTES;
 
 /// Calls `act` on a group and also returns how much its memory use grew.
 fn with_memory_growth(
@@ -40,6 +40,9 @@ impl GroupCoordinator {
         };
         let allowed = match request.group.is_empty() {
             true => Err(ErrorCode::INVALID_GROUP_ID),
+            false if self.consumer_group(&request.group).is_some() => {
+                Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
+            }
             false => self.check_coordinator(replicas, &request.group),
         };
         if let Err(error) = allowed.and(self.check_group_memory(max_bytes)) {
@@ -149,7 +152,7 @@ impl GroupCoordinator {
         }
     }
 
-    fn check_group_memory(&self, max_bytes: usize) -> Result<(), ErrorCode> {
+    pub(super) fn check_group_memory(&self, max_bytes: usize) -> Result<(), ErrorCode> {
         let fits = self.group_bytes <= max_bytes;
         fits.then_some(()).ok_or(ErrorCode::GROUP_MAX_SIZE_REACHED)
     }

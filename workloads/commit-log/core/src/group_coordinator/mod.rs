@@ -1,6 +1,7 @@
 //! The broker's group coordinator: consumer group membership and committed offsets. It serves the groups whose
 //! `__consumer_offsets` partition this broker leads, and stores their state there through the replica manager.
 
+mod consumer_protocol;
 mod delete_offsets;
 mod describe;
 mod group_store;
@@ -15,11 +16,12 @@ mod unassigned;
 use std::collections::BTreeMap;
 
 use quorate_kafka::ErrorCode;
-use quorate_kafka::apis::{JoinGroupRequest, SyncGroupRequest};
+use quorate_kafka::apis::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, SyncGroupRequest};
 
 use crate::Millis;
 use crate::clients::{Clients, RequestId};
 use crate::cluster::PartitionId;
+use crate::consumer_group::ConsumerGroup;
 use crate::groups::{Group, Replies, Reply};
 use crate::partition::ResponseSlot;
 use crate::replica_manager::ReplicaManager;
@@ -34,7 +36,9 @@ pub struct GroupCoordinator {
     initial_rebalance_delay: Millis,
     /// Generates member ids.
     rng: fastrand::Rng,
+    /// The groups of the classic protocol, and those of the consumer protocol.
     groups: BTreeMap<String, Group>,
+    consumer_groups: BTreeMap<String, ConsumerGroup>,
     /// The estimated memory use of the groups.
     group_bytes: usize,
     /// The offsets partitions that this coordinator has loaded, with the leader epoch.
@@ -62,6 +66,7 @@ impl GroupCoordinator {
             rng,
             groups: BTreeMap::new(),
             group_bytes: 0,
+            consumer_groups: BTreeMap::new(),
             loaded: BTreeMap::new(),
             offsets: BTreeMap::new(),
             offset_bytes: 0,
@@ -88,6 +93,13 @@ impl GroupCoordinator {
         self.acknowledge_offset_delete(clients, request_id, slot, error);
     }
 
+    /// Whether a group has members or offsets.
+    fn knows(&self, group: &str) -> bool {
+        self.groups.contains_key(group)
+            || self.offsets.contains_key(group)
+            || self.consumer_group(group).is_some()
+    }
+
     /// The OffsetCommit requests that are waiting.
     pub fn delayed_requests(&self) -> impl Iterator<Item = RequestId> {
         self.delayed_commits.keys().copied()
@@ -106,14 +118,18 @@ impl GroupCoordinator {
             self.update_unassigned(replicas.metadata(), now);
             self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
         }
-        self.tick_groups(replicas, clients, now)
-            .min(self.retention_check_at)
+        let due = self.tick_groups(replicas, clients, now);
+        self.tick_consumer_groups(replicas, now);
+        due.min(self.retention_check_at)
     }
 }
 
 fn reply(clients: &mut Clients, replies: Replies) {
     for reply in replies {
         match reply {
+            Reply::Heartbeat(call, response) => {
+                clients.respond_with::<ConsumerGroupHeartbeatRequest>(&call, &response)
+            }
             Reply::Join(call, response) => {
                 clients.respond_with::<JoinGroupRequest>(&call, &response)
             }

@@ -191,6 +191,9 @@ impl GroupCoordinator {
             instance,
             ..
         } = request;
+        if let Some(group) = self.consumer_group(&request.group) {
+            return group.may_commit(member, *generation);
+        }
         match self.groups.get_mut(&request.group) {
             Some(group) => group.may_commit(*generation, member, instance.as_deref(), now),
             None if *generation < 0 => Ok(()),

@@ -52,6 +52,7 @@ impl GroupCoordinator {
                 verified
             }
             Ok(()) | Err(ErrorCode::REBALANCE_IN_PROGRESS) => verified,
+            Err(ErrorCode::STALE_MEMBER_EPOCH) => Err(ErrorCode::ILLEGAL_GENERATION),
             refused => refused,
         };
         let commit = self.prepare_commit(replicas, request, allowed, Some(stamp), call, now);

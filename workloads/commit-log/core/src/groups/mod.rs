@@ -33,6 +33,8 @@ pub enum Reply {
     Join(RequestContext, JoinGroupResponse),
     /// A SyncGroup response.
     Sync(RequestContext, SyncGroupResponse),
+    /// A ConsumerGroupHeartbeat response.
+    Heartbeat(RequestContext, ConsumerGroupHeartbeatResponse),
 }
 
 impl Reply {
@@ -41,6 +43,13 @@ impl Reply {
         match self {
             Self::Join(call, _) => join_error(call, error),
             Self::Sync(call, _) => Self::Sync(call, sync_error(error)),
+            Self::Heartbeat(call, _) => Self::Heartbeat(
+                call,
+                ConsumerGroupHeartbeatResponse {
+                    error,
+                    ..Default::default()
+                },
+            ),
         }
     }
 }

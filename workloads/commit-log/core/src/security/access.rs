@@ -18,8 +18,8 @@ pub struct Identity {
     pub user: Option<String>,
     /// Its IP address. If it is empty, every host's denies apply and no host's allows.
     pub host: String,
-/// Whether it is a service of the broker itself, which neither ACLs nor quotas restrict. Its writes are conditional.
-pub is_broker: bool,
+    /// Whether it is a service of the broker itself, which neither ACLs nor quotas restrict. Its writes are conditional.
+    pub is_broker: bool,
 }
 
 /// The authorization settings of a broker that requires authentication.
@@ -47,12 +47,13 @@ impl Access {
         metadata: Arc<ClusterMetadata>,
     ) -> Self {
         Self {
-            is_unrestricted: identity.is_broker || policy.is_none_or(|policy| {
-                identity
-                    .user
-                    .as_ref()
-                    .is_some_and(|user| policy.super_users.contains(user))
-            }),
+            is_unrestricted: identity.is_broker
+                || policy.is_none_or(|policy| {
+                    identity
+                        .user
+                        .as_ref()
+                        .is_some_and(|user| policy.super_users.contains(user))
+                }),
             allows_without_acl: policy.is_some_and(|policy| policy.allows_without_acl)
                 && metadata.version > 0,
             identity,
@@ -152,7 +153,8 @@ impl Access {
         };
         let Identity {
             user: Some(user),
-            host, ..
+            host,
+            ..
         } = &*self.identity
         else {
             return false;

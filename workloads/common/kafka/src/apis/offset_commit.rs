@@ -8,7 +8,7 @@ use crate::frame::Request;
 
 impl Request for OffsetCommitRequest {
     const KEY: i16 = 8;
-    const VERSIONS: RangeInclusive<i16> = 2..=8;
+    const VERSIONS: RangeInclusive<i16> = 2..=9;
     const FLEXIBLE: i16 = 8;
     type Response = OffsetCommitResponse;
 }

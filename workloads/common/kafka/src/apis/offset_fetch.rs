@@ -7,7 +7,7 @@ use crate::frame::Request;
 
 impl Request for OffsetFetchRequest {
     const KEY: i16 = 9;
-    const VERSIONS: RangeInclusive<i16> = 1..=8;
+    const VERSIONS: RangeInclusive<i16> = 1..=9;
     const FLEXIBLE: i16 = 6;
     type Response = OffsetFetchResponse;
 }
@@ -29,6 +29,10 @@ crate::message! {
     struct OffsetFetchGroup {
         /// The group id.
         group: String,
+        /// The member id, in the consumer protocol.
+        member: Option<String> [9..],
+        /// The member epoch.
+        member_epoch: i32 [9..] = -1,
         /// The partitions; `None` means all.
         topics: Option<Vec<TopicPartitions>>,
     }

@@ -122,6 +122,8 @@ static HANDLERS: &[ApiHandler] = &[
     api!(DeleteAclsRequest, acls::delete_acls),
     api!(DescribeClientQuotasRequest, |b, request, _, _| Some(quotas::describe_quotas(b, &request))),
     api!(AlterClientQuotasRequest, quotas::alter_quotas),
+    api!(ConsumerGroupHeartbeatRequest, |b, request, call, now| b.groups.consumer_heartbeat(&b.access_of(call), &mut b.replicas, &mut b.clients, request, call, now)),
+    api!(ConsumerGroupDescribeRequest, |b, request, _, _| Some(b.groups.describe_consumer_groups(&b.replicas, request))),
     api!(AlterPartitionReassignmentsRequest, reassignments::alter),
     api!(ListPartitionReassignmentsRequest, |b, request, _, _| Some(reassignments::list(b, &request))),
     api!(DescribeQuorumRequest, |b, _, _, now| Some(describe_cluster::describe_quorum(b, now))),
@@ -145,12 +147,8 @@ fn serve<R: Authorize>(
     handler: impl FnOnce(&mut Broker, R, &RequestContext, Millis) -> Option<R::Response>,
 ) -> Result<(), BadRequest> {
     let mut request: R = read_request(reader, call.version)?;
-    let identity = broker
-        .clients
-        .session_mut(call.request_id.client)
-        .identity
-        .clone();
-    let call = match request.authorize(&broker.access(identity), call.version) {
+
+    let call = match request.authorize(&broker.access_of(call), call.version) {
         Decision::Allow => call,
         Decision::Amend(amend) => &call.amended(amend),
         Decision::Close(error) => return Err(BadRequest::Acks0Failed(error)),
@@ -244,11 +242,13 @@ fn api_versions(error: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse {
         error,
         apis: apis.collect(),
-        features: vec![Feature {
-            name: "transaction.version".into(),
-            min_level: 2,
-            max_level: 2,
-        }],
+        features: [("group.version", 1), ("transaction.version", 2)]
+            .map(|(name, level)| Feature {
+                name: name.into(),
+                min_level: level,
+                max_level: level,
+            })
+            .into(),
         throttle_ms: 0,
     }
 }

@@ -166,6 +166,8 @@ fn committed_offsets_survive_a_power_loss() {
     let client = lab.broker.connect();
     for version in [7, 8] {
         let group = OffsetFetchGroup {
+            member: None,
+            member_epoch: -1,
             group: "g".into(),
             topics: None,
         };
@@ -282,6 +284,8 @@ fn duplicate_group_entries_get_one_result() {
         partitions: vec![0; 5],
     };
     let group = OffsetFetchGroup {
+        member: None,
+        member_epoch: -1,
         group: "g".into(),
         topics: Some(vec![topic; 5]),
     };

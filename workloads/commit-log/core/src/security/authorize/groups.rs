@@ -205,3 +205,50 @@ rule!(OffsetDeleteRequest, |request, access| {
     );
     report(denied, |response| &mut response.topics)
 });
+
+rule!(ConsumerGroupHeartbeatRequest, |request, access| {
+    let may_join = access.group(Read, &request.group);
+    let error = if may_join { TOPIC_DENIED } else { GROUP_DENIED };
+    require(
+        may_join
+            && request
+                .topics
+                .iter()
+                .flatten()
+                .all(|name| access.topic(Describe, name)),
+        || ConsumerGroupHeartbeatResponse {
+            error,
+            ..Default::default()
+        },
+    )
+});
+
+rule!(ConsumerGroupDescribeRequest, |request, access| {
+    let denial = |group, error| DescribedConsumerGroup {
+        group,
+        error,
+        ..Default::default()
+    };
+    let denied = remove(
+        &mut request.groups,
+        |group| access.group(Describe, group),
+        |group| denial(group, GROUP_DENIED),
+    );
+    let lists_operations = request.include_authorized_operations;
+    amend(
+        access,
+        move |response: &mut ConsumerGroupDescribeResponse, access| {
+            for one in &mut response.groups {
+                let mut topics = one.members.iter().flat_map(|member| {
+                    member.assignment.topics.iter().chain(&member.target.topics)
+                });
+                if !topics.all(|topic| access.topic(Describe, &topic.name)) {
+                    *one = denial(one.group.clone(), TOPIC_DENIED);
+                } else if lists_operations {
+                    one.authorized_operations = access.operations(Resource::Group, &one.group);
+                }
+            }
+            response.groups.extend_from_slice(&denied);
+        },
+    )
+});
