@@ -2,9 +2,12 @@
 
 mod compaction;
 mod consumer;
+mod exactly_once;
 mod failover;
 mod groups;
 mod load;
+mod rebalance;
+mod state_reconstruction;
 mod topic;
 
 use serde_json::{Value, json};
@@ -31,6 +34,24 @@ pub(super) const KIND: Kind = Kind {
             about: "keys are updated repeatedly: compaction shrinks the log, and each broker still yields the same table",
             resource,
             show: |harness| Box::pin(compaction::show(harness)),
+        },
+        Demo {
+            name: "exactly-once",
+            about: "an application and its brokers crash in the middle of transactions: each result appears once",
+            resource,
+            show: |harness| Box::pin(exactly_once::show(harness)),
+        },
+        Demo {
+            name: "rebalance",
+            about: "a fourth broker joins under load: partitions move to it, and no record is lost",
+            resource,
+            show: |harness| Box::pin(rebalance::show(harness)),
+        },
+        Demo {
+            name: "state-reconstruction",
+            about: "a service's state is rebuilt from a snapshot and the rest of the log, after a broker has crashed",
+            resource,
+            show: |harness| Box::pin(state_reconstruction::show(harness)),
         },
     ],
 };

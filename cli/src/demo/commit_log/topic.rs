@@ -88,7 +88,8 @@ pub async fn create(harness: &Harness, partitions: i32, settings: &[(&str, &str)
     wait(harness, "the topic is created", create).await
 }
 
-fn described(client: &mut Client) -> Result<Vec<MetadataTopic>> {
+/// The topic's metadata.
+pub fn described(client: &mut Client) -> Result<Vec<MetadataTopic>> {
     client.topics(Some(&[TOPIC.to_owned()]), false)
 }
 
