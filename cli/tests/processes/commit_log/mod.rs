@@ -3,6 +3,7 @@
 
 mod brokers;
 mod faults;
+mod security;
 mod stress;
 mod suites;
 mod terminal;

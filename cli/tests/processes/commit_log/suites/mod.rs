@@ -1,6 +1,7 @@
 //! Runs the unmodified test suites of Kafka clients against a CommitLog and against Kafka. A test that also fails on Kafka says
 //! nothing about the CommitLog. A list next to each suite names its known failures.
 
+mod applications;
 mod confluent;
 mod franz_go;
 mod java;
