@@ -88,6 +88,11 @@ impl LeaderState {
         self.high_watermark
     }
 
+    /// Whether a follower outside the ISR already holds back the high watermark.
+    pub fn is_joining(&self, follower: i32) -> bool {
+        self.joining.contains(&follower) || self.proposed.contains(&follower)
+    }
+
     /// Whether the ISR meets `min.insync.replicas`.
     pub fn has_min_isr(&self) -> bool {
         self.isr.len() >= self.min_isr

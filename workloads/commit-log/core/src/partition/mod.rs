@@ -71,7 +71,7 @@ pub struct Partition {
     scrubbed: Option<Millis>,
     purgatory: Purgatory,
     /// The replicas that a move has added and that are not in sync. Their copying is throttled.
-    pub throttled: Vec<i32>,
+    throttled: Vec<i32>,
 }
 
 impl Partition {
@@ -527,6 +527,14 @@ impl Partition {
         let lacks = !agrees || has_stale_watermark || is_behind(log, &position);
         lead.update_follower(from, session, position, agrees, log.end_offset(), now);
         lacks
+    }
+
+    /// Whether the copying to a follower is throttled. It is not once producers wait for that follower.
+    pub fn is_throttled(&self, follower: i32) -> bool {
+        self.throttled.contains(&follower)
+            && self
+                .leader_state()
+                .is_ok_and(|lead| !lead.is_joining(follower))
     }
 
     /// The followers that are behind.

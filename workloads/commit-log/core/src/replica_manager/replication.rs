@@ -167,11 +167,9 @@ impl ReplicaManager {
                     ready.and_then(|(from, batches)| (Some(from) == next).then_some(batches));
                 if let (None, Some((_, from)), Ok(log)) = (&ready, next, partition.log())
                     && (log.is_cold(from, follower.fetched_at)
-                        || partition.throttled.contains(to) && from < log.end_offset())
+                        || partition.is_throttled(*to) && from < log.end_offset())
                 {
-                    follower
-                        .catch_up
-                        .request(id, partition.throttled.contains(to));
+                    follower.catch_up.request(id, partition.is_throttled(*to));
                     continue;
                 }
                 let Some(data) = partition.read_for_follower(*to, MAX_PARTITION_BYTES, ready)
