@@ -16,8 +16,8 @@ use json_schema::JsonSchema;
 
 /// Limit on the opening brackets of a schema and its references. It bounds the parsers' recursion.
 const MAX_BRACKETS: usize = 20_000;
-/// A stack that suffices for that many. It is only reserved.
-pub const STACK_BYTES: usize = 1 << 30;
+/// The stack of a thread that parses. It is only reserved.
+pub const STACK_BYTES: usize = 256 << 20;
 
 /// The texts of the referenced schemas, by name.
 pub type Imports = BTreeMap<String, String>;

@@ -15,6 +15,8 @@ use super::Imports;
 
 /// The file name of the schema itself.
 const ROOT: &str = "default";
+/// The parser's memory grows with the square of the nesting.
+const MAX_DEPTH: usize = 32;
 
 /// Resolves imports to references and to Google's well-known types.
 struct Resolver(Imports);
@@ -43,6 +45,10 @@ impl FileResolver for Resolver {
 
 pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
     ensure!(!text.is_empty(), "it is empty");
+    ensure!(
+        depth(text) <= MAX_DEPTH,
+        "it is nested more than {MAX_DEPTH} levels deep"
+    );
     imports.insert(ROOT.into(), text.into());
     let mut compiler = protox::Compiler::with_file_resolver(Resolver(imports));
     compiler
@@ -50,6 +56,28 @@ pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
         .descriptor_pool()
         .get_file_by_name(ROOT)
         .context("it defines no file")
+}
+
+/// The deepest nesting of brackets, outside comments and strings.
+fn depth(text: &str) -> usize {
+    let (mut rest, mut depth, mut max) = (text.as_bytes(), 0_usize, 0);
+    // What ends the current comment or string.
+    let mut until: Option<&[u8]> = None;
+    while let Some(first) = rest.first() {
+        let mut length = 1;
+        match (until, rest) {
+            (Some(end), _) if rest.starts_with(end) => (until, length) = (None, end.len()),
+            (Some(b"\"" | b"'"), [b'\\', _, ..]) => length = 2,
+            (None, [b'/', b'/', ..] | [b'#', ..]) => until = Some(b"\n"),
+            (None, [b'/', b'*', ..]) => (until, length) = (Some(b"*/".as_slice()), 2),
+            (None, [b'"' | b'\'', ..]) => until = Some(std::slice::from_ref(first)),
+            (None, [b'{' | b'[' | b'<', ..]) => depth += 1,
+            (None, [b'}' | b']' | b'>', ..]) => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        (rest, max) = (&rest[length..], max.max(depth));
+    }
+    max
 }
 
 pub fn serialized(file: &FileDescriptor) -> String {

@@ -129,3 +129,19 @@ fn references_resolve_only_to_imports() {
         Parsed::new(format, text, [(name.into(), import.into())].into()).unwrap();
     }
 }
+
+#[test]
+fn deep_nesting_is_refused() {
+    let nested = |open: &str, close: &str, levels| open.repeat(levels) + &close.repeat(levels);
+    for (levels, is_valid) in [(5, true), (5000, false)] {
+        let parsed = Parsed::new(
+            Format::Protobuf,
+            &nested("message M { /* } */", "}", levels),
+            Imports::new(),
+        );
+        assert_eq!(parsed.is_ok(), is_valid);
+    }
+    for format in [Format::Avro, Format::Json] {
+        assert!(Parsed::new(format, &nested("[", "]", 5000), Imports::new()).is_err());
+    }
+}
