@@ -1,4 +1,4 @@
-//! Runs the test suite of the franz-go client against a CommitLog. Tests that need newer group protocols skip themselves.
+//! Runs the test suite of the franz-go client against a CommitLog. Tests that need share groups or SASL skip themselves.
 
 use anyhow::Result;
 

@@ -8,10 +8,11 @@ use std::sync::Mutex;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::Up;
+use quorate_testkit::commit_log::Kafka;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::super::{DEADLINE, KIND, path};
+use super::super::{DEADLINE, KIND, Log, path};
 use super::on_kafka;
 use crate::known_failures::{Server, SuiteResult, check_both, known_failures, reasons};
 use crate::shell::{cached, run};
@@ -34,6 +35,16 @@ export CPLUS_INCLUDE_PATH="$PWD/rapidjson/usr/include"
 bash configure --disable-optimization
 for part in src src-cpp; do make -j2 -C $part; done
 make -j2 -C tests test-runner
+"#;
+
+/// Compiles the Java producer of test 0098, and supplies the one script of a Kafka distribution that starts it.
+const JAVA_PRODUCER: &str = r#"set -e
+mkdir -p 0098/bin
+cd 0098
+cp -r "$SOURCE/tests/java" .
+javac -proc:none -cp "$KAFKA/*" java/TransactionProducerCli.java
+printf '#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -cp "$CLASSPATH:%s/*" "$@"\n' "$KAFKA" >bin/kafka-run-class.sh
+chmod +x bin/* java/*.sh
 "#;
 
 #[test]
@@ -68,6 +79,33 @@ fn the_librdkafka_suite_passes_except_for_known_failures() -> Result<()> {
     })?;
     let suite = "commit log: librdkafka's tests";
     check_both(suite, TESTS, &on_ours, ("Kafka", &on_kafka))
+}
+
+#[test]
+#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=clients"]
+fn the_librdkafka_tests_for_three_brokers_pass() -> Result<()> {
+    let _lock = lock_machine();
+    let (source, log) = (
+        cached("librdkafka-2.12.1", BUILD)?,
+        Log::start_cluster(tempfile::tempdir()?)?,
+    );
+    run(
+        log.folder.path(),
+        JAVA_PRODUCER,
+        &[
+            ("SOURCE", path(&source)?),
+            ("KAFKA", path(&Kafka::get()?.libraries)?),
+        ],
+    )?;
+    let addresses: Vec<_> = log.addresses()?.split(',').map(str::to_owned).collect();
+    let names = BTreeSet::from([
+        "0098_consumer_txn",
+        "0103_transactions",
+        "0113_cooperative_rebalance",
+    ]);
+    let passed = passing(&source, log.folder.path(), &addresses, Server::Ours, &names)?;
+    ensure!(passed == names, "only these pass: {passed:?}");
+    Ok(())
 }
 
 fn run_suite(
@@ -140,9 +178,14 @@ fn run_test(
         own.join("test.conf"),
         format!("bootstrap.servers={address}\n"),
     )?;
+    let seconds = if ["0098", "0103", "0113"].contains(&number) {
+        1200
+    } else {
+        300
+    };
     let runner = source.join("tests/test-runner");
     let tests = format!(
-        "rm -f {report}; timeout 300 {} -L >said 2>&1 || true",
+        "rm -f {report}; timeout {seconds} {} -L >said 2>&1 || true",
         runner.display()
     );
     let requests = || (on == Server::Ours).then(|| requests(address)).transpose();
@@ -150,6 +193,7 @@ fn run_test(
     let libraries = ["src", "src-cpp"].map(|part| source.join(part).display().to_string());
     let environment = [
         ("TESTS", number),
+        ("KAFKA_PATH", "."),
         ("TEST_REPORT", report),
         ("LD_LIBRARY_PATH", &libraries.join(":")),
     ];

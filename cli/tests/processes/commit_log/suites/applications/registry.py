@@ -3,12 +3,24 @@
 import json
 import os
 
-from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
+from confluent_kafka.schema_registry import (
+    Schema,
+    SchemaReference,
+    SchemaRegistryClient,
+)
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
-from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
+from confluent_kafka.schema_registry.protobuf import (
+    ProtobufDeserializer,
+    ProtobufSerializer,
+)
 from confluent_kafka.serialization import MessageField, SerializationContext
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format
+from google.protobuf import (
+    descriptor_pb2,
+    descriptor_pool,
+    message_factory,
+    text_format,
+)
 
 URLS = [f"http://{broker.split(':')[0]}:7070" for broker in os.environ["BROKERS"].split(",")]
 writer, reader = (SchemaRegistryClient({"url": url}) for url in URLS[:2])
@@ -39,8 +51,8 @@ assert JSONDeserializer(None, schema_registry_client=reader)(serialized, value_o
 
 for source in (
     'name: "shop/item.proto" message_type { name: "Item" field { name: "name" number: 1 type: TYPE_STRING } }',
-    'name: "order.proto" dependency: "shop/item.proto" message_type { name: "Order" '
-    'field { name: "item" number: 1 type: TYPE_MESSAGE type_name: ".Item" } }',
+    ('name: "order.proto" dependency: "shop/item.proto" message_type { name: "Order" '
+    'field { name: "item" number: 1 type: TYPE_MESSAGE type_name: ".Item" } }'),
 ):
     file = text_format.Parse(source, descriptor_pb2.FileDescriptorProto(syntax="proto3"))
     descriptor_pool.Default().AddSerializedFile(file.SerializeToString())
