@@ -24,6 +24,14 @@ pub(super) async fn show(harness: &Harness) -> Result<Vec<Assertion>> {
     })
     .await?;
     harness.wait_ready().await?;
+    wait(harness, "the preferred replicas lead", |client| {
+        let topics = described(client)?;
+        let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+        Ok(partitions
+            .all(|one| one.replicas.first() == Some(&one.leader))
+            .then_some(()))
+    })
+    .await?;
     let waited = load.wait_written(harness).await?;
     harness.say(format!(
         "partitions have moved, and the producer has waited for at most {waited:.1} s"
