@@ -12,6 +12,9 @@
 #include <time.h>
 
 static long done;
+/* A transactional producer commits at this interval. */
+#define COMMIT_MICROS 100000
+static int is_transactional;
 /* The latency of each record in microseconds, at a fixed rate only. */
 static long *waited;
 
@@ -37,15 +40,28 @@ static void delivered(rd_kafka_t *client, const rd_kafka_message_t *record, void
     done++;
 }
 
+static void check(rd_kafka_error_t *error) {
+    if (error) fail(rd_kafka_error_string(error));
+}
+
+static void commit(rd_kafka_t *client) {
+    check(rd_kafka_commit_transaction(client, -1));
+    check(rd_kafka_begin_transaction(client));
+}
+
 static void produce(rd_kafka_t *client, rd_kafka_topic_t *topic, long records, long bytes, long pace) {
     char *value = memset(malloc(bytes), 'v', bytes);
-    long begun = micros();
+    long begun = micros(), committed = begun;
     for (long sent = 0; done < records;) {
         long due = pace ? begun + sent * 1000000 / pace : 0;
         if (sent == records || (pace && due > micros())) {
             rd_kafka_poll(client, 1);
         } else if (!rd_kafka_produce(topic, RD_KAFKA_PARTITION_UA, 0, value, bytes, NULL, 0, (void *)due)) {
             if (++sent % 256 == 0) rd_kafka_poll(client, 0);
+            if (is_transactional && (sent == records || (sent % 256 == 0 && micros() > committed + COMMIT_MICROS))) {
+                committed = micros();
+                commit(client);
+            }
         } else if (rd_kafka_last_error() == RD_KAFKA_RESP_ERR__QUEUE_FULL) {
             rd_kafka_poll(client, 10);
         } else {
@@ -81,10 +97,13 @@ int main(int count, char **words) {
     for (int at = 6; at < count; at++) {
         const char *key = strsep(&words[at], "=");
         set(conf, key, words[at]);
+        is_transactional |= !strcmp(key, "transactional.id");
     }
     char why[512];
     rd_kafka_t *client = rd_kafka_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, why, sizeof why);
     if (!client) fail(why);
+    if (is_transactional) check(rd_kafka_init_transactions(client, 60000));
+    if (is_transactional) check(rd_kafka_begin_transaction(client));
     rd_kafka_topic_t *topic = rd_kafka_topic_new(client, words[2], NULL);
     /* Leader discovery and getting a producer ID are not measured. */
     if (is_producer) produce(client, topic, 1, 1, 0);

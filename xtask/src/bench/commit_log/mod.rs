@@ -56,7 +56,7 @@ const LARGE: Scenario = Scenario {
     settings: Some(&[]),
 };
 
-const SCENARIOS: [Scenario; 8] = [
+const SCENARIOS: [Scenario; 9] = [
     LARGE,
     Scenario {
         name: "the same, consumed",
@@ -72,6 +72,11 @@ const SCENARIOS: [Scenario; 8] = [
     Scenario {
         name: "100 B, idempotent",
         settings: Some(&["enable.idempotence=true"]),
+        ..LARGE
+    },
+    Scenario {
+        name: "100 B, transactional",
+        settings: Some(&["transactional.id=bench"]),
         ..LARGE
     },
     Scenario {
