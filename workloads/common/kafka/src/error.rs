@@ -157,6 +157,8 @@ codes! {
     UNSTABLE_OFFSET_COMMIT = 88;
     /// A newer producer has the same transactional id, or the transaction timed out.
     PRODUCER_FENCED = 90;
+    /// The user does not exist.
+    RESOURCE_NOT_FOUND = 91;
     /// No topic has this id.
     UNKNOWN_TOPIC_ID = 100;
     /// There is no such transactional id.

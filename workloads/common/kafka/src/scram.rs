@@ -6,8 +6,8 @@ use std::num::NonZeroU32;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ring::{digest, hmac, pbkdf2};
 
-/// Kafka's default and minimum.
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
+/// The PBKDF2 iterations: Kafka's default and minimum.
+pub const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
 /// Kafka's maximum.
 const MAX_ITERATIONS: u32 = 16_384;
 

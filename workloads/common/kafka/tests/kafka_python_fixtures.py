@@ -37,6 +37,7 @@ APIS = {
     "AlterPartitionReassignments": (0, 0),
     "ListPartitionReassignments": (0, 0),
     "DescribeQuorum": (0, 1),
+    "DescribeUserScramCredentials": (0, 0),
 }
 rng = random.Random(26)
 

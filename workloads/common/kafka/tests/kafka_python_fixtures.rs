@@ -104,6 +104,7 @@ fn read_and_write(
         "AlterPartitionReassignments" => round_trip_api::<AlterPartitionReassignmentsRequest>,
         "ListPartitionReassignments" => round_trip_api::<ListPartitionReassignmentsRequest>,
         "DescribeQuorum" => round_trip_api::<DescribeQuorumRequest>,
+        "DescribeUserScramCredentials" => round_trip_api::<DescribeUserScramCredentialsRequest>,
         other => panic!("{other} is not known"),
     };
     either(is_request, version, bytes)

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_kafka::scram::{Credential, Hash};
+use quorate_kafka::ErrorCode;
+use quorate_kafka::apis::*;
+use quorate_kafka::scram::{Credential, Hash, ITERATIONS};
 
 #[derive(Clone)]
 struct User {
@@ -54,6 +56,44 @@ impl Users {
             password,
             self.tag(name).unwrap_or_default(),
         )
+    }
+
+    /// Handles DescribeUserScramCredentials.
+    pub(crate) fn describe(
+        &self,
+        request: DescribeUserScramCredentialsRequest,
+    ) -> DescribeUserScramCredentialsResponse {
+        let mut names: Vec<_> = request
+            .users
+            .into_iter()
+            .flatten()
+            .map(|user| user.name)
+            .collect();
+        if names.is_empty() {
+            names.extend(self.by_name.keys().cloned());
+        }
+        let credentials = [1, 2].map(|mechanism| ScramCredential {
+            mechanism,
+            iterations: ITERATIONS.get() as i32,
+        });
+        let users = names
+            .into_iter()
+            .map(|name| match self.by_name.contains_key(&name) {
+                true => ScramUser {
+                    name,
+                    credentials: credentials.to_vec(),
+                    ..Default::default()
+                },
+                false => ScramUser {
+                    name,
+                    error: ErrorCode::RESOURCE_NOT_FOUND,
+                    ..Default::default()
+                },
+            });
+        DescribeUserScramCredentialsResponse {
+            users: users.collect(),
+            ..Default::default()
+        }
     }
 
     /// Identifies a user's current password.

@@ -120,6 +120,7 @@ static HANDLERS: &[ApiHandler] = &[
     api!(CreateAclsRequest, acls::create_acls),
     api!(DescribeAclsRequest, |b, request, _, _| Some(acls::describe_acls(b, &request))),
     api!(DeleteAclsRequest, acls::delete_acls),
+    api!(DescribeUserScramCredentialsRequest, |b, request, _, _| Some(b.users.describe(request))),
     api!(DescribeClientQuotasRequest, |b, request, _, _| Some(quotas::describe_quotas(b, &request))),
     api!(AlterClientQuotasRequest, quotas::alter_quotas),
     api!(ConsumerGroupHeartbeatRequest, |b, request, call, now| b.groups.consumer_heartbeat(&b.access_of(call), &mut b.replicas, &mut b.clients, request, call, now)),

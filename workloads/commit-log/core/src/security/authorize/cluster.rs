@@ -58,6 +58,11 @@ on_cluster!(
     ListPartitionReassignmentsResponse
 );
 on_cluster!(Describe, DescribeQuorumRequest, DescribeQuorumResponse);
+on_cluster!(
+    Describe,
+    DescribeUserScramCredentialsRequest,
+    DescribeUserScramCredentialsResponse
+);
 alters_configs!(AlterConfigsRequest);
 alters_configs!(IncrementalAlterConfigsRequest);
 
