@@ -8,4 +8,3 @@ spec:
   storage: { size: 1Ti, storageClassName: fast, retention: { whenDeleted: Delete } }
   limits: { maxRequestBytes: 1048576 }
   tls: { secretName: certificates }
-  auth: { usersSecretName: users, clientCaSecretName: client-ca, superUsers: ["User:admin", "User:CN=admin,O=shop"] }
