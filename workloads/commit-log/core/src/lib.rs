@@ -9,7 +9,8 @@
 mod broker;
 mod clients;
 pub mod cluster;
-mod consumer_group; mod dedup;
+mod consumer_group;
+mod dedup;
 mod document;
 mod group_coordinator;
 mod groups;

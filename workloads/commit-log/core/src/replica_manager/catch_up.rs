@@ -116,7 +116,9 @@ impl ReplicaManager {
         match partition.check_storage(read.result) {
             Ok(batches) => drop(catch_up.ready.insert(read.id, (read.from, batches))),
             // The next flush round fails the delayed operations of an offline log.
-            Err(_) => drop(self.dirty.insert(read.id)),
+            Err(_) if partition.log().is_err() => drop(self.dirty.insert(read.id)),
+            // Retrying at once would spin. The next append or position report retries.
+            Err(_) => {}
         }
     }
 }
