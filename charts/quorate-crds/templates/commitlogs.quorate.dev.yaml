@@ -51,12 +51,62 @@ spec:
           spec:
             description: A partitioned log that speaks the Kafka protocol.
             properties:
+              auth:
+                description: If set, clients must authenticate, and ACLs decide what they may do.
+                nullable: true
+                properties:
+                  allowEveryoneIfNoAclFound:
+                    default: false
+                    description: >-
+                      Whether every authenticated user may use a resource that has no ACL, including
+                      the cluster itself.
+                    type: boolean
+                  clientCaSecretName:
+                    description: |-
+                      A Secret whose `ca.crt` signs client certificates. Their subject is the user name. It must not be the CA of `tls`, whose
+                      certificates give access to the brokers' internal ports.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  superUsers:
+                    description: Principals that ACLs do not restrict, such as `User:admin` or `User:CN=admin`.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 64
+                    type: array
+                  usersSecretName:
+                    description: >-
+                      A Secret whose keys are user names and whose values are passwords, for SASL and
+                      HTTP. Changes need no restart.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                required:
+                - superUsers
+                type: object
+                x-kubernetes-validations:
+                - message: auth needs usersSecretName, clientCaSecretName or both
+                  rule: has(self.usersSecretName) || has(self.clientCaSecretName)
+                - message: >-
+                    auth.usersSecretName and auth.clientCaSecretName must be names of Secrets in
+                    the same namespace
+                  rule: >-
+                    (!has(self.usersSecretName) ||
+                    self.usersSecretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')) && (!has(self.clientCaSecretName) ||
+                    self.clientCaSecretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))
+                - message: >-
+                    auth.superUsers needs at least one principal, each like User:admin and without
+                    a semicolon
+                  rule: >-
+                    size(self.superUsers) > 0 && self.superUsers.all(name,
+                    name.matches('^User:[^;]+$'))
               brokers:
                 default: 1
                 description: |-
                   Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
                   or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
-                  from one broker replicates its topics; scaling up from several spreads new topics over all brokers. Scaling down, to no
+                  from one broker replicates its topics; scaling up from several moves partitions to the new brokers. Scaling down, to no
                   fewer than 3, removes the highest ordinals after their partitions have been reassigned.
                 format: int32
                 type: integer
@@ -115,9 +165,9 @@ spec:
                       rule: self >= 65536 && self <= 1073741824
                   partitionsPerBroker:
                     default: 1000
-                    description: >-
-                      Maximum number of partitions on a broker. A topic that would exceed it is
-                      refused. Consumer groups use 8.
+                    description: |-
+                      Maximum number of partitions on a broker. A topic that would exceed it is refused. Consumer groups use 8, and
+                      transactions another 8.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -258,6 +308,27 @@ spec:
                 x-kubernetes-validations:
                 - message: pods.imagePullSecrets must be names of Secrets in the same namespace
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
+              rebalance:
+                description: How partitions move between brokers.
+                nullable: true
+                properties:
+                  automatic:
+                    description: >-
+                      Whether partitions are spread evenly again after the number of brokers has
+                      changed. True when absent.
+                    nullable: true
+                    type: boolean
+                  bytesPerSecond:
+                    description: >-
+                      The rate at which each broker copies moving partitions. It must exceed their
+                      write rate. 50 MiB/s when absent.
+                    format: int64
+                    nullable: true
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - message: rebalance.bytesPerSecond must be at least 1024
+                  rule: "!has(self.bytesPerSecond) || self.bytesPerSecond >= 1024"
               resources:
                 default:
                   requests:
@@ -566,6 +637,10 @@ spec:
               rule: self.brokers > 1 || oldSelf.brokers == 1
             - message: "tls cannot be switched on or off on an existing commit log with several brokers: create a new one (tls.secretName may change)"
               rule: oldSelf.brokers == 1 || has(self.tls) == has(oldSelf.tls)
+            - message: >-
+                auth.clientCaSecretName needs tls, and must name another Secret than
+                tls.secretName
+              rule: "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && self.tls.secretName != self.auth.clientCaSecretName"
           status:
             description: Observed state of a CommitLog.
             nullable: true
