@@ -8,8 +8,8 @@ use quorate_kafka::apis::{Acl, ConfigEntry, QuotaAlteration};
 
 use super::outcome::{NO_CHANGE, Outcome, refuse};
 use super::{
-    AddAssigned, AddPartitions, AlterTopic, BrokerRegistration, ClusterMetadata, CreateAssigned,
-    Elect, LogEnd, PRODUCER_ID_BLOCK_SIZE, PartitionState, Reassign, Rebalance, TargetSize, Topic,
+    AddPartitions, AlterTopic, BrokerRegistration, ClusterMetadata, Elect, LogEnd,
+    PRODUCER_ID_BLOCK_SIZE, PartitionState, TargetSize, Topic,
 };
 use crate::cluster::wire::choice;
 use crate::planted::planted; // test-only bugs that the simulator must find
@@ -152,6 +152,42 @@ quorate_kafka::message! {
 
     /// Allocates a block of ids for idempotent producers.
     struct AllocateProducerIds {}
+}
+
+quorate_kafka::message! {
+    /// Starts, redirects or cancels the move of a partition.
+    struct Reassign {
+        /// The topic id.
+        topic: u128,
+        /// The partition index.
+        index: i32,
+        /// The target replicas; `None` cancels.
+        target: Option<Vec<i32>>,
+    }
+
+    /// Creates a topic with given replicas.
+    struct CreateAssigned {
+        /// The topic.
+        topic: CreateTopic,
+        /// The replicas of each partition.
+        replicas: Vec<Vec<i32>>,
+    }
+
+    /// Adds partitions with given replicas.
+    struct AddAssigned {
+        /// The new partition count.
+        growth: AddPartitions,
+        /// The replicas of each new partition.
+        replicas: Vec<Vec<i32>>,
+    }
+
+    /// The progress of rebalancing.
+    struct Rebalance {
+        /// The broker count that it is for. It is 0 below feature level 5.
+        brokers: i32,
+        /// The planned moves, including the current round.
+        remaining: i32,
+    }
 }
 
 impl ClusterMetadata {

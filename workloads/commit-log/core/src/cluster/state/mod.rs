@@ -24,16 +24,14 @@ use quorate_kafka::apis::ConfigEntry;
 
 pub use alter::{AddPartitions, AlterTopic, Elect};
 pub use apply::{
-    AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateTopic, Delete, PartitionLogEnd,
-    Register, ReplicaFailed,
+    AddAssigned, AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateAssigned,
+    CreateTopic, Delete, PartitionLogEnd, Reassign, Rebalance, Register, ReplicaFailed,
 };
 pub use level::{FEATURE_LEVEL, format_of, level_of};
-pub use moves::{AddAssigned, CreateAssigned, Reassign};
 pub use outcome::Outcome;
 pub use partition_id::PartitionId;
 pub use partition_state::{LogEnd, PartitionState};
 pub use reassignment::TargetSize;
-pub use rebalance::Rebalance;
 
 /// The number of producer ids in a block allocated to a broker.
 pub const PRODUCER_ID_BLOCK_SIZE: i64 = 1000;

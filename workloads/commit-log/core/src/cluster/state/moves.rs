@@ -6,36 +6,8 @@ use std::collections::BTreeSet;
 use quorate_kafka::ErrorCode;
 
 use super::outcome::{NO_CHANGE, Outcome, refuse};
-use super::{AddPartitions, ClusterMetadata, CreateTopic, PartitionState, Topic};
+use super::{AddAssigned, ClusterMetadata, CreateAssigned, PartitionState, Reassign, Topic};
 use crate::settings::TopicSettings;
-
-quorate_kafka::message! {
-    /// Starts, redirects or cancels the move of a partition.
-    struct Reassign {
-        /// The topic id.
-        topic: u128,
-        /// The partition index.
-        index: i32,
-        /// The target replicas; `None` cancels.
-        target: Option<Vec<i32>>,
-    }
-
-    /// Creates a topic with given replicas.
-    struct CreateAssigned {
-        /// The topic.
-        topic: CreateTopic,
-        /// The replicas of each partition.
-        replicas: Vec<Vec<i32>>,
-    }
-
-    /// Adds partitions with given replicas.
-    struct AddAssigned {
-        /// The new partition count.
-        growth: AddPartitions,
-        /// The replicas of each new partition.
-        replicas: Vec<Vec<i32>>,
-    }
-}
 
 impl ClusterMetadata {
     /// The number of partitions that are being moved.

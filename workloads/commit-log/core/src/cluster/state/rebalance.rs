@@ -3,20 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{ClusterMetadata, Command, Reassign, Topic};
+use super::{ClusterMetadata, Command, Reassign, Rebalance, Topic};
 
 /// Moves per round. A round starts when the last one has finished.
 const MAX_MOVES: usize = 32;
-
-quorate_kafka::message! {
-    /// The progress of rebalancing.
-    struct Rebalance {
-        /// The broker count that it is for. It is 0 below feature level 5.
-        brokers: i32,
-        /// The planned moves, including the current round.
-        remaining: i32,
-    }
-}
 
 /// Replicas or preferred leaders per broker.
 type Counts = BTreeMap<i32, i64>;
