@@ -23,7 +23,7 @@ pub struct JobQueueScheduling {
     /// How long a job runs before it can be preempted. The time doubles with each of its preemptions.
     #[schemars(range(min = 0, max = 86_400))]
     pub min_run_seconds: i64,
-    /// A job that has been the oldest in its queue for this long goes first there, whatever its priority.
+    /// A job that has been the oldest in its queue for this long goes first, whatever its priority and share.
     #[schemars(range(min = 1, max = 604_800))]
     pub starvation_seconds: i64,
     /// The default and maximum `timeoutSeconds` of submitted jobs. It bounds how long a reservation keeps capacity idle.

@@ -260,13 +260,14 @@ impl Job {
         self.lease.as_ref()?.stop
     }
 
-    /// The deadline, while it can still take effect.
+    /// The deadline, while it can take effect. A waiting task fails only after its dependencies,
+    /// so that its dependents keep their order.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let is_ending =
             self.state.is_finished() || self.stop_reason().is_some_and(Outcome::is_final);
         self.spec
             .deadline_seconds
-            .filter(|_| !is_ending)
+            .filter(|_| !is_ending && self.state != JobState::Waiting)
             .map(|seconds| self.submitted_at + seconds * 1000)
     }
 

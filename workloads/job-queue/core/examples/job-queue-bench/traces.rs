@@ -110,9 +110,14 @@ pub fn mixed(scoring: &str) -> Result<()> {
                 / (replay.snapshot.total().get(name) as f64 * (window.end - window.start) as f64)
         )
     });
+    let preemptions: usize = replay
+        .jobs
+        .values()
+        .map(|job| job.starts.len().saturating_sub(1))
+        .sum();
     let deviation = 100.0 * deviations.iter().sum::<f64>() / deviations.len() as f64;
     println!(
-        "mixed trace, {scoring}: useful {}; mean deviation from the DRF share {deviation:.1} points",
+        "mixed trace, {scoring}: useful {}; {preemptions} preemptions; mean deviation from the DRF share {deviation:.1} points",
         useful.join(", ")
     );
     Ok(())

@@ -24,7 +24,7 @@ pub struct Account {
 /// An account's weighted dominant share. The lowest is served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WeightedShare {
-    /// The part beyond the share that its quota guarantees.
+    /// The share of what it uses beyond its quota.
     pub borrowed: u64,
     total: u64,
 }
@@ -62,14 +62,29 @@ impl Account {
         counts.min().unwrap_or(u64::MAX)
     }
 
+    /// Whether the quota covers the dominant resource of a request. `used` includes the request.
+    pub(super) fn guarantees(
+        &self,
+        request: &Resources,
+        used: &Resources,
+        total: &Resources,
+    ) -> bool {
+        self.quota.iter().any(|(name, quota)| {
+            used.get(name) <= quota
+                && request.get(name) as f64 / total.get(name) as f64
+                    >= request.dominant_share(total)
+        })
+    }
+
     pub(super) fn weighted_share(&self, used: &Resources, total: &Resources) -> WeightedShare {
         // Rounded, so that equal shares compare as equal.
         let weighted =
             |share: f64| (share * 1e12 / f64::from(self.share.weight.max(1))).round() as u64;
-        let share = used.dominant_share(total);
+        let mut borrowed = used.clone();
+        borrowed.subtract(&self.quota);
         WeightedShare {
-            borrowed: weighted((share - self.quota.dominant_share(total)).max(0.0)),
-            total: weighted(share),
+            borrowed: weighted(borrowed.dominant_share(total)),
+            total: weighted(used.dominant_share(total)),
         }
     }
 }

@@ -161,10 +161,13 @@ fn reservation_holder(
     now: Millis,
 ) -> Option<JobId> {
     let (end, mut ledgers) = (class.latest_end(now), vec![&round.held, &round.planned]);
-    let of_nodes = round.reservations.overlapping(end).find(|(_, ledger)| {
-        ledgers.push(ledger);
-        place(snapshot, class, &ledgers, Choice::First).is_err()
-    });
+    let of_nodes = round
+        .reservations
+        .overlapping(class, end)
+        .find(|(_, ledger)| {
+            ledgers.push(ledger);
+            place(snapshot, class, &ledgers, Choice::First).is_err()
+        });
     round
         .reservations
         .quota_holder(snapshot, class, end)

@@ -27,6 +27,15 @@ pub(super) struct NodeUsage {
 }
 
 impl Ledger {
+    /// A ledger of the same nodes and accounts without any job.
+    pub fn emptied(&self) -> Self {
+        Self {
+            nodes: vec![NodeUsage::default(); self.nodes.len()],
+            accounts: vec![Resources::default(); self.accounts.len()],
+            ..Self::default()
+        }
+    }
+
     pub fn allocate(&mut self, class: &Class, slots: &[Slot]) {
         self.change(class, slots, u64::saturating_add);
     }

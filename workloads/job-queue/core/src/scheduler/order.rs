@@ -25,7 +25,6 @@ pub(super) struct Candidate<'a> {
 struct Cursor<'a> {
     queue: &'a Queue,
     starving: Option<JobId>,
-    has_started: bool,
     heads: Peekable<btree_set::Iter<'a, Position>>,
     successors: BTreeSet<Position>,
     blocked_classes: usize,
@@ -33,9 +32,6 @@ struct Cursor<'a> {
 
 impl Cursor<'_> {
     fn next(&mut self) -> Option<JobId> {
-        if !std::mem::replace(&mut self.has_started, true) && self.starving.is_some() {
-            return self.starving;
-        }
         // The oldest job is always the head of its class.
         self.heads.next_if(|(_, id)| Some(*id) == self.starving);
         let head = self.heads.next_if(|head| {
@@ -58,6 +54,8 @@ pub(super) struct Order<'a> {
     snapshot: &'a Snapshot,
     tenants: BTreeMap<AccountId, BTreeMap<AccountId, Cursor<'a>>>,
     max_blocked_classes: usize,
+    /// They go before all others, whatever their shares.
+    starving: BTreeSet<JobId>,
 }
 
 impl<'a> Order<'a> {
@@ -68,7 +66,7 @@ impl<'a> Order<'a> {
                 let cursor = Cursor {
                     queue,
                     starving: queue.starving(&snapshot.policy, now),
-                    has_started: false,
+
                     heads: queue.heads.iter().peekable(),
                     successors: BTreeSet::new(),
                     blocked_classes: 0,
@@ -78,6 +76,11 @@ impl<'a> Order<'a> {
         }
         let queues: usize = tenants.values().map(BTreeMap::len).sum();
         Self {
+            starving: tenants
+                .values()
+                .flat_map(BTreeMap::values)
+                .filter_map(|cursor| cursor.starving)
+                .collect(),
             snapshot,
             tenants,
             max_blocked_classes: (MAX_BLOCKED_CLASSES / queues.max(1))
@@ -87,6 +90,13 @@ impl<'a> Order<'a> {
 
     /// The next job by the shares in `ledger`. Among equal shares, the account with the oldest job wins.
     pub fn next(&mut self, ledger: &Ledger) -> Option<Candidate<'a>> {
+        if let Some(id) = self.starving.pop_first() {
+            return Some(Candidate {
+                id,
+                class: &self.snapshot.pending[&id],
+                is_starving: true,
+            });
+        }
         let share = |account: AccountId| self.snapshot.weighted_share(account, ledger);
         loop {
             let tenants = self.tenants.iter_mut();
@@ -107,7 +117,7 @@ impl<'a> Order<'a> {
                 return Some(Candidate {
                     id,
                     class: &cursor.queue.pending[&id],
-                    is_starving: cursor.starving == Some(id),
+                    is_starving: false,
                 });
             }
             queues.remove(&queue);
@@ -122,7 +132,7 @@ impl<'a> Order<'a> {
             .get_mut(&tenant)
             .and_then(|queues| queues.get_mut(&queue))
         {
-            cursor.blocked_classes -= 1;
+            cursor.blocked_classes -= usize::from(!job.is_starving);
             let next = cursor.queue.classes[job.class].range(job.id + 1..).next();
             cursor
                 .successors

@@ -3,7 +3,7 @@
 //! A victim has a lower priority in the same queue, or belongs to an account that has borrowed more than the preemptor's
 //! account would with the job. The accounts are compared where the two hierarchies part. Each reclaim lowers the larger of the
 //! two shares, so the victim cannot preempt in return. Longer cycles, in which other jobs fill the leftover space, are
-//! ended by [`Class::after_preemptions`].
+//! ended by [`Class::after_preemptions`]. A job that its quota guarantees may preempt any borrower, and is never reclaimed.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
@@ -24,6 +24,9 @@ const MAX_COMPARED_NODES: usize = 8;
 const MAX_FAILED_SEARCHES_PER_QUEUE: usize = 4;
 const MAX_PREEMPTORS: usize = 64;
 const MAX_FAILED_NODES: usize = 64;
+
+/// A share must be this much larger to be reclaimed. Smaller differences even out as jobs end, without lost work.
+const RECLAIM_MARGIN_PERCENT: u64 = 10;
 
 type Victim<'a> = (JobId, &'a Running);
 
@@ -149,9 +152,16 @@ impl<'a> Search<'_, 'a> {
         let snapshot = self.round.snapshot;
         let mut usage = self.ledger.accounts[own].clone();
         usage.add(&self.class.total);
-        snapshot.accounts[own]
-            .weighted_share(&usage, &snapshot.total)
-            .borrowed
+        let borrowed =
+            match snapshot.accounts[own].guarantees(&self.class.total, &usage, &snapshot.total) {
+                true => 0,
+                false => {
+                    snapshot.accounts[own]
+                        .weighted_share(&usage, &snapshot.total)
+                        .borrowed
+                }
+            };
+        borrowed + borrowed / 100 * RECLAIM_MARGIN_PERCENT
             < snapshot.weighted_share(other, self.ledger).borrowed
     }
 
@@ -180,7 +190,16 @@ impl<'a> Search<'_, 'a> {
     }
 
     fn evict_if_allowed(&mut self, (id, job): Victim<'a>) {
-        if self.may_preempt(job.class.accounts, job.class.priority)
+        let snapshot = self.round.snapshot;
+        let is_guaranteed = self.siblings(job.class.accounts).is_some_and(|(_, its)| {
+            snapshot.accounts[its].guarantees(
+                &job.class.total,
+                &self.ledger.accounts[its],
+                &snapshot.total,
+            )
+        });
+        if !is_guaranteed
+            && self.may_preempt(job.class.accounts, job.class.priority)
             && self.victims.iter().all(|(victim, _)| *victim != id)
         {
             self.ledger.release(&job.class, &job.slots);

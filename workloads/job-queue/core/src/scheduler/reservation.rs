@@ -1,7 +1,7 @@
 //! Reservations for blocked jobs. A reservation is the usage at the time when its job can start, with that job included.
 //! A later job may start only if its timeout ends before that time, or if it fits into that usage too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::accounts::AccountId;
 use super::class::{Class, JobId, Millis, NEVER, Slot};
@@ -11,10 +11,8 @@ use super::placement::{Choice, place};
 use super::snapshot::Snapshot;
 use crate::resources::Resources;
 
-/// A job gets no reservation of nodes when this many exist. Each keeps capacity idle.
+/// How many of the first blocked jobs reserve nodes. So do starving jobs and each tenant's first gang. Each keeps capacity idle.
 const MAX_RESERVATIONS: usize = 2;
-/// The same for a gang or a starving job.
-const MAX_URGENT_RESERVATIONS: usize = 8;
 
 /// Resources that become free at a time.
 #[derive(Clone, Copy)]
@@ -28,6 +26,8 @@ struct Reservation<U> {
     job: JobId,
     at: Millis,
     usage: U,
+    /// If set, only this tenant must respect it.
+    only_for: Option<AccountId>,
 }
 
 impl<U> Reservation<U> {
@@ -39,6 +39,7 @@ impl<U> Reservation<U> {
 #[derive(Default)]
 pub(super) struct Reservations {
     nodes: Vec<Reservation<Ledger>>,
+    tenants_with_gang: BTreeSet<AccountId>,
     quotas: BTreeMap<AccountId, Reservation<Resources>>,
 }
 
@@ -48,8 +49,9 @@ impl Reservations {
         &mut self,
         snapshot: &Snapshot,
         job: Candidate<'_>,
+        now: Millis,
         ledger: &Ledger,
-        releases: impl FnOnce() -> &'r [Release<'r>],
+        releases: impl Fn() -> &'r [Release<'r>],
     ) {
         let class = job.class;
         if let Some((account, _)) = snapshot.exceeded_quota(class, ledger) {
@@ -64,29 +66,36 @@ impl Reservations {
                         job: job.id,
                         at,
                         usage,
+                        only_for: None,
                     },
                 );
             }
             return;
         }
-        let limit = if job.is_starving || class.is_gang() {
-            MAX_URGENT_RESERVATIONS
-        } else {
-            MAX_RESERVATIONS
-        };
+        let tenant = class.accounts[0];
+        let is_entitled = self.nodes.len() < MAX_RESERVATIONS
+            || job.is_starving
+            || class.is_gang() && !self.tenants_with_gang.contains(&tenant);
         // A job that waits for another's quota must not keep nodes from other accounts.
         let waits_for_quota = class
             .accounts
             .iter()
             .any(|id| self.is_quota_reserved(snapshot, *id, class, NEVER));
-        if self.nodes.len() < limit
+        if is_entitled
             && !waits_for_quota
             && let Some((at, usage)) = earliest_fit(snapshot, class, ledger, releases())
         {
+            let horizon = now + snapshot.policy.starvation_seconds * 1000;
+            let only_for = (at > horizon
+                && waits_for_own_tenant(snapshot, class, ledger, releases(), horizon))
+            .then_some(tenant);
+            self.tenants_with_gang
+                .extend(class.is_gang().then_some(tenant));
             self.nodes.push(Reservation {
                 job: job.id,
                 at,
                 usage,
+                only_for,
             });
         }
     }
@@ -113,7 +122,7 @@ impl Reservations {
             .iter()
             .find(|id| self.is_quota_reserved(snapshot, **id, class, end));
         let with_nodes = || {
-            self.overlapping(end)
+            self.overlapping(class, end)
                 .find(|(_, ledger)| snapshot.exceeded_quota(class, ledger).is_some())
                 .map(|(job, _)| job)
         };
@@ -121,11 +130,22 @@ impl Reservations {
     }
 
     /// The reservations of nodes that a job must respect if it runs until `end`.
-    pub fn overlapping(&self, end: Millis) -> impl Iterator<Item = (JobId, &Ledger)> {
+    pub fn overlapping(
+        &self,
+        class: &Class,
+        end: Millis,
+    ) -> impl Iterator<Item = (JobId, &Ledger)> {
         self.nodes
             .iter()
-            .filter(move |it| it.overlaps(end))
+            .filter(move |it| {
+                it.overlaps(end) && it.only_for.is_none_or(|tenant| tenant == class.accounts[0])
+            })
             .map(|it| (it.job, &it.usage))
+    }
+
+    /// Whether a reservation binds only this tenant.
+    pub fn has_private(&self, tenant: AccountId) -> bool {
+        self.nodes.iter().any(|it| it.only_for == Some(tenant))
     }
 
     /// Records a job that starts in this round.
@@ -139,6 +159,24 @@ impl Reservations {
             }
         }
     }
+}
+
+/// Whether the tenant's own jobs that may outlast `horizon` block the job by themselves. Such a wait must not hold up other tenants.
+fn waits_for_own_tenant(
+    snapshot: &Snapshot,
+    class: &Class,
+    ledger: &Ledger,
+    releases: &[Release<'_>],
+    horizon: Millis,
+) -> bool {
+    let mut own = ledger.emptied();
+    for release in releases
+        .iter()
+        .filter(|it| it.at > horizon && it.class.accounts[0] == class.accounts[0])
+    {
+        own.allocate(release.class, release.slots);
+    }
+    place(snapshot, class, &[&own], Choice::First).is_err()
 }
 
 /// When the job fits within an account's limit (0 if it does already), and the account's usage then.

@@ -49,7 +49,7 @@ pub fn schedule(snapshot: &Snapshot, now: Millis, seed: u64) -> Plan {
     round.plan
 }
 
-/// What the search for nodes depends on: the ranks, the timeout, and the tenant if it has nodes of its own.
+/// What the search for nodes depends on: the ranks, the timeout, and the tenant if it has nodes or reservations of its own.
 type Shape<'a> = (&'a [(Requirements, u32)], Option<Millis>, Option<AccountId>);
 
 pub(super) struct Round<'a> {
@@ -148,11 +148,12 @@ impl<'a> Round<'a> {
     fn find_slots(&mut self, class: &'a Class) -> Option<Vec<Slot>> {
         let (snapshot, end) = (self.snapshot, class.latest_end(self.now));
         let tenant = Some(snapshot.tenant_name(class));
-        let has_own_nodes = snapshot
-            .policy
-            .worker_pools
-            .iter()
-            .any(|pool| pool.tenant.as_deref() == tenant);
+        let has_own_nodes = self.reservations.has_private(class.accounts[0])
+            || snapshot
+                .policy
+                .worker_pools
+                .iter()
+                .any(|pool| pool.tenant.as_deref() == tenant);
         let shape = (
             &class.ranks[..],
             class.timeout,
@@ -171,7 +172,11 @@ impl<'a> Round<'a> {
         {
             return None;
         }
-        ledgers.extend(self.reservations.overlapping(end).map(|(_, ledger)| ledger));
+        ledgers.extend(
+            self.reservations
+                .overlapping(class, end)
+                .map(|(_, ledger)| ledger),
+        );
         place(
             snapshot,
             class,
@@ -221,7 +226,7 @@ impl<'a> Round<'a> {
         let unreserved = std::mem::take(&mut self.unreserved);
         let releases = OnceCell::new();
         for job in unreserved {
-            reservations.reserve(self.snapshot, job, &self.planned, || {
+            reservations.reserve(self.snapshot, job, self.now, &self.planned, || {
                 releases
                     .get_or_init(|| self.releases(Class::latest_end))
                     .as_slice()

@@ -217,6 +217,64 @@ fn a_low_priority_job_finishes_under_constant_high_priority_load() {
 }
 
 #[test]
+fn a_cpu_quota_holds_whichever_tenant_has_the_gpu() {
+    for holder in ["a", "b"] {
+        let tenants =
+            json!([{ "name": "a", "quota": { "gpu": 1 } }, { "name": "b", "quota": { "cpu": 2 } }]);
+        let mut cluster = cluster(
+            1,
+            json!({ "cpu": 4, "gpu": 1 }),
+            json!({ "tenants": tenants }),
+        );
+        cluster.add(1, holder, json!({ "resources": { "gpu": 1 } }), HOUR);
+        cluster.add(4, "a", json!({}), HOUR);
+        cluster.run_until(10 * SECOND);
+        let guaranteed = cluster.add(2, "b", json!({}), HOUR);
+        cluster.run_until(60 * SECOND);
+        assert_eq!(
+            (cluster.running(&guaranteed), cluster.attempts()),
+            (2, 7),
+            "{holder}"
+        );
+    }
+}
+
+#[test]
+fn a_tenant_with_a_large_share_does_not_starve() {
+    let mut cluster = cluster(
+        1,
+        json!({ "cpu": 4, "gpu": 1 }),
+        json!({ "starvationSeconds": 10 }),
+    );
+    cluster.add(1, "b", json!({ "resources": { "gpu": 1 } }), HOUR);
+    cluster.add(1000, "a", json!({}), SECOND);
+    let job = cluster.add(1, "b", json!({}), SECOND)[0];
+    cluster.run_until(15 * SECOND);
+    assert!(cluster.jobs[&job].finished_at.is_some());
+}
+
+#[test]
+fn gangs_that_their_own_tenant_blocks_do_not_hold_up_others() {
+    let mut cluster = cluster(2, json!({ "cpu": 2 }), json!({ "preemption": false }));
+    cluster.add(1, "a", json!({ "resources": { "cpu": "10m" } }), HOUR);
+    for timeout in 1..10 {
+        cluster.add(
+            1,
+            "a",
+            json!({ "replicas": 4, "timeoutSeconds": timeout }),
+            SECOND,
+        );
+    }
+    cluster.run_until(SECOND);
+    cluster.add(1, "b", json!({}), 10 * SECOND);
+    cluster.add(1, "b", json!({}), 3 * SECOND);
+    let gang = cluster.add(1, "b", json!({ "replicas": 3 }), SECOND)[0];
+    cluster.add(100, "b", json!({}), 7 * SECOND);
+    cluster.run_until(60 * SECOND);
+    assert_eq!(cluster.jobs[&gang].starts, [11 * SECOND]);
+}
+
+#[test]
 fn a_fraction_does_not_span_gpus() {
     let mut cluster = cluster(1, json!({ "cpu": 8, "gpu": 2 }), json!({}));
     let jobs = cluster.add(3, "a", json!({ "resources": { "gpu": 0.6 } }), HOUR);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_wire::job_queue::{CPU, Policy, Tenant};
+use quorate_wire::job_queue::{CPU, MEMORY, Policy, Tenant};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, require};
@@ -173,6 +173,18 @@ impl JobSpec {
     }
 
     fn check_placement(&self) -> Result<()> {
+        require(
+            !(1..1 << 20).contains(&self.resources.get(MEMORY)),
+            "resources",
+            "memory must be at least 1Mi; write 512Mi, not 512m",
+        )?;
+        require(
+            self.tolerations
+                .iter()
+                .all(|it| it.key.as_ref().is_some_and(|key| !key.is_empty())),
+            "tolerations",
+            "each needs a key",
+        )?;
         let gpu = self.resources.gpu();
         require(
             gpu < WHOLE_GPU || gpu.is_multiple_of(WHOLE_GPU),

@@ -69,6 +69,12 @@ impl TryFrom<Map<String, Value>> for TaskSpec {
             )
         }
         let items: Option<Vec<Value>> = take(&mut fields, "items")?;
+        if items.iter().flatten().any(Value::is_f64) {
+            return Err(
+                "items: put numbers such as 3.10 or 007 in quotes, so that they keep their form"
+                    .into(),
+            );
+        }
         let text = |item: Value| {
             item.as_str()
                 .map_or_else(|| item.to_string(), str::to_owned)

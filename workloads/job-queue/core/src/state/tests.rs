@@ -306,6 +306,17 @@ fn a_workflow_fans_out_passes_outputs_and_reruns_only_what_failed() {
 }
 
 #[test]
+fn a_cleanup_task_waits_for_the_dependencies_of_an_expired_task() {
+    let mut fixture = Fixture::new();
+    let tasks = json!([{ "name": "a" }, { "name": "b", "dependsOn": ["a"], "deadlineSeconds": 1 }, { "name": "c", "dependsOn": ["b"], "when": "always" }]);
+    let id = fixture.workflow(None, tasks).unwrap();
+    fixture.wait(2000);
+    assert_eq!(fixture.running().len(), 1);
+    fixture.exit(0, "");
+    assert_eq!(fixture.task_states(id), "Succeeded Failed Running Running");
+}
+
+#[test]
 fn invalid_submissions_are_refused_by_name_and_leave_nothing() {
     let mut fixture = Fixture::new();
     for (tasks, error) in [

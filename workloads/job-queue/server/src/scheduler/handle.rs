@@ -1,7 +1,7 @@
 //! What the listeners and background tasks of a scheduler share, and their calls to the controller.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -14,7 +14,7 @@ use quorate_job_queue_core::state::Report;
 use quorate_store::{Read, StateError};
 use quorate_wire::job_queue::Policy;
 use serde_json::Value;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::tokens::Tokens;
@@ -24,7 +24,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const QUEUE_CAPACITY: usize = 256;
 /// Further API requests wait outside the queue.
 const MAX_API_CALLS: usize = 128;
-const MAX_STREAMS: usize = 1024;
+const MAX_STREAMS_PER_TENANT: usize = 256;
 
 pub(super) type ReplyTo = oneshot::Sender<Result<Reply>>;
 
@@ -38,8 +38,8 @@ pub(super) struct Handle {
     pub commits: watch::Sender<()>,
     /// Messages by problem code.
     pub problems: watch::Sender<BTreeMap<&'static str, String>>,
-    /// Permits for watches and followed logs.
-    pub streams: Arc<Semaphore>,
+    /// Permits for watches and followed logs, by tenant.
+    streams: Mutex<BTreeMap<Option<String>, Arc<Semaphore>>>,
     pub stop: CancellationToken,
     api_calls: Semaphore,
 }
@@ -59,7 +59,7 @@ impl Handle {
             report: watch::Sender::default(),
             commits: watch::Sender::default(),
             problems: watch::Sender::default(),
-            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            streams: Mutex::default(),
             stop,
             api_calls: Semaphore::new(MAX_API_CALLS),
         };
@@ -86,6 +86,23 @@ impl Handle {
             Reply::Api(document) => Ok(document),
             _ => Err(Error::OutcomeUnknown),
         }
+    }
+
+    pub fn stream_permit(&self, caller: &Caller) -> Result<OwnedSemaphorePermit> {
+        let tenant = caller
+            .tenant()
+            .filter(|_| matches!(caller, Caller::Tenant(_)))
+            .map(str::to_owned);
+        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let permits = streams
+            .entry(tenant)
+            .or_insert_with(|| Arc::new(Semaphore::new(MAX_STREAMS_PER_TENANT)))
+            .clone();
+        permits.try_acquire_owned().map_err(|_| {
+            Error::LimitReached(format!(
+                "a tenant may have {MAX_STREAMS_PER_TENANT} watches and followed logs open"
+            ))
+        })
     }
 
     /// Reads the store. After a call, the read reflects that call's reply.

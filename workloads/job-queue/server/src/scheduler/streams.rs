@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
 use http::{HeaderName, header};
 use quorate_job_queue_core::api::{Caller, Filter, Request};
-use quorate_job_queue_core::error::{Error, Result};
+use quorate_job_queue_core::error::Result;
 use quorate_job_queue_core::storage::read_log;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
@@ -72,9 +72,7 @@ impl Cursor {
     }
 
     fn into_body(self, handle: Arc<Handle>, caller: Caller, first: Vec<u8>) -> Result<Body> {
-        let permit = handle.streams.clone().try_acquire_owned().map_err(|_| {
-            Error::LimitReached("too many watches and followed logs are open".into())
-        })?;
+        let permit = handle.stream_permit(&caller)?;
         let (stopped, mut commits) = (
             handle.stop.clone().cancelled_owned(),
             handle.commits.subscribe(),
