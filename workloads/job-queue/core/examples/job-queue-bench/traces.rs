@@ -52,16 +52,16 @@ pub fn kueue_baseline() -> Result<()> {
 pub fn mixed(scoring: &str) -> Result<()> {
     let (weights, window) = (
         [("a", 1), ("b", 1), ("c", 2), ("d", 4)],
-        10 * MINUTE..70 * MINUTE,
+        10 * MINUTE..30 * MINUTE,
     );
     let mut replay = Replay::new(from_value(json!({
         "tenants": weights.map(|(name, weight)| json!({ "name": name, "weight": weight })),
         "workerPools": [{ "name": "w", "minReplicas": 50, "capacity": { "cpu": 32, "memory": "128Gi", "gpu": 4 } }],
         "scoring": scoring,
     }))?);
-    replay.round_interval = 500;
+    replay.round_interval = 1000;
     let mut rng = Rng::with_seed(1);
-    for at in (0..window.end).step_by(100) {
+    for at in (0..window.end).step_by(200) {
         let (cpu, seconds) = (1 << rng.u8(..5), (10.0 * 60_f64.powf(rng.f64())) as u64);
         let spec = json!({
             "queue": "default",
