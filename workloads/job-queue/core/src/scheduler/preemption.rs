@@ -176,7 +176,13 @@ impl<'a> Search<'_, 'a> {
         let shares = self
             .siblings(job.class.accounts)
             .map(|_| job.class.accounts.map(borrowed));
-        (Reverse(shares), job.class.priority, Reverse(job.started_at))
+        let lost_work = self.round.now.saturating_sub(job.started_at) as f64
+            * job.class.total.dominant_share(&self.round.snapshot.total);
+        (
+            Reverse(shares),
+            job.class.priority,
+            (lost_work * 1e6) as u64,
+        )
     }
 
     fn sorted(&self, jobs: impl Iterator<Item = Victim<'a>>) -> Vec<Victim<'a>> {
