@@ -411,8 +411,8 @@ spec:
                   starvationSeconds:
                     default: 600
                     description: >-
-                      A job that has been the oldest in its queue for this long goes first there,
-                      whatever its priority.
+                      A job that has been the oldest in its queue for this long goes first, whatever
+                      its priority and share.
                     format: int64
                     maximum: 604800.0
                     minimum: 1.0

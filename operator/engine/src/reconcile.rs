@@ -316,6 +316,10 @@ mod tests {
     const BUSY: Duration = Duration::from_millis(500);
 
     impl AnyKind for Deletes {
+        fn serving_pools(&self) -> usize {
+            kinds()[0].serving_pools()
+        }
+
         fn names(&self) -> &Names {
             kinds()[0].names()
         }
@@ -390,6 +394,10 @@ mod tests {
     }
 
     impl AnyDesired for Deletes {
+        fn token_secrets(&self) -> Vec<quorate_plan::TokenSecret> {
+            Vec::new()
+        }
+
         fn undo_patch(&self) -> Option<Value> {
             None
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use quorate_kafka::ErrorCode;
 
 use super::outcome::{NO_CHANGE, Outcome, refuse};
-use super::{AddAssigned, ClusterMetadata, CreateAssigned, PartitionState, Reassign, Topic};
+use super::{ClusterMetadata, PartitionState, Reassign, Topic};
 use crate::settings::TopicSettings;
 
 impl ClusterMetadata {
