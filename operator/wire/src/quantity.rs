@@ -49,7 +49,7 @@ pub fn format(nanos: u128) -> String {
     if nanos == 0 {
         return "0".into();
     }
-    let binary = (nanos % BILLION == 0).then(|| {
+    let binary = nanos.is_multiple_of(BILLION).then(|| {
         let powers = BINARY
             .iter()
             .zip(1..)
