@@ -19,7 +19,7 @@ def main(jobs: int, workers: int, slots: int) -> None:
             job.program(["true"], stdout=None, stderr=None)
             submitted.append(client.submit(job))
         client.wait_for_jobs(submitted)
-        print(time.monotonic() - started, time.process_time() - cpu)
+        print("\nresult", time.monotonic() - started, time.process_time() - cpu)
 
 
 if __name__ == "__main__":

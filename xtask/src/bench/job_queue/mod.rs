@@ -162,12 +162,15 @@ impl Bench {
             .current_dir(folder)
             .output()?;
         let printed = String::from_utf8(output.stdout)?;
-        let (seconds, cpu) = printed.trim().split_once(' ').with_context(|| {
-            format!(
-                "HyperQueue failed: {}",
-                String::from_utf8_lossy(&output.stderr)
-            )
-        })?;
+        let (seconds, cpu) = printed
+            .lines()
+            .find_map(|line| line.strip_prefix("result ")?.split_once(' '))
+            .with_context(|| {
+                format!(
+                    "HyperQueue failed: {}",
+                    String::from_utf8_lossy(&output.stderr)
+                )
+            })?;
         self.report(
             "HyperQueue, one server without a journal",
             seconds.parse()?,
