@@ -3,11 +3,9 @@
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
-use rustls::crypto::ring::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use anyhow::{Context, Result};
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 /// The trusted CA and the expected server name.
 #[derive(Clone, Debug)]
@@ -19,19 +17,8 @@ pub struct TlsConfig {
 impl TlsConfig {
     /// Trusts certificates that this CA issued for `name`, or for the dialed host if `name` is `None`.
     pub fn new(authority: &[u8], name: Option<String>) -> Result<Self> {
-        let mut trusted = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(authority) {
-            let certificate = certificate.context("the CA certificate must be in PEM format")?;
-            trusted.add(certificate)?;
-        }
-        ensure!(
-            !trusted.is_empty(),
-            "no CA certificate in PEM format was found"
-        );
-        let config = ClientConfig::builder_with_provider(default_provider().into())
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(trusted)
-            .with_no_client_auth();
+        let config = quorate_certificates::anonymous_client(authority)
+            .context("the CA certificate must be in PEM format")?;
         let config = Arc::new(config);
         Ok(Self { config, name })
     }
@@ -57,7 +44,9 @@ mod tests {
     use std::net::TcpListener;
 
     use quorate_testkit::certificates;
-    use rustls::pki_types::PrivateKeyDer;
+    use rustls::crypto::ring::default_provider;
+    use rustls::pki_types::pem::PemObject;
+    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     use rustls::{ServerConfig, ServerConnection};
 
     use super::*;
