@@ -24,7 +24,7 @@ const SHELL_IMAGE: &str = "quorate.local/shell:1";
 const RESUMABLE: &str = r#"test $QUORATE_ATTEMPT -gt 1 && echo "from $QUORATE_CHECKPOINT" && exit
     trap 'echo step-7 >$QUORATE_CHECKPOINT_FILE; exit 1' TERM; echo started; quorate-operator 3600 & wait"#;
 
-/// Creates the example with the rights of `examples/job-queue-pods.yaml`.
+/// Creates the example with the rights of `examples/job-queue/pods.yaml`.
 fn create(cluster: &Cluster) -> Result<Resource> {
     let demo = Resource {
         cluster: cluster.create_namespace(NAMESPACE)?,
@@ -38,7 +38,7 @@ fn create(cluster: &Cluster) -> Result<Resource> {
         "--bin=quorate=/bin/sh",
         "--bin=quorate-operator=/bin/sleep",
     ])?;
-    let example = std::fs::read_to_string(path("examples/job-queue-pods.yaml"))?;
+    let example = std::fs::read_to_string(path("examples/job-queue/pods.yaml"))?;
     let (_, rights) = example
         .split_once("---\n")
         .context("the example has one document")?;

@@ -154,7 +154,7 @@ impl quorate_job_queue_kubernetes::Scheduler for Handle {
             "KubernetesBackendFailing",
             problem.map(|problem| {
                 format!(
-                    "{problem}; examples/job-queue-pods.yaml has the rights that schedulers need"
+                    "{problem}; examples/job-queue/pods.yaml has the rights that schedulers need"
                 )
             }),
         );
