@@ -107,6 +107,7 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Done {
         call.services.tracking.enable(call.session.id, options);
     } else {
         call.services.tracking.disable(call.session.id);
+        call.session.has_opted = false;
     }
     call.session.is_tracking = is_on;
     call.reply.ok();

@@ -626,3 +626,21 @@ fn flushall_keeps_importing_slots() {
     assert_eq!(client.request("exists foo"), ":1");
     assert_eq!(client.request("exists bar"), ":0");
 }
+
+#[test]
+fn only_turning_tracking_off_cancels_client_caching() {
+    let mut client = Client::new(Settings::default());
+    let on = ("client tracking on optin", "+OK");
+    client.check(&[on, ("client caching yes", "+OK"), on]);
+    assert!(
+        client
+            .request("client trackinginfo")
+            .contains("caching-yes")
+    );
+    client.check(&[("client tracking off", "+OK"), on]);
+    assert!(
+        !client
+            .request("client trackinginfo")
+            .contains("caching-yes")
+    );
+}
