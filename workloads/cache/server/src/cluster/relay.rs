@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use bytes::Bytes;
 use prometheus::IntCounter;
 use quorate_cache_core::Publication;
 use quorate_cache_core::cluster::member::Node;
 use quorate_cache_core::cluster::{Envelope, Message, Name};
 use quorate_member::bus::Bus;
+
+use crate::data::Reservation;
 
 /// A batch is sent early at this size.
 const MAX_BATCH_BYTES: usize = 64 << 10;
@@ -21,21 +22,6 @@ pub struct Relay {
     unsent: BTreeMap<Name, Arc<AtomicUsize>>,
     max_unsent: usize,
     dropped: IntCounter,
-}
-
-/// A batch that counts as unsent until the bus drops it.
-struct Queued(Bytes, Arc<AtomicUsize>);
-
-impl AsRef<[u8]> for Queued {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl Drop for Queued {
-    fn drop(&mut self) {
-        self.1.fetch_sub(self.0.len(), Relaxed);
-    }
 }
 
 impl Relay {
@@ -87,11 +73,9 @@ impl Relay {
             if unsent.load(Relaxed) > self.max_unsent {
                 self.dropped.inc_by(*count as u64);
             } else if *count > 0 {
-                unsent.fetch_add(bytes.len(), Relaxed);
-                bus.send(
-                    name,
-                    Bytes::from_owner(Queued(bytes.clone(), Arc::clone(unsent))),
-                );
+                let mut reservation = Reservation::default();
+                reservation.grow(unsent, bytes.len());
+                bus.send(name, reservation.attach(bytes.clone()));
             }
         }
     }

@@ -36,15 +36,11 @@ impl ExternalMemory {
 
     /// Grows a reservation.
     pub fn reserve(&self, reservation: &mut Reservation, more: usize) {
-        reservation
-            .total
-            .get_or_insert_with(|| Arc::clone(&self.reserved));
-        self.reserved.fetch_add(more, Relaxed);
-        reservation.bytes += more;
+        reservation.grow(&self.reserved, more);
     }
 }
 
-/// Memory reserved for another thread. It counts as connection memory until dropped.
+/// Memory reserved for another thread or task. It counts towards a shared total until dropped.
 #[derive(Debug, Default)]
 pub struct Reservation {
     bytes: usize,
@@ -61,8 +57,17 @@ impl Reservation {
         self.bytes
     }
 
+    /// Adds to the reservation and to `total`, which must be the same in every call.
+    pub fn grow(&mut self, total: &Arc<AtomicUsize>, more: usize) {
+        self.total
+            .get_or_insert_with(|| Arc::clone(total))
+            .fetch_add(more, Relaxed);
+        self.bytes += more;
+    }
+
     /// Shrinks the reservation to these bytes, and ties it to their lifetime.
-    pub fn attach(mut self, bytes: Vec<u8>) -> Bytes {
+    pub fn attach(mut self, bytes: impl Into<Bytes>) -> Bytes {
+        let bytes = bytes.into();
         self.shrink(bytes.len());
         Bytes::from_owner(ReservedBytes {
             bytes,
@@ -85,7 +90,7 @@ impl Drop for Reservation {
 }
 
 struct ReservedBytes {
-    bytes: Vec<u8>,
+    bytes: Bytes,
     _reservation: Reservation,
 }
 
