@@ -9,7 +9,7 @@ use fastrand::Rng;
 use quorate_testkit::is_soak;
 use serde_json::json;
 
-use super::{Cache, KIND};
+use super::{Cache, DEADLINE, KIND};
 use crate::test_lock::lock_machine;
 
 /// A small budget is the hard case: the program is a large part of it, and the 10 % margin is small.
@@ -121,6 +121,22 @@ impl Client {
         Ok(line.trim_end().to_owned())
     }
 
+    /// Sends a pipeline of commands with integer replies, and returns their sum.
+    fn sum(&mut self, requests: impl Iterator<Item = String>) -> Result<usize> {
+        let requests: Vec<_> = requests.map(|request| request + "\r\n").collect();
+        self.0.get_mut().write_all(requests.concat().as_bytes())?;
+        requests
+            .iter()
+            .map(|_| {
+                let reply = self.line()?;
+                reply
+                    .trim_start_matches(':')
+                    .parse::<usize>()
+                    .context(reply)
+            })
+            .sum()
+    }
+
     /// Sets some keys to values of these sizes.
     fn set(&mut self, sizes: impl IntoIterator<Item = usize>) -> Result<()> {
         let (mut request, mut sent) = (Vec::with_capacity(BATCH), 0);
@@ -192,6 +208,49 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
         }
         Ok(())
     })
+}
+
+#[test]
+fn strings_get_the_memory_of_freed_collections() -> Result<()> {
+    const MEGABYTES: u64 = 128;
+    const SETS: usize = 80_000;
+    const VALUE_BYTES: usize = 4000;
+    let _lock = lock_machine();
+    for eviction in ["Lru", "NoEviction"] {
+        let spec = json!({ "memory": format!("{MEGABYTES}Mi"), "eviction": eviction });
+        let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+        let member = cache.up.members()?.remove(0);
+        let mut client = Client::open(&format!("{}:6379", member.address))?;
+        ensure!(client.sum((0..SETS).map(|key| format!("SADD s{key} {:0700}", 0)))? == SETS);
+        // The sets that stay are spread over all pages of the heap.
+        let kept = || (0..SETS).step_by(8).map(|key| format!("SCARD s{key}"));
+        if eviction == "NoEviction" {
+            client.sum(
+                (0..SETS)
+                    .filter(|key| key % 8 > 0)
+                    .map(|key| format!("DEL s{key}")),
+            )?;
+        }
+        let started = Instant::now();
+        loop {
+            let sets = client.sum(kept())?;
+            ensure!(eviction == "Lru" || sets == SETS / 8);
+            client.set([VALUE_BYTES; 2000])?;
+            let strings = client.call("KEYS 0*")?[1..].parse::<usize>()?;
+            (0..2 * strings).try_for_each(|_| client.line().map(drop))?;
+            let stored = ((strings * VALUE_BYTES) >> 20) as u64;
+            if stored >= MEGABYTES / 2 {
+                break;
+            }
+            ensure!(
+                started.elapsed() < DEADLINE,
+                "{eviction}: {stored} MB of strings"
+            );
+        }
+        let peak = peak_megabytes(member.pid)?;
+        ensure!(peak * 100 <= MEGABYTES * MAX_PERCENT, "{peak} MB");
+    }
+    Ok(())
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub use engine::{Engine, Io, Outcome, Prefetcher, Section, Snapshot, render_info
 pub use event_classes::EventClasses;
 pub use eviction::Eviction;
 pub use hot_keys::HotKey;
-pub use keyspace::{DATABASES, MemoryUsage, Statistics, Tier, TierLocation};
+pub use keyspace::{DATABASES, DefragCursor, MemoryUsage, Statistics, Tier, TierLocation};
 pub use memory::Kind;
 pub use origin::{CircuitBreaker, Origin};
 #[cfg(feature = "planted-bugs")]

@@ -7,7 +7,7 @@ use super::element::{Element, Sizes, growth};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct List {
-    elements: VecDeque<Element>,
+    pub(super) elements: VecDeque<Element>,
     pub(super) sizes: Sizes,
 }
 

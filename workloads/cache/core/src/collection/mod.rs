@@ -7,6 +7,7 @@ mod rank_tree;
 mod set;
 mod sorted_set;
 
+use self::element::Element;
 use self::list::List;
 use self::set::Set;
 use crate::encoding::{pack, read_bytes, read_score, unpack, write_bytes};
@@ -94,6 +95,21 @@ impl Collection {
                 .members
                 .position(member, hashing)
                 .map(|at| sorted.scores[at]),
+        }
+    }
+
+    /// Replaces an element's own allocation of up to `max_bytes` by a copy, and returns the original.
+    pub fn reallocate(&mut self, position: usize, max_bytes: usize) -> Option<Box<[u8]>> {
+        let element = match self {
+            Self::List(list) => &mut list.elements[position],
+            Self::Set(set) => &mut set.members[position],
+            Self::SortedSet(sorted) => &mut sorted.members.members[position],
+        };
+        match element {
+            Element::Heap(bytes) if bytes.len() <= max_bytes => {
+                Some(std::mem::replace(bytes, bytes.clone()))
+            }
+            _ => None,
         }
     }
 

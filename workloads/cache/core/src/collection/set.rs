@@ -8,7 +8,7 @@ use crate::table::Table;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Set {
-    members: Vec<Element>,
+    pub(super) members: Vec<Element>,
     index: Table<u32>,
     pub(super) sizes: Sizes,
 }

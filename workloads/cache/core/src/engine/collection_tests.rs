@@ -171,3 +171,26 @@ fn nothing_new_is_replicated_below_feature_level_2() {
     client.engine.raise_feature_level(2);
     client.check(&[("lpush a 1", ":1")]);
 }
+
+#[test]
+fn defragmentation_between_writes_changes_no_value() {
+    let mut clients = [(); 2].map(|()| Client::new(Settings::default()));
+    let (mut cursor, mut passes) = (crate::DefragCursor::default(), 0);
+    // The collections grow until they no longer fit in one step.
+    for number in 0..3000 {
+        let write = ["rpush a", "sadd b", "zadd c 1"][number % 3];
+        for client in &mut clients {
+            client.request(&format!("{write} {number:0600}"));
+        }
+        if !clients[0].engine.defragment_heap(&mut cursor) {
+            (cursor, passes) = (crate::DefragCursor::default(), passes + 1);
+        }
+    }
+    assert!(passes > 10);
+    let [defragmented, untouched] = clients.map(|mut client| {
+        let values = contents(&mut client);
+        client.request("del a b c");
+        (values, client.engine.memory_usage())
+    });
+    assert_eq!(defragmented, untouched);
+}

@@ -37,7 +37,7 @@ use crate::change::{CorruptFrame, Journal};
 use crate::command::{Call, Command, Flags, Wait};
 use crate::config::{self, Config};
 use crate::hot_keys::{HotKey, HotKeys};
-use crate::keyspace::{DATABASES, Keyspace, MemoryUsage, Statistics};
+use crate::keyspace::{DATABASES, DefragCursor, Keyspace, MemoryUsage, Statistics};
 use crate::origin::Origin;
 use crate::services::Services;
 use crate::slot::Slots;
@@ -206,6 +206,11 @@ impl Engine {
     pub fn enforce_budget(&mut self) {
         self.keyspace.enforce_budget();
         self.keyspace.journal.end_frame();
+    }
+
+    /// Runs one bounded step of active defragmentation, which changes no value. Returns whether the pass has more steps.
+    pub fn defragment_heap(&mut self, cursor: &mut DefragCursor) -> bool {
+        self.keyspace.defragment_heap(cursor)
     }
 
     /// Allows the commands and replication formats of the cluster's feature level. The level never falls.

@@ -1,10 +1,11 @@
 //! Stores the lists, sets and sorted sets of the keyspace, and accounts for their memory.
 
+use super::defrag::{DefragCursor, Originals, STEP_BYTES};
 use super::events::Cause;
 use super::{Key, Keyspace, WriteError};
 use crate::Millis;
 use crate::change::Journal;
-use crate::collection::{Collection, Edit};
+use crate::collection::{Collection, Edit, MEMORY_OVERHEAD};
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind};
 
 /// An entry's value is the collection's type and its handle.
@@ -87,6 +88,33 @@ impl Collections {
         });
         self.slab[handle as usize] = Some(Box::new(collection));
         handle
+    }
+
+    /// Replaces the collection at the cursor by a copy, or the next elements of a large one. Returns false at the end.
+    pub fn reallocate(&mut self, cursor: &mut DefragCursor, originals: &mut Originals) -> bool {
+        match self.slab.get_mut(cursor.handle) {
+            None => return false,
+            Some(Some(small)) if small.bytes() <= STEP_BYTES => {
+                let (copy, bytes) = (small.clone(), BOX_BYTES + small.bytes());
+                self.totals.remove(small);
+                self.totals.add(&copy);
+                let original = std::mem::replace(small, copy);
+                originals.push(original, bytes);
+            }
+            Some(Some(large)) if cursor.element < large.len() => {
+                let (mut elements, mut bytes) = (Vec::new(), 0);
+                while cursor.element < large.len() && bytes < STEP_BYTES {
+                    bytes += MEMORY_OVERHEAD + large.get(cursor.element).0.len();
+                    elements.extend(large.reallocate(cursor.element, STEP_BYTES));
+                    cursor.element += 1;
+                }
+                originals.push(Box::new(elements), bytes);
+                return true;
+            }
+            Some(_) => {}
+        }
+        (cursor.handle, cursor.element) = (cursor.handle + 1, 0);
+        true
     }
 
     /// Removes an entry's collection, if it has one.

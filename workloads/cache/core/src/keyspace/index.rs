@@ -96,6 +96,21 @@ impl Index {
         self.bytes = self.bytes + table.bytes() - before;
     }
 
+    /// Replaces a table of up to `max_bytes` by a copy, and returns the original.
+    pub fn reallocate(
+        &mut self,
+        database: usize,
+        slot: usize,
+        max_bytes: usize,
+    ) -> Option<Table<EntryAddr>> {
+        let table = self.databases[database].slots.get_mut(slot)?;
+        let copy = (1..=max_bytes)
+            .contains(&table.bytes())
+            .then(|| table.clone())?;
+        self.bytes = self.bytes + copy.bytes() - table.bytes();
+        Some(std::mem::replace(table, copy))
+    }
+
     /// Updates the address of a key's entry.
     pub fn moved(&mut self, key: &Key<'_>, from: EntryAddr, to: EntryAddr) {
         let database = &mut self.databases[usize::from(key.database)];

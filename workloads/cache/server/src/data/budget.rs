@@ -95,7 +95,7 @@ impl Server {
         }
     }
 
-    /// Samples the resident set size, if that is due.
+    /// Samples the resident set size and defragments the heap, if that is due.
     pub fn sample_rss(&mut self, now: Millis) {
         let rss = self.external.rss.as_ref();
         if !rss.is_some_and(|rss| rss.is_due(now)) {
@@ -104,7 +104,8 @@ impl Server {
         let usage = self.engine.memory_usage();
         let known = usage.entries + usage.index + self.tracked_bytes();
         if let Some(rss) = &mut self.external.rss {
-            rss.sample(known, &usage, now);
+            let holes = rss.sample(known, &usage, now);
+            self.external.defragmenter.run(&mut self.engine, holes);
         }
         self.report_growth();
     }

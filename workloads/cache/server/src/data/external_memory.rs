@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
 
+use super::defrag::Defragmenter;
 use super::rss::RssSampler;
 
 /// The cost of an idle connection: its task. Kernel buffers are not counted.
@@ -21,6 +22,7 @@ pub struct ExternalMemory {
     reserved: Arc<AtomicUsize>,
     /// `None` if the process is shared, as in tests.
     pub rss: Option<RssSampler>,
+    pub defragmenter: Defragmenter,
 }
 
 impl ExternalMemory {

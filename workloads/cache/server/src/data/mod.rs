@@ -6,6 +6,7 @@ mod clients;
 mod cluster;
 mod connection;
 mod deferred;
+mod defrag;
 mod delivery;
 mod external_memory;
 mod heap;

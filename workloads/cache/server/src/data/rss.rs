@@ -11,7 +11,7 @@ use rustix::param::page_size;
 use super::heap::HeapHoles;
 
 /// A sample takes a few microseconds.
-const SAMPLE_INTERVAL: Millis = 10;
+pub const SAMPLE_INTERVAL: Millis = 10;
 /// 1/N of the budget is ignored, because allocator holes are only reused if there is room for writes.
 const SLACK_DIVISOR: u64 = 50;
 /// At most 1/N of the budget is charged. If eviction returned no memory to the kernel, all keys would be evicted otherwise.
@@ -52,18 +52,20 @@ impl RssSampler {
         now.abs_diff(self.sampled_at) >= SAMPLE_INTERVAL
     }
 
-    /// Takes a sample. `tracked` is the memory that is already accounted for.
-    pub fn sample(&mut self, tracked: u64, usage: &MemoryUsage, now: Millis) {
+    /// Takes a sample. `tracked` is the memory that is already accounted for. Returns the bytes of holes in the heap.
+    pub fn sample(&mut self, tracked: u64, usage: &MemoryUsage, now: Millis) -> u64 {
         self.sampled_at = now;
-        if let Some((resident, file_backed)) = self.read() {
-            let (budget, slack) = (usage.budget, usage.budget / SLACK_DIVISOR);
-            let unexplained = resident.saturating_sub(file_backed + tracked + slack);
-            let (holes, charged) = self.holes.estimate(usage, unexplained, resident);
-            let other = untracked_bytes(resident, file_backed, tracked + holes, budget);
-            let available = (budget - budget / MIN_DATA_DIVISOR)
-                .saturating_sub(other + tracked.saturating_sub(usage.entries));
-            self.untracked = other + charged.min(available);
-        }
+        let Some((resident, file_backed)) = self.read() else {
+            return 0;
+        };
+        let (budget, slack) = (usage.budget, usage.budget / SLACK_DIVISOR);
+        let unexplained = resident.saturating_sub(file_backed + tracked + slack);
+        let (holes, charged) = self.holes.estimate(usage, unexplained, resident);
+        let other = untracked_bytes(resident, file_backed, tracked + holes, budget);
+        let available = (budget - budget / MIN_DATA_DIVISOR)
+            .saturating_sub(other + tracked.saturating_sub(usage.entries));
+        self.untracked = other + charged.min(available);
+        holes
     }
 
     /// The resident bytes, and the file-backed part of them.

@@ -136,7 +136,10 @@ impl Server {
         if let Some(driver) = &mut self.driver {
             driver.on_executed(&mut self.engine, now);
         }
-        next
+        match self.external.defragmenter.is_active() {
+            true => next.min(now + super::rss::SAMPLE_INTERVAL),
+            false => next,
+        }
     }
 
     pub fn report(&self) -> Report {

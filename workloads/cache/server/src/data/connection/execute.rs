@@ -44,10 +44,10 @@ impl Connection {
     /// Executes complete requests while the output has room. Returns the number of consumed bytes.
     fn execute(&mut self, server: &mut Server, input: &[u8]) -> usize {
         let (now, mut at) = (now(), 0);
+        server.sample_rss(now);
         let received = Instant::now();
         let mut begun = received;
         self.client.last_active.set(now);
-        server.sample_rss(now);
         delivery::deliver(server, now);
         self.take_mail(server);
         let client = Rc::clone(&self.client);
