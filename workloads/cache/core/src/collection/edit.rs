@@ -20,6 +20,8 @@ pub enum Edit<'a> {
         /// The new elements, each after its length.
         packed: &'a [u8],
     },
+    /// Adds the next part of a large collection in a snapshot, in the encoding of a whole collection.
+    Extend(&'a [u8]),
 }
 
 impl<'a> Edit<'a> {
@@ -57,6 +59,10 @@ impl<'a> Edit<'a> {
                 write_varint(out, removed as u64);
                 write_bytes(out, packed);
             }
+            Self::Extend(encoded) => {
+                out.push(4);
+                write_bytes(out, encoded);
+            }
         }
     }
 
@@ -70,6 +76,7 @@ impl<'a> Edit<'a> {
                 removed: read_varint(from)? as usize,
                 packed: read_bytes(from)?,
             },
+            4 => Self::Extend(read_bytes(from)?),
             _ => return None,
         })
     }

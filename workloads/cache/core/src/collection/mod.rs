@@ -155,6 +155,9 @@ impl Collection {
             (Self::SortedSet(sorted), Edit::Splice { start, removed, .. }) => {
                 sorted.remove_ranks(clamp(start, removed), hashing);
             }
+            (collection, Edit::Extend(encoded)) => {
+                collection.extend(encoded, hashing, usize::MAX);
+            }
             _ => {}
         }
     }
@@ -168,6 +171,7 @@ impl Collection {
                     None => Edit::Remove(member),
                 })
             }
+            Edit::Extend(_) => unreachable!("scripts apply no snapshots"),
             Edit::Insert(index, _) => emit(Edit::remove_range(index..index + 1)),
             Edit::Splice {
                 start,
@@ -189,32 +193,40 @@ impl Collection {
     /// The elements in storage order, so that scan cursors stay valid on a copy.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.encoded_bytes());
-        for (element, score) in self.iter() {
-            write_bytes(&mut out, element);
-            if self.kind() == Kind::SortedSet {
-                out.extend_from_slice(&score.to_le_bytes());
-            }
-        }
+        self.encode_part(0, usize::MAX, &mut out);
         out
     }
 
+    /// Encodes the elements from a position on, until `out` has `max_bytes`. Returns the next position.
+    pub fn encode_part(&self, mut position: usize, max_bytes: usize, out: &mut Vec<u8>) -> usize {
+        while position < self.len() && out.len() < max_bytes {
+            let (element, score) = self.get(position);
+            write_bytes(out, element);
+            if self.kind() == Kind::SortedSet {
+                out.extend_from_slice(&score.to_le_bytes());
+            }
+            position += 1;
+        }
+        position
+    }
+
     /// Returns `None` if the bytes are malformed, or the result needs more memory than `max_bytes`.
-    pub fn decode(
-        kind: Kind,
-        mut bytes: &[u8],
-        hashing: &Hashing,
-        max_bytes: usize,
-    ) -> Option<Self> {
+    pub fn decode(kind: Kind, bytes: &[u8], hashing: &Hashing, max_bytes: usize) -> Option<Self> {
         let mut collection = Self::new(kind);
-        while !bytes.is_empty() && collection.bytes() <= max_bytes {
+        collection.extend(bytes, hashing, max_bytes)?;
+        Some(collection)
+    }
+
+    fn extend(&mut self, mut bytes: &[u8], hashing: &Hashing, max_bytes: usize) -> Option<()> {
+        while !bytes.is_empty() && self.bytes() <= max_bytes {
             let element = read_bytes(&mut bytes)?;
-            let edit = match kind {
-                Kind::List => Edit::Insert(collection.len(), element),
+            let edit = match self.kind() {
+                Kind::List => Edit::Insert(self.len(), element),
                 Kind::SortedSet => Edit::Add(element, read_score(&mut bytes)?),
                 _ => Edit::Add(element, 1.0),
             };
-            collection.apply(edit, hashing);
+            self.apply(edit, hashing);
         }
-        bytes.is_empty().then_some(collection)
+        bytes.is_empty().then_some(())
     }
 }

@@ -12,6 +12,8 @@ use crate::memory::{Entry, EntryAddr, EntryLayout, Kind};
 const VALUE_BYTES: usize = 5;
 /// The memory of a collection's box.
 const BOX_BYTES: usize = size_of::<Collection>() + 16;
+/// The encoded size of one part of a collection in a snapshot.
+const PART_BYTES: usize = 64 << 10;
 
 /// All collections, by handle.
 #[derive(Debug, Default)]
@@ -140,7 +142,7 @@ impl Keyspace {
         self.collection(addr?).score(member, self.hashing())
     }
 
-    /// Checks that a collection of this encoded size can be replicated. It is copied to a new replica in one frame.
+    /// Checks that a collection of this encoded size can be replicated. A snapshot encodes it in one step.
     pub fn check_collection_size(&self, bytes: usize) -> Result<(), WriteError> {
         match self.journal.is_enabled() && bytes > self.max_collection_bytes() {
             true => Err(WriteError::CollectionTooLarge),
@@ -224,7 +226,20 @@ impl Keyspace {
         match self.entry(addr).kind() {
             Kind::String | Kind::Hash => to.put(self.entry(addr)),
             Kind::Demoted => {}
-            _ => to.put_value(self.entry(addr), &self.collection(addr).encode()),
+            _ => self.write_parts(addr, to),
+        }
+    }
+
+    /// Writes a large collection as many frames. Loading it in one step could outlast the receiver's lease.
+    fn write_parts(&self, addr: EntryAddr, to: &mut Journal) {
+        let (entry, collection, mut part) = (self.entry(addr), self.collection(addr), Vec::new());
+        let mut next = collection.encode_part(0, PART_BYTES, &mut part);
+        to.put_value(entry, &part);
+        while next < collection.len() {
+            part.clear();
+            next = collection.encode_part(next, PART_BYTES, &mut part);
+            to.end_frame();
+            to.edit(entry.database(), entry.key(), Edit::Extend(&part));
         }
     }
 }

@@ -28,6 +28,8 @@ pub(super) struct Importing {
     stream_id: u64,
     next: u64,
     last_heard: Option<Duration>,
+    /// Whether a message was applied in this round.
+    has_applied: bool,
     /// For each applied, unacknowledged message: the next sequence number and the local offset after it.
     unacked: VecDeque<(u64, u64)>,
 }
@@ -45,6 +47,7 @@ impl Importing {
         self.stream_id += 1;
         self.next = 0;
         self.last_heard = None;
+        self.has_applied = false;
         self.unacked.clear();
     }
 
@@ -80,6 +83,7 @@ impl Importing {
                 .write(&frames, &change::touched_slots(&frames));
         }
         self.next += 1;
+        self.has_applied = true;
         self.unacked
             .push_back((self.next, replication.backlog.end()));
         Ok(())
@@ -102,6 +106,10 @@ impl Importing {
         else {
             return;
         };
+        if std::mem::take(&mut self.has_applied) {
+            // The time that it took to apply the messages is not silence.
+            self.last_heard = Some(now);
+        }
         let stream = if self.last_heard.is_none_or(|at| now >= at + timeout) {
             self.restart();
             self.last_heard = Some(now);

@@ -79,6 +79,11 @@ impl Migrating {
         }
     }
 
+    /// The stream to the importing primary.
+    pub fn link(&self) -> &ReplicaLink {
+        &self.to
+    }
+
     /// Whether the source has stopped serving the slots.
     pub fn has_stopped_serving(&self) -> bool {
         self.stopped_serving

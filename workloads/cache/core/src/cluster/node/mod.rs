@@ -471,6 +471,11 @@ impl Node {
         self.primary
             .as_ref()
             .is_some_and(|primary| primary.has_unsent_before(half, now))
+            || self.migrating.as_ref().is_some_and(|migrating| {
+                migrating
+                    .link()
+                    .holds_backlog_before(half, now, self.settings.replication_timeout)
+            })
     }
 
     /// Moves a command's writes to the backlog, and returns its reply's barrier. A reply depends on the lease and on the

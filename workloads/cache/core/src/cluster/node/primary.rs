@@ -260,10 +260,10 @@ impl Primary {
         self.links.values().filter(holds).count()
     }
 
-    /// Whether a healthy replica has not been sent everything before an offset.
+    /// Whether a replica that writes wait for has not been sent everything before an offset.
     pub fn has_unsent_before(&self, end: u64, now: Duration) -> bool {
         let mut links = self.links.values();
-        links.any(|link| link.sent() < end && link.is_healthy(now, self.timeout))
+        links.any(|link| link.holds_backlog_before(end, now, self.timeout))
     }
 
     /// The unacknowledged bytes of all replicas.

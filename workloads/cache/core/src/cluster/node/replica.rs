@@ -102,6 +102,10 @@ impl Replica {
         out: &mut Vec<Effect>,
     ) {
         let epoch = self.epoch;
+        if self.ack_due {
+            // The time that it took to apply the messages is not silence.
+            self.last_heard = Some(now);
+        }
         let silent = self
             .last_heard
             .is_none_or(|at| now >= at + settings.replication_timeout);

@@ -1,12 +1,15 @@
 //! A Cache primary's replication stream to one replica: resync state, flow control and what to send next.
 //!
 //! A snapshot is sent while writes continue, in one order with the stream's frames. A snapshot chunk is read only after all
-//! earlier writes were sent, so a frame never follows a chunk that already contains its effect.
+//! earlier writes were sent, so a frame never follows a chunk that already contains its effect. A chunk with a large
+//! collection takes many messages, and later writes wait in the backlog until all of them are sent.
 //!
 //! A replica that falls out of the backlog keeps its data and gets a snapshot of the slots that have changed.
 
 use std::collections::VecDeque;
 use std::time::Duration;
+
+use bytes::Bytes;
 
 use super::history::ReplicationState;
 use super::{Effect, EngineHandle};
@@ -32,6 +35,10 @@ pub(super) struct ReplicaLink {
     /// The migrating slots, if the receiver is an importing primary.
     slot_filter: Option<Slots>,
     sync_state: SyncState,
+    /// The unsent frames of the latest snapshot chunk.
+    chunk: Bytes,
+    /// Whether that chunk needs more than one message.
+    is_chunk_split: bool,
     /// The offset up to which the stream was sent.
     sent: u64,
     /// The next sequence number. `in_flight` has each unacknowledged message's resulting offset and size.
@@ -74,6 +81,8 @@ impl ReplicaLink {
                 Some(_) => SyncState::PartialResync,
                 None => SyncState::NeedsSnapshot(None),
             },
+            chunk: Bytes::new(),
+            is_chunk_split: false,
             sent: offset.unwrap_or(0),
             next_sequence: 0,
             in_flight: VecDeque::new(),
@@ -109,9 +118,12 @@ impl ReplicaLink {
         is_link_alive && self.acked_offset.is_some()
     }
 
-    /// The offset up to which the stream was sent.
-    pub fn sent(&self) -> u64 {
-        self.sent
+    /// Whether writes must wait until the stream is sent up to an offset. They wait for a healthy replica, and for a large
+    /// collection, whose copy would start again each time that the receiver fell out of the backlog.
+    pub fn holds_backlog_before(&self, end: u64, now: Duration, timeout: Duration) -> bool {
+        self.sent < end
+            && self.last_heard.is_some_and(|at| now < at + timeout)
+            && (self.is_chunk_split || self.slot_filter.is_none() && self.acked_offset.is_some())
     }
 
     /// Acknowledges all messages before `next`.
@@ -165,6 +177,9 @@ impl ReplicaLink {
         data: &mut EngineHandle<'_>,
         is_candidate: bool,
     ) -> Option<Payload> {
+        if !self.chunk.is_empty() {
+            return Some(self.next_chunk_part(context));
+        }
         let end = context.history.backlog.end();
         if let SyncState::NeedsSnapshot(rest) = &self.sync_state {
             if is_candidate {
@@ -215,7 +230,10 @@ impl ReplicaLink {
                 if !more {
                     self.sync_state = SyncState::SnapshotSent;
                 }
-                Some(Payload::Snapshot(frames))
+                self.chunk = frames;
+                let part = self.next_chunk_part(context);
+                self.is_chunk_split = !self.chunk.is_empty();
+                Some(part)
             }
             SyncState::SnapshotSent => {
                 self.sync_state = SyncState::Online;
@@ -223,6 +241,19 @@ impl ReplicaLink {
             }
             _ => None,
         }
+    }
+
+    /// Takes one message of whole frames from the chunk.
+    fn next_chunk_part(&mut self, context: &SendContext<'_>) -> Payload {
+        let mut part = std::mem::take(&mut self.chunk);
+        let (mut frames, mut length) = (change::frames(&part), 0);
+        while length < context.snapshot_chunk_bytes && frames.next().is_some() {
+            length = part.len() - frames.rest().len();
+        }
+        if length < part.len() {
+            self.chunk = part.split_off(length);
+        }
+        Payload::Snapshot(part)
     }
 
     /// Switches to a snapshot. Acknowledgements of messages in flight no longer imply complete data.

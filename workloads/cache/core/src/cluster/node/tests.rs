@@ -93,26 +93,27 @@ impl Fixture {
 
     /// Runs rounds until no replication messages remain.
     fn run(&mut self) {
-        loop {
-            let mut messages = Vec::new();
-            for target in &mut self.nodes {
-                let mut out = Vec::new();
-                let mut data = EngineHandle {
-                    engine: &mut target.engine,
-                    now: 0,
-                };
-                target.node.flush(self.now, &mut data, &mut out);
-                target.collect(out);
-                messages.append(&mut target.outbox);
-            }
-            messages.retain(|(_, message)| matches!(message, Message::Replication(_)));
-            if messages.is_empty() {
-                return;
-            }
-            for (to, message) in messages {
-                self.deliver(usize::from(&*to == "b"), message);
-            }
+        while !self.round().is_empty() {}
+    }
+
+    /// Flushes both nodes, and returns the replication messages after delivering them.
+    fn round(&mut self) -> Vec<(Name, Message)> {
+        let mut messages = Vec::new();
+        for target in &mut self.nodes {
+            let mut out = Vec::new();
+            let mut data = EngineHandle {
+                engine: &mut target.engine,
+                now: 0,
+            };
+            target.node.flush(self.now, &mut data, &mut out);
+            target.collect(out);
+            messages.append(&mut target.outbox);
         }
+        messages.retain(|(_, message)| matches!(message, Message::Replication(_)));
+        for (to, message) in &messages {
+            self.deliver(usize::from(&**to == "b"), message.clone());
+        }
+        messages
     }
 
     /// The in-sync set that the primary proposes in this round.
@@ -365,4 +366,80 @@ fn failed_members_and_a_missing_controller_are_reported() {
     assert_eq!(view(&fixture), (Health::Online, 16384));
     fixture.now += LEASE * 2;
     assert_eq!(view(&fixture), (Health::Online, 0));
+}
+
+/// A primary with a collection of several send windows, and a replica that has yet to copy it.
+fn with_large_collection(add: &[&str]) -> Fixture {
+    let mut fixture = Fixture::new(Acknowledge::Primary);
+    let primary = &mut fixture.nodes[0];
+    primary.engine.raise_feature_level(2);
+    for number in 0..4000 {
+        assert!(
+            primary
+                .execute(&[add, &[&format!("{number:01000}")]].concat())
+                .starts_with(':')
+        );
+    }
+    fixture
+}
+
+#[test]
+fn a_large_collection_is_copied_in_small_messages_while_it_changes() {
+    for (add, pop) in [
+        (&["RPUSH", "c"][..], "RPOP"),
+        (&["SADD", "c"], "SPOP"),
+        (&["ZADD", "c", "1"], "ZPOPMAX"),
+    ] {
+        let mut fixture = with_large_collection(add);
+        for _ in 0..20 {
+            for (_, message) in fixture.round() {
+                let envelope = crate::cluster::Envelope {
+                    from: id("a"),
+                    message,
+                };
+                assert!(envelope.encode().len() < 140 << 10);
+            }
+            fixture.nodes[0].execute(&[pop, "c"]);
+        }
+        fixture.run();
+        let [primary, replica] = [0, 1].map(|at| {
+            let mut out = Vec::new();
+            fixture.nodes[at].engine.snapshot_next(
+                &mut crate::Snapshot::of(&Slots::all()),
+                1 << 30,
+                &mut out,
+            );
+            out
+        });
+        assert!(
+            primary == replica && fixture.nodes[1].node.is_complete(),
+            "{pop}"
+        );
+    }
+}
+
+#[test]
+fn writes_do_not_push_the_copy_of_a_large_collection_out_of_the_backlog() {
+    let mut fixture = with_large_collection(&["RPUSH", "c"]);
+    fixture.round();
+    fixture.round();
+    for _ in 0..9 {
+        fixture.set(&"v".repeat(1 << 20));
+    }
+    let primary = &fixture.nodes[0].node;
+    assert!(primary.should_throttle_writes(fixture.now));
+    assert!(!primary.should_throttle_writes(fixture.now + LEASE));
+    fixture.run();
+    assert!(!fixture.nodes[0].node.should_throttle_writes(fixture.now));
+}
+
+#[test]
+fn a_replica_that_applies_slowly_finishes_its_resync() {
+    let mut fixture = with_large_collection(&["RPUSH", "c"]);
+    for _ in 0..10 {
+        fixture.round();
+        fixture.round();
+        fixture.now += LEASE;
+    }
+    assert!(fixture.nodes[1].node.is_complete());
 }
