@@ -38,6 +38,9 @@ class Origin(BaseHTTPRequestHandler):
 
     def do_PUT(self) -> None:
         items[self.path] = self.rfile.read(int(self.headers["Content-Length"]))
+        if items[self.path] == b"interrupted":
+            kill_primary("item:c")
+            return
         self.do_GET()
 
     def do_DELETE(self) -> None:
@@ -141,6 +144,11 @@ def origin() -> None:
     assert curl("item:c", "-XPUT", "-dnew") == "" and items["/items/c"] == b"new"
     assert client.delete("item:c") == 1 and client.get("item:c") is None
     assert "dot segment" in error_of(client, "GET", "item:../{item:c}")
+    client.set("item:c", "old")
+    primary, replica = hosts("item:c")
+    assert error_of(client, "SET", "item:c", "interrupted")
+    eventually(lambda: hosts("item:c") == [replica, primary])
+    assert call("item:c", "GET", "item:c") == "interrupted"
 
 
 def messages_and_replica_reads() -> None:

@@ -45,6 +45,11 @@ impl Origin {
         now + (Millis::from(self.ttl_seconds) + Millis::from(self.stale_seconds)) * 1000
     }
 
+    /// The expiry that makes a value stale, but keeps it while a write waits for a connection and for the response.
+    pub(crate) fn expiry_during_write(&self, now: Millis) -> Millis {
+        now + (Millis::from(self.stale_seconds) * 1000).max(2 * Millis::from(self.timeout_ms))
+    }
+
     pub(crate) fn is_stale(&self, expires: Option<Millis>, now: Millis) -> bool {
         expires.is_some_and(|at| at <= now + Millis::from(self.stale_seconds) * 1000)
     }

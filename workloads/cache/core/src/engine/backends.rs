@@ -170,7 +170,8 @@ impl Engine {
             .peek(&self.keyspace.key(0, name))
             .is_none_or(|entry| {
                 matches!(entry.kind(), Kind::String | Kind::Demoted)
-                    && self.origins[origin].is_stale(entry.expires(), self.keyspace.now)
+                    && self.origins[origin]
+                        .is_stale(self.full_expiry(name, entry.expires()), self.keyspace.now)
             })
     }
 
@@ -231,7 +232,10 @@ impl Engine {
                 Ok(())
             }
         };
-        keyspace.finish_request();
+        if self.origin_writes.contains_key(name) {
+            self.begin_write_through(origin, name, now);
+        }
+        self.keyspace.finish_request();
         stored.map_err(|error| error.to_string())
     }
 }

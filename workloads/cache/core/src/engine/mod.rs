@@ -25,13 +25,16 @@ pub(crate) mod tests;
 #[cfg(test)]
 mod tier_tests;
 mod transaction;
+mod write_through;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_resp::{Args, Reply};
 
 use self::reply::PendingReply;
 use self::scripting::Scripting;
+use self::write_through::ShortenedExpiry;
 use crate::blocking::Block;
 use crate::change::{CorruptFrame, Journal};
 use crate::command::{Call, Command, Flags, Wait};
@@ -91,6 +94,8 @@ pub struct Engine {
     services: Services,
     scripting: Scripting,
     origins: Vec<Origin>,
+    /// The keys that are being written to their origins.
+    origin_writes: BTreeMap<Vec<u8>, Option<ShortenedExpiry>>,
     needed_io: Vec<(Vec<u8>, Io)>,
     /// Whether a transaction or script is running.
     is_nested: bool,
@@ -122,6 +127,7 @@ impl Engine {
             services: Services::new(settings.password.as_deref()),
             scripting: Scripting::new(&settings),
             origins: settings.origins,
+            origin_writes: BTreeMap::new(),
             needed_io: Vec::new(),
             is_nested: false,
             last_command: None,

@@ -182,7 +182,7 @@ impl Keyspace {
         &self.index.hashing
     }
 
-    fn without_events(&mut self, change: impl FnOnce(&mut Self)) {
+    pub fn without_events(&mut self, change: impl FnOnce(&mut Self)) {
         let was_enabled = std::mem::take(&mut self.events.is_enabled);
         change(self);
         self.events.is_enabled = was_enabled;

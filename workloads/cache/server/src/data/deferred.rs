@@ -3,7 +3,9 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::rc::Rc;
+use std::task::Poll;
 
+use quorate_cache_core::cluster::member::Release;
 use quorate_cache_core::{Engine, Io, IoMode, TierLocation};
 use quorate_resp::{Reply, Request};
 use tokio::sync::watch;
@@ -110,6 +112,27 @@ async fn change<T>(server: &Shared, change: impl FnOnce(&mut Engine) -> T) -> T 
     }
     delivery::deliver(server, now());
     result
+}
+
+/// Waits until the latest change could be acknowledged. Returns false if this member is no longer the primary.
+async fn replicate(server: &Shared) -> bool {
+    let mut barrier = None;
+    poll_fn(|cx| {
+        let Server {
+            driver: Some(driver),
+            engine,
+            ..
+        } = &mut *server.borrow_mut()
+        else {
+            return Poll::Ready(true);
+        };
+        let barrier = *barrier.get_or_insert_with(|| driver.on_executed(engine, now()).0);
+        match driver.release(barrier, cx) {
+            Release::Wait => Poll::Pending,
+            release => Poll::Ready(release == Release::Send),
+        }
+    })
+    .await
 }
 
 fn reserve(server: &Shared, reservation: &mut Reservation, bytes: usize) -> Loaded {
@@ -246,7 +269,22 @@ async fn write_through(
     if !probed.0.needs_io {
         return probed;
     }
-    let (result, is_applied) = match target.write(key, args.get(2)).await {
+    server
+        .borrow_mut()
+        .engine
+        .begin_write_through(origin, key, now());
+    let written = match replicate(server).await {
+        true => target.write(key, args.get(2)).await,
+        false => Err(OriginError::Refused(
+            "TRYAGAIN The primary has changed".into(),
+        )),
+    };
+    let had_no_effect = matches!(written, Err(OriginError::Refused(_)));
+    change(server, |engine| {
+        engine.end_write_through(key, had_no_effect)
+    })
+    .await;
+    let (result, is_applied) = match written {
         Ok(()) => {
             let result = execute(server, client, request, IoMode::Completed).await;
             let is_applied = matches!(result.1.first(), Some(b'+' | b':'));
