@@ -113,7 +113,8 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
             keys: Rc::clone(&keys),
             number,
             stream,
-            rng: Rng::with_seed(number as u64),
+            // With a fixed seed, a round would request the keys that the previous one has just cached.
+            rng: Rng::new(),
             // A saturating record does not resize the histogram, so size it for one hour.
             micros: Histogram::new_with_max(3_600_000_000, 3).map_err(io::Error::other)?,
             missed: VecDeque::new(),
