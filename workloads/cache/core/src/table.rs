@@ -98,11 +98,16 @@ impl<T: Copy + Eq> Table<T> {
 
     #[inline]
     pub fn find(&self, hash: u64, is_match: impl FnMut(&T) -> bool) -> Option<T> {
-        let table = match self {
+        self.segment(hash).find(hash, is_match).copied()
+    }
+
+    /// The segment that a hash belongs to.
+    #[inline]
+    pub fn segment(&self, hash: u64) -> &HashTable<T> {
+        match self {
             Self::Single(table) => table,
             Self::Split(split) => &split.tables[segment_of(selector(hash), split.tables.len())],
-        };
-        table.find(hash, is_match).copied()
+        }
     }
 
     /// Changes the segment of a hash, and keeps the totals.
@@ -201,8 +206,14 @@ impl<T: Copy> Segments<T> {
 
     /// Adds a segment, which takes half of its sibling's items.
     fn split(&mut self, hasher: impl Fn(&T) -> u64) {
-        let items = self.update(sibling(self.tables.len()), std::mem::take);
+        let (old, new) = (sibling(self.tables.len()), self.tables.len());
+        let items = self.update(old, std::mem::take);
         self.tables.push(HashTable::new());
+        for half in [old, new] {
+            self.update(half, |table| {
+                *table = HashTable::with_capacity(items.len() / 2)
+            });
+        }
         self.distribute(items, hasher);
     }
 

@@ -13,6 +13,7 @@ use self::set::Set;
 use crate::encoding::{pack, read_bytes, read_score, unpack, write_bytes};
 use crate::hashing::Hashing;
 use crate::memory::Kind;
+use crate::table::Table;
 
 pub use edit::Edit;
 pub(crate) use sorted_set::SortedSet;
@@ -110,6 +111,15 @@ impl Collection {
                 Some(std::mem::replace(bytes, bytes.clone()))
             }
             _ => None,
+        }
+    }
+
+    /// The positions of the members by their hashes, unless it is a list.
+    pub fn index(&self) -> Option<&Table<u32>> {
+        match self {
+            Self::List(_) => None,
+            Self::Set(set) => Some(&set.index),
+            Self::SortedSet(sorted) => Some(&sorted.members.index),
         }
     }
 

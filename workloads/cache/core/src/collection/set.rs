@@ -9,7 +9,7 @@ use crate::table::Table;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Set {
     pub(super) members: Vec<Element>,
-    index: Table<u32>,
+    pub(super) index: Table<u32>,
     pub(super) sizes: Sizes,
 }
 

@@ -11,6 +11,16 @@ use crate::keyspace::Key;
 
 /// The number of requests prefetched together.
 const BATCH: usize = 16;
+/// The common commands whose last argument is a member.
+const MEMBER_COMMANDS: [&str; 7] = [
+    "sadd",
+    "srem",
+    "sismember",
+    "zadd",
+    "zincrby",
+    "zrem",
+    "zscore",
+];
 
 /// Parses ahead in a client's input and touches the entries that it names.
 #[derive(Debug, Default)]
@@ -19,9 +29,9 @@ pub struct Prefetcher(Parser);
 impl Prefetcher {
     /// Prefetches the entries of the next requests. Returns the length of those requests in bytes.
     pub fn prefetch(&mut self, engine: &Engine, session: &Session, input: &[u8]) -> usize {
-        let mut keys = [None; BATCH];
+        let (mut keys, mut members) = ([None; BATCH], [None; BATCH]);
         let mut at = 0;
-        for key in &mut keys {
+        for (key, member) in keys.iter_mut().zip(&mut members) {
             let rest = &input[at..];
             let Ok(Some(taken)) = self.0.read(rest) else {
                 if !rest.is_empty() {
@@ -31,17 +41,19 @@ impl Prefetcher {
             };
             // For nearly all commands this is the first key. Otherwise the lookup just misses.
             let args = self.0.args(rest);
-            let is_script = args
-                .get(0)
-                .is_some_and(|name| name.eq_ignore_ascii_case(b"evalsha"));
-            let name = args.get(if is_script { 3 } else { 1 });
+            let command = args.get(0).unwrap_or_default();
+            let is = |name: &str| command.eq_ignore_ascii_case(name.as_bytes());
+            if MEMBER_COMMANDS.into_iter().any(is) {
+                *member = Some(engine.keyspace.hashing().hash(&args[args.len() - 1]));
+            }
+            let name = args.get(if is("evalsha") { 3 } else { 1 });
             *key = name.map(|name| Key {
                 name: &[],
                 ..engine.keyspace.key(session.database, name)
             });
             at += taken;
         }
-        engine.keyspace.prefetch(&keys);
+        engine.keyspace.prefetch(&keys, &members);
         at
     }
 }

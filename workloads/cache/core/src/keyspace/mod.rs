@@ -11,6 +11,7 @@ mod events;
 mod fields;
 mod index;
 mod lease;
+mod prefetch;
 mod removal;
 mod scan;
 mod tier;
@@ -19,7 +20,6 @@ mod versions;
 mod watch;
 mod wheel;
 
-use std::hint::black_box;
 use std::ops::Range;
 
 use thiserror::Error;
@@ -56,8 +56,6 @@ pub(crate) use watch::Watch;
 
 /// The maximum value length, as in Redis.
 pub(crate) const MAX_VALUE_LEN: usize = 512 << 20;
-/// The CPU's cache line size.
-const CACHE_LINE: usize = 64;
 
 /// Why a write failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -224,21 +222,6 @@ impl Keyspace {
     }
 
     // Reading.
-
-    /// Loads the entries of these keys into the CPU cache.
-    pub fn prefetch<const N: usize>(&self, keys: &[Option<Key<'_>>; N]) {
-        for key in keys.iter().flatten() {
-            black_box(self.index.table(key.database, key.slot).map(Table::len));
-        }
-        let mut addrs = [None; N];
-        for (key, addr) in keys.iter().zip(&mut addrs) {
-            *addr = key.and_then(|key| self.index.find_by_hash(&key));
-        }
-        for addr in addrs.into_iter().flatten() {
-            let chunk = self.pages.chunk(addr);
-            black_box((chunk.first().copied(), chunk.get(CACHE_LINE).copied()));
-        }
-    }
 
     /// A key's entry, if it has not expired. This has no side effects.
     pub fn peek(&self, key: &Key<'_>) -> Option<Entry<'_>> {
