@@ -2,6 +2,7 @@
 
 mod bit;
 mod convert;
+mod dispatcher;
 mod json;
 mod limits;
 mod msgpack;
@@ -15,7 +16,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, Lua, LuaString, Value, Variadic};
+use mlua::{Error, Lua, LuaString, Value, Variadic};
 use quorate_resp::{Args, Reply, Request, Version};
 
 use self::limits::Limits;
@@ -222,23 +223,20 @@ impl Interpreter {
         } = &self.sandbox;
         self.limits.deadline.set(deadline);
         self.limits.aborted.set(None);
-        let ran = lua.scope(|scope| {
+        let mut dispatch = |lua: &Lua, protocol, values| self.dispatch(lua, host, protocol, values);
+        let ran = self.sandbox.dispatcher.scope(&mut dispatch, || {
             self.limit_heap(
                 args.iter()
                     .map(|arg| arg.len() + STRING_BYTES)
                     .sum::<usize>()
                     > UNCHECKED_BYTES,
             )?;
-            let dispatch = scope.create_function_mut(|lua, (protocol, values)| {
-                self.dispatch(lua, host, protocol, values)
-            })?;
             let arguments =
                 lua.create_sequence_from(args.from(keys).iter().map(LuaString::wrap))?;
             let keys = lua.create_sequence_from(args.iter().take(keys).map(LuaString::wrap))?;
-            let function: Function = lua.registry_value(&script.function)?;
             self.limit_heap(true)?;
             let (succeeded, result): (bool, Value) =
-                runner.call((function, dispatch, keys, arguments))?;
+                runner.call((&script.function, keys, arguments))?;
             if succeeded {
                 // Reading the result runs no Lua code and allocates next to nothing.
                 self.limit_heap(false)?;

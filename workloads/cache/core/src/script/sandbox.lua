@@ -87,7 +87,7 @@ string.gfind, string.dump, table.foreach, table.foreachi = string.gmatch, nil, n
 math.random, math.randomseed = native.random, native.randomseed
 getmetatable("").__metatable = hidden_metatable
 
-local dispatch, protocol
+local dispatch, protocol = native.dispatch, 2
 local redis = libraries.redis
 function redis.pcall(...) return (dispatch(protocol, ...)) end
 function redis.call(...)
@@ -151,8 +151,8 @@ setmetatable(globals, {
   __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end,
 })
 
-return globals._G, function(script, host, keys, arguments)
-  dispatch, protocol, globals.KEYS, globals.ARGV = host, 2, keys, arguments
+return globals._G, function(script, keys, arguments)
+  protocol, globals.KEYS, globals.ARGV = 2, keys, arguments
   local ok, result = xpcall(script, locate)
   globals.KEYS, globals.ARGV = false, false
   if ok then return true, result end

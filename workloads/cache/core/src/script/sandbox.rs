@@ -8,6 +8,7 @@ use mlua::{
     VmState,
 };
 
+use super::dispatcher::Dispatcher;
 use super::limits::{Abort, Limits};
 use super::{bit, json, msgpack, pattern, structs};
 
@@ -22,6 +23,7 @@ const OUT_OF_MEMORY: &str = "not enough memory";
 pub(super) struct Sandbox {
     pub environment: Table,
     pub runner: Function,
+    pub dispatcher: Dispatcher,
     /// Where the last error was raised. A tail call leaves no line.
     pub error_line: Rc<Cell<Option<usize>>>,
     pub lua: Lua,
@@ -62,7 +64,9 @@ impl Sandbox {
             line.set(current_line(lua));
             Ok(error)
         })?;
+        let dispatcher = Dispatcher::new(&lua)?;
         let native = lua.create_table_from([
+            ("dispatch", dispatcher.function.clone()),
             ("locate", locate),
             ("caught", define(&lua, limits, caught)?),
             ("search", define(&lua, limits, pattern::find)?),
@@ -82,6 +86,7 @@ impl Sandbox {
         Ok(Self {
             environment,
             runner,
+            dispatcher,
             error_line,
             lua,
         })
