@@ -61,12 +61,6 @@ impl Index {
         table.find(key.hash, |addr| pages.entry(*addr).key() == key.name)
     }
 
-    /// The probable address of a key. Only the hash is compared.
-    pub fn find_by_hash(&self, key: &Key<'_>) -> Option<EntryAddr> {
-        let table = self.table(key.database, key.slot)?;
-        table.find(key.hash, |_| true)
-    }
-
     /// Adds a key that is not there.
     pub fn insert(&mut self, pages: &Pages, key: &Key<'_>, addr: EntryAddr) {
         let database = &mut self.databases[usize::from(key.database)];

@@ -18,10 +18,16 @@ impl Keyspace {
         for key in keys.iter().flatten() {
             black_box(self.index.table(key.database, key.slot).map(Table::len));
         }
-        let mut addrs = [None; N];
-        for (key, addr) in keys.iter().zip(&mut addrs) {
-            *addr = key.and_then(|key| self.index.find_by_hash(&key));
-        }
+        let segments: [_; N] = std::array::from_fn(|at| {
+            let key = keys[at].as_ref()?;
+            let segment = self.index.table(key.database, key.slot)?.segment(key.hash);
+            black_box(segment.len());
+            Some(segment)
+        });
+        // Only the hash is compared, so an address may belong to another key.
+        let buckets: [_; N] =
+            std::array::from_fn(|at| segments[at]?.find(keys[at]?.hash, |_| true));
+        let addrs = buckets.map(Option::<&_>::copied);
         for addr in addrs.into_iter().flatten() {
             // Chunks are not aligned to cache lines, so the size of two lines may span three.
             let last = self.pages.size(addr).min(2 * CACHE_LINE) - 1;
