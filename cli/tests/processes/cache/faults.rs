@@ -72,7 +72,11 @@ fn a_cache_serves_on_full_disks_and_starts_empty_after_power_loss() -> Result<()
     let killed = [primary(&cache, 0)?];
     load.measure_fault("primary killed, then space again", Expect::Outage, || {
         signal(killed[0].pid, Signal::KILL)?;
-        cache.up.wait_restarted(&killed, DEADLINE)?;
+        // On a full disk the new process exits at once, so a poll would rarely see it run.
+        cache.up.wait("a restart", DEADLINE, || {
+            let pod = cache.up.get("pod", &killed[0].name)?;
+            Ok(pod["status"]["containerStatuses"][0]["restartCount"].as_u64() > Some(0))
+        })?;
         disk.set_capacity(CAPACITY_BYTES);
         wait_failover(&cache, 0, &killed[0].name)?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
