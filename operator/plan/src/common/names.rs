@@ -46,6 +46,8 @@ impl PoolName {
 pub enum Audience {
     /// Any client. The client Service exposes it.
     Clients,
+    /// Clients outside Kubernetes, through a Service per member. Pods with such a port are told their node's IP address.
+    External,
     /// The members of the resource.
     Members,
     /// The resource's pods that run users' commands. A pool with such a port closes its peer and admin ports to them.

@@ -153,10 +153,10 @@ pub struct Secret {
     pub path: &'static str,
 }
 
-/// A port on which the members of other resources reach individual members. The NetworkPolicy opens it to all.
+/// A port on which other resources or outside clients reach individual members. The NetworkPolicy opens it to all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalPort {
-    /// The port, which must require mutual TLS.
+    /// The port. It must require authentication, unless the spec waives that.
     pub port: Port,
     /// The settings of a Service per member. `None` if peers reach the pods directly.
     pub service: Option<api::Service>,
@@ -188,7 +188,7 @@ pub struct Pool {
     pub program: Program,
     /// What they can authenticate with.
     pub credentials: Credentials,
-    /// The port for members of other resources, if any.
+    /// The port for other resources or outside clients, if any.
     pub external_port: Option<ExternalPort>,
     /// The rollout plan, if spec or status has one.
     pub(crate) rollout_plan: Option<RolloutPlan>,
@@ -247,7 +247,9 @@ impl Pool {
             },
             credentials: before.credentials,
             program: Program {
-                live_file: self.program.live_file,
+                // Whether there is such a file is part of the template.
+                live_file: (before.program.live_file)
+                    .map(|file| self.program.live_file.unwrap_or(file)),
                 ..before.program
             },
             ..self

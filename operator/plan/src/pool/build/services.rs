@@ -16,7 +16,9 @@ pub(super) fn peers(pool: &Pool) -> Service {
         cluster_ip: Some("None".into()),
         publish_not_ready_addresses: Some(true),
         selector: Some(pool.selector()),
-        ports: Some(ports(pool, |audience| audience != Audience::Clients)),
+        ports: Some(ports(pool, |audience| {
+            !matches!(audience, Audience::Clients | Audience::External)
+        })),
         ..ServiceSpec::default()
     };
     Service {

@@ -20,7 +20,7 @@ use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
 use crate::common::{pods, storage};
-use crate::pool::{Pool, VOLUME};
+use crate::pool::{Audience, Pool, VOLUME};
 use crate::{Env, Platform, PoolStage, Template};
 
 const DATA: &str = "/var/lib/quorate";
@@ -202,6 +202,10 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
     }
     if let Some(address) = pool.peer_address(env, "$(QUORATE_NAME)") {
         variables.push(plain("QUORATE_PEER_ADDRESS", &address));
+    }
+    let mut ports = pool.program.ports.iter();
+    if ports.any(|port| port.audience == Audience::External) {
+        variables.push(of_pod("QUORATE_NODE_IP", "status.hostIP"));
     }
     if pool.program.is_zone_aware {
         // Empty if the pod lacks the label, which means that the zone is unknown.
