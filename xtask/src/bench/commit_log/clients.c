@@ -3,6 +3,7 @@
  *
  *   clients ADDRESS TOPIC RECORDS                               consumes from the first partition
  *   clients ADDRESS TOPIC RECORDS BYTES PER_SECOND [KEY=VALUE]  produces; a rate of 0 is unlimited
+ *   clients create ADDRESS TOPIC PARTITIONS REPLICAS FLUSH      creates a topic and writes a record to each partition
  */
 
 #include <librdkafka/rdkafka.h>
@@ -10,6 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+
+/* Kafka limits the partitions that one request creates. */
+#define MAX_NEW_PARTITIONS 5000
 
 static long done;
 /* A transactional producer commits at this interval. */
@@ -85,7 +89,54 @@ static int by_size(const void *one, const void *other) {
     return (*(long *)one > *(long *)other) - (*(long *)one < *(long *)other);
 }
 
+static void await_topic(rd_kafka_queue_t *queue) {
+    size_t count;
+    rd_kafka_event_t *event = rd_kafka_queue_poll(queue, -1);
+    if (rd_kafka_event_error(event)) fail(rd_kafka_event_error_string(event));
+    const rd_kafka_topic_result_t **results = rd_kafka_event_CreateTopics_result(event)
+        ? rd_kafka_CreateTopics_result_topics(event, &count)
+        : rd_kafka_CreatePartitions_result_topics(event, &count);
+    if (rd_kafka_topic_result_error(*results)) fail(rd_kafka_topic_result_error_string(*results));
+}
+
+static int create(const char *address, const char *name, int partitions, int replicas, const char *flush) {
+    char why[512];
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    set(conf, "bootstrap.servers", address);
+    set(conf, "allow.auto.create.topics", "false");
+    rd_kafka_conf_set_dr_msg_cb(conf, delivered);
+    rd_kafka_t *client = rd_kafka_new(RD_KAFKA_PRODUCER, conf, why, sizeof why);
+    if (!client) fail(why);
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
+    long begun = micros();
+    int first = partitions < MAX_NEW_PARTITIONS ? partitions : MAX_NEW_PARTITIONS;
+    rd_kafka_NewTopic_t *created = rd_kafka_NewTopic_new(name, first, replicas, why, sizeof why);
+    rd_kafka_NewTopic_set_config(created, "flush.messages", flush);
+    rd_kafka_CreateTopics(client, &created, 1, NULL, queue);
+    await_topic(queue);
+    if (first < partitions) {
+        rd_kafka_NewPartitions_t *grown = rd_kafka_NewPartitions_new(name, partitions, why, sizeof why);
+        rd_kafka_CreatePartitions(client, &grown, 1, NULL, queue);
+        await_topic(queue);
+    }
+    /* A record for a partition that a broker does not know yet would fail. */
+    for (int known = 0; known < partitions; rd_kafka_poll(client, 5)) {
+        const rd_kafka_metadata_t *all;
+        if (rd_kafka_metadata(client, 1, NULL, &all, 60000)) fail("no metadata came for a minute");
+        for (int at = 0; at < all->topic_cnt; at++)
+            if (!strcmp(all->topics[at].topic, name)) known = all->topics[at].partition_cnt;
+        rd_kafka_metadata_destroy(all);
+    }
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(client, name, NULL);
+    for (int at = 0; at < partitions; at++)
+        if (rd_kafka_produce(topic, at, 0, "v", 1, NULL, 0, NULL)) fail(rd_kafka_err2str(rd_kafka_last_error()));
+    while (done < partitions) rd_kafka_poll(client, 1);
+    printf("%f\n", (micros() - begun) / 1e6);
+    return 0;
+}
+
 int main(int count, char **words) {
+    if (!strcmp(words[1], "create")) return create(words[2], words[3], atoi(words[4]), atoi(words[5]), words[6]);
     long records = atol(words[3]), is_producer = count > 4, pace = is_producer ? atol(words[5]) : 0;
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     set(conf, "bootstrap.servers", words[1]);

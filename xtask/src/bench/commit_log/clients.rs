@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::Scenario;
+use super::scenarios::Scenario;
 use crate::tool;
 
 /// The load generator's binary.
@@ -19,6 +19,9 @@ pub struct Measurement {
     pub per_second: f64,
     /// p50, p99 and p99.9 from a record's scheduled time to its acknowledgement. Only for a fixed rate.
     pub micros: Option<[f64; 3]>,
+    /// Bytes per second that a consumer replayed meanwhile.
+    #[serde(skip)]
+    pub replayed_per_second: f64,
 }
 
 impl Clients {
@@ -31,6 +34,24 @@ impl Clients {
         tool::run("cc", &["-O2", "-o", &program, &source, "-lrdkafka"])
             .context("the clients cannot be built: apt-get install librdkafka-dev")?;
         Ok(Self(program.into()))
+    }
+
+    /// Creates a topic explicitly, because the systems' defaults differ. Returns the seconds until each partition had a record.
+    pub fn create(
+        &self,
+        scenario: &Scenario,
+        address: &str,
+        topic: &str,
+        syncs: bool,
+    ) -> Result<f64> {
+        let flush = if syncs { 1 } else { i64::MAX };
+        let [partitions, replicas, flush] =
+            [scenario.partitions, scenario.replicas, flush].map(|number| number.to_string());
+        let stdout = tool::run(
+            &self.0,
+            &["create", address, topic, &partitions, &replicas, &flush],
+        )?;
+        Ok(stdout.trim().parse()?)
     }
 
     /// Runs a scenario against a topic.

@@ -42,7 +42,7 @@ impl System {
     fn several(release: &Path, folder: &Path, brokers: usize) -> Result<Self> {
         let resource = json!({
             "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",
-            "metadata": { "name": "bench", "namespace": "default" }, "spec": { "brokers": brokers },
+            "metadata": { "name": "bench", "namespace": "default" }, "spec": { "brokers": brokers, "limits": { "partitionsPerBroker": 4000 } },
         });
         let file = folder.join("resource.yaml");
         std::fs::write(&file, resource.to_string())?;
