@@ -10,6 +10,7 @@ use serde_json::json;
 pub enum Code {
     BadRequest = 400,
     Incompatible = 409,
+    TooManyRequests = 429,
     Forbidden = 40301,
     SubjectNotFound = 40401,
     VersionNotFound = 40402,

@@ -8,6 +8,7 @@
 //! | `subjects` | registration, lookup and deletion |
 //! | `formats` | parsing and compatibility of Avro, Protobuf and JSON Schema |
 
+mod body;
 mod error;
 mod formats;
 mod routes;

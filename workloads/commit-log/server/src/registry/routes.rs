@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ::http::header::CONTENT_TYPE;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
@@ -12,17 +11,15 @@ use quorate_commit_log_core::Access;
 use quorate_commit_log_core::cluster::acls::Operation::{
     self, AlterConfigs, Delete, Describe, Write,
 };
-use quorate_node::http::body;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use tokio::sync::OwnedSemaphorePermit;
 
+use super::body::BodyBudget;
 use super::error::{Code, Error, Result};
 use super::state::{Key, Level, Record, Schema, State, Version};
 use super::store::Store;
 use crate::data::BrokerHandle;
-
-const MAX_BODY_BYTES: usize = 512 << 10;
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Reply = Result<Json<Value>>;
 
@@ -63,6 +60,7 @@ pub fn routes<S: Clone + Send + Sync + 'static>(broker: BrokerHandle) -> Router<
             get(level).put(set_level).delete(delete_level),
         )
         .route("/mode", get(mode))
+        .layer(Extension(BodyBudget::default()))
         .layer(Extension(Arc::new(Store::new(broker))))
 }
 
@@ -81,6 +79,7 @@ struct Call {
     target: Target,
     query: Vec<(String, String)>,
     body: Map<String, Value>,
+    _body_permit: OwnedSemaphorePermit,
 }
 
 impl<S: Send + Sync> FromRequest<S> for Call {
@@ -93,11 +92,8 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             .map_err(|why| Code::BadRequest.with(why))?;
         let Query(query) =
             Query::try_from_uri(&head.uri).map_err(|why| Code::BadRequest.with(why))?;
-        let bytes = body::read(content, BODY_TIMEOUT, MAX_BODY_BYTES, "")
-            .await
-            .map_err(|_| {
-                Code::BadRequest.with("The body must have at most 512 KiB, and arrive within 10 s.")
-            })?;
+        let budget: BodyBudget = head.extensions.remove().expect("`routes` adds it");
+        let (bytes, permit) = budget.read(content).await?;
         let mut body = Map::new();
         if !bytes.is_empty() {
             // A web page cannot send these types to another origin.
@@ -123,6 +119,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             target,
             query,
             body,
+            _body_permit: permit,
         })
     }
 }
