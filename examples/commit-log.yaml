@@ -41,6 +41,7 @@ spec:
 
   # With `tls: {secretName: NAME}` client and inter-broker connections use TLS.
   # With `auth: {usersSecretName: NAME, superUsers: ["User:admin"]}` clients must authenticate, and ACLs apply.
+  # With `auth` and `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.
 
   #service:
   #  type: ClusterIP

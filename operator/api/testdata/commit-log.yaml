@@ -92,6 +92,28 @@
   spec: { tls: { secretName: a }, auth: { clientCaSecretName: a, superUsers: ["User:admin"] } }
   error: auth.clientCaSecretName needs tls
 
+# --- listeners
+- case: an external listener with users
+  spec:
+    auth: { usersSecretName: b, superUsers: ["User:admin"] }
+    listeners: { external: { type: LoadBalancer, advertisedHost: "{member}.example.com" } }
+- case: an external listener that waives authentication
+  spec: { listeners: { external: { type: NodePort, advertisedHost: 192.0.2.1, allowUnauthenticated: true } } }
+- case: an external listener without authentication
+  spec: { listeners: { external: { type: NodePort } } }
+  error: listeners.external needs either auth or allowUnauthenticated
+- case: a waiver that would have no effect
+  spec:
+    auth: { usersSecretName: b, superUsers: ["User:admin"] }
+    listeners: { external: { type: NodePort, allowUnauthenticated: true } }
+  error: listeners.external needs either auth or allowUnauthenticated
+- case: an advertised host with a port
+  spec: { listeners: { external: { type: NodePort, advertisedHost: "a:9094", allowUnauthenticated: true } } }
+  error: advertisedHost must be a DNS name
+- case: one address for all load balancers
+  spec: { listeners: { external: { type: LoadBalancer, advertisedHost: example.com, allowUnauthenticated: true } } }
+  error: advertisedHost must contain {member}
+
 # --- bad, by the guards alone
 - case: where clients are sent
   spec: { podOverrides: { spec: { containers: [{ name: member, env: [{ name: QUORATE_ADVERTISED_HOST, value: a }] }] } } }

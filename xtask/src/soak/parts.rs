@@ -458,6 +458,7 @@ pub const PARTS: &[Part] = &[
                     "--include-ignored",
                     "--nocapture",
                     "a_job_queue_survives",
+                    "outside_clients_follow_a_commit_log",
                     "every_kind_is_upgraded_and_scaled_under_load",
                 ],
             ),

@@ -8,6 +8,7 @@ use quorate_testkit::commit_log::Numbers;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, wait};
+use crate::commit_log_listener::check_node_ports;
 use crate::install::delete_with_data;
 use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
@@ -26,7 +27,10 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         kind: KIND,
         name: "demo",
     };
-    let spec = json!({ "brokers": 3, "storage": { "retention": { "whenDeleted": "Delete" } } });
+    let spec = json!({
+        "brokers": 3, "storage": { "retention": { "whenDeleted": "Delete" } },
+        "listeners": { "external": { "type": "NodePort", "allowUnauthenticated": true } },
+    });
     let demo = demo.create_from_example("examples/commit-log.yaml", spec)?;
     produce_from_pod(&demo.cluster)?;
     let hooks = KindHooks {
@@ -64,12 +68,13 @@ pub fn produce_from_pod(cluster: &Cluster) -> Result<()> {
     })
 }
 
-/// Deletes a broker, and checks that a pod reads what another pod wrote before all faults.
+/// Deletes a broker, and checks that a pod reads what another pod wrote before all faults. Outside clients must follow too.
 fn delete_broker(demo: &KindFixture) -> Result<()> {
     demo.measure_fault("a broker's pod deleted", &mut || {
         demo.resource.replace(BROKER)?;
         demo.resource.wait_ready()
     })?;
+    check_node_ports(&demo.resource, "", "outside")?;
     consume_from_pod(&demo.resource.cluster)
 }
 

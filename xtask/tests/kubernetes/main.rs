@@ -14,6 +14,7 @@ mod clusters_claims;
 mod clusters_operator;
 mod clusters_pods;
 mod commit_log;
+mod commit_log_listener;
 mod drain;
 mod drift;
 mod experiments;

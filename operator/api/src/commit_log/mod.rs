@@ -1,10 +1,12 @@
 //! The CommitLog custom resource: a partitioned log that speaks the Kafka protocol.
 
 mod auth;
+mod listeners;
 mod spec;
 mod status;
 
 pub use auth::*;
+pub use listeners::*;
 pub use spec::*;
 pub use status::*;
 

@@ -4,7 +4,7 @@ use quorate_wire::commit_log as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::CommitLogAuth;
+use super::{CommitLogAuth, CommitLogListeners};
 use crate::Storage;
 use crate::rules::{Rule, attach, attach_bounds};
 use crate::spec::custom_resource;
@@ -34,6 +34,12 @@ pub const CLIENT_CA: Rule = (
     "auth.clientCaSecretName needs tls, and must name another Secret than tls.secretName",
 );
 
+/// A listener outside the cluster is never open by accident, and the waiver is never without effect.
+pub const EXTERNAL_AUTH: Rule = (
+    "!has(self.listeners) || has(self.auth) != self.listeners.external.allowUnauthenticated",
+    "listeners.external needs either auth or allowUnauthenticated: true, and not both",
+);
+
 /// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'produce')",
@@ -55,7 +61,7 @@ custom_resource! {
         printcolumn(name = "Brokers", type_ = "integer", json_path = ".spec.brokers"),
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas")
     )]
-    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE, validation = CLIENT_CA)]
+    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE, validation = CLIENT_CA, validation = EXTERNAL_AUTH)]
     pub struct CommitLogSpec {
         /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
         /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
@@ -76,6 +82,9 @@ custom_resource! {
         /// If set, clients must authenticate, and ACLs decide what they may do.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub auth: Option<CommitLogAuth>,
+        /// Access for clients outside Kubernetes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub listeners: Option<CommitLogListeners>,
         /// How partitions move between brokers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub rebalance: Option<CommitLogRebalance>,
@@ -91,7 +100,7 @@ custom_resource! {
         resources,
         /// TLS certificates. If set, client and inter-broker connections use TLS.
         tls,
-        /// The bootstrap Service. Brokers advertise the DNS names of their pods.
+        /// The bootstrap Service. Brokers advertise the DNS names of their pods, so clients outside Kubernetes need `listeners`.
         service,
     }
 }

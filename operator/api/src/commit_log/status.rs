@@ -4,6 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::ExternalListenerStatus;
 use crate::{GroupBootstrap, MemberSummary, Status};
 
 /// Observed state of a CommitLog.
@@ -16,6 +17,9 @@ pub struct CommitLogStatus {
     /// The metadata Raft group, if there are several brokers. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupBootstrap>,
+    /// The addresses of `spec.listeners.external`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_listener: Option<ExternalListenerStatus>,
     /// The status that each broker reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

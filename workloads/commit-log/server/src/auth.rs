@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_commit_log_core::Users;
@@ -13,9 +12,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+use crate::reload::reload;
 
 /// Watches a folder with one file per user, which holds the password.
 pub fn watch_users(dir: PathBuf) -> Result<watch::Receiver<Users>> {
@@ -68,35 +66,4 @@ fn read_passwords(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
         }
     }
     Ok(passwords)
-}
-
-/// Loads a value now, and again whenever its source changes. After an error the last good value stays.
-fn reload<S, T>(
-    read: impl Fn() -> Result<S> + Send + 'static,
-    mut parse: impl FnMut(&S) -> Result<T> + Send + 'static,
-) -> Result<watch::Receiver<T>>
-where
-    S: PartialEq + Send + 'static,
-    T: Send + Sync + 'static,
-{
-    let mut source = read()?;
-    let (sender, receiver) = watch::channel(parse(&source)?);
-    let mut poll = move || {
-        let latest = read()?;
-        if latest != source {
-            source = latest;
-            sender.send_replace(parse(&source)?);
-        }
-        anyhow::Ok(())
-    };
-    tokio::spawn(async move {
-        while let Ok((result, again)) = spawn_blocking(move || (poll(), poll)).await {
-            if let Err(error) = result {
-                tracing::warn!("the previous credentials stay in use: {error:#}");
-            }
-            poll = again;
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    });
-    Ok(receiver)
 }

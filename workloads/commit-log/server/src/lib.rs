@@ -8,10 +8,12 @@ mod auth;
 mod cluster;
 pub mod data;
 mod disk_space;
+mod external_address;
 mod http;
 mod limits;
 mod member;
 mod registry;
+mod reload;
 mod settings;
 mod status;
 

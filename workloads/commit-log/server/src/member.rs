@@ -15,7 +15,7 @@ use crate::data::{self, Metrics, Mode, Options};
 use crate::http::Api;
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
-use crate::{KIND, auth, cluster, disk_space, limits};
+use crate::{KIND, auth, cluster, disk_space, external_address, limits};
 
 /// Runs the broker until a signal stops it.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -24,7 +24,12 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let clients = member.bind_public("client", settings.client_port).await?;
     let http = member.bind_public("http", settings.http_port).await?;
     let health = member.bind_health().await?;
+    let external_listener = match settings.external_port {
+        Some(port) => Some(member.bind_public("external", port).await?.into_std()?),
+        None => None,
+    };
     let options = Options {
+        external_listener,
         max_clients: limits::max_clients(&settings)?,
         max_request_bytes: settings.max_request_bytes,
         max_held_bytes: limits::max_held_bytes(&settings),
@@ -78,6 +83,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             }
         });
     }
+    external_address::follow(&settings, running.broker.clone())?;
     if let Some(users) = users {
         tokio::spawn(running.broker.clone().follow_users(users));
     }
@@ -96,6 +102,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         about: member.info.clone(),
         group: (group.as_ref()).map(|it| it.status_source(member.stop.clone())),
         incarnation,
+        has_external_listener: settings.external_port.is_some(),
         reports: running.reports.clone(),
         stop: member.stop.clone(),
     };

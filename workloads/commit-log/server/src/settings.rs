@@ -1,5 +1,6 @@
 //! The CommitLog broker's command-line settings.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use quorate_commit_log_core::log::Retention;
@@ -49,6 +50,15 @@ pub struct MemberSettings {
     /// Port for Kafka clients
     #[arg(long, default_value_t = 9092)]
     pub client_port: u16,
+    /// Port for Kafka clients that need the addresses in --external-addresses-file
+    #[arg(long)]
+    pub external_port: Option<u16>,
+    /// JSON list of {broker, host, port}, reloaded on change; a broker advertises its entry on the external port
+    #[arg(long)]
+    pub external_addresses_file: Option<PathBuf>,
+    /// Host of an external address that has none; defaults to the bind address
+    #[arg(long)]
+    pub node_ip: Option<IpAddr>,
     /// Port for the HTTP API for topics and groups
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
@@ -183,13 +193,14 @@ fn boot_id() -> u128 {
 
 impl Settings for MemberSettings {
     fn check(&self, errors: &mut ConfigErrors) {
-        let ports = [
+        let mut ports = vec![
             ("client_port", self.client_port),
             ("http_port", self.http_port),
             ("peer_port", self.raft.peer_port),
             ("admin_port", self.raft.admin_port),
             ("bus_port", self.bus_port),
         ];
+        ports.extend(self.external_port.map(|port| ("external_port", port)));
         self.common.check(&ports, errors);
         if self.rebalance_bytes_per_second == 0 {
             errors.add("rebalance_bytes_per_second", "must be at least 1");

@@ -18,6 +18,8 @@ pub struct StatusReporter {
     pub about: MemberInfo,
     /// The id of its disk.
     pub incarnation: String,
+    /// Whether the broker needs an external address.
+    pub has_external_listener: bool,
     /// The metadata group, in a cluster.
     pub group: Option<GroupStatusSource>,
     /// The data thread's latest report.
@@ -45,6 +47,12 @@ impl StatusSource for StatusReporter {
         status.ready = ready;
         status.problems.extend(offline(&report.offline));
         status.problems.extend(unassigned(&report));
+        if self.has_external_listener && !report.has_external_address {
+            status.problems.push(MemberProblem {
+                code: "NoExternalAddress".into(),
+                message: "the broker has no external address yet: check that its Service has a node port or a load balancer".into(),
+            });
+        }
         status.restart_blockers.extend(blocker(report.at_min_isr));
         status.leadership_deficit = leadership_deficit(report.non_preferred_leader);
         status.summary = vec![

@@ -6,6 +6,7 @@ use quorate_wire::commit_log::LIMITS;
 use serde_json::json;
 
 use super::ValidCommitLog;
+use super::constants::EXTERNAL_PORT;
 use crate::pool::Secret;
 
 /// The broker count written for every cluster. It is constant, so that scaling restarts no broker.
@@ -62,6 +63,9 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
     }
     if let Some(rate) = valid.rebalance.bytes_per_second {
         let _ = writeln!(others, "rebalanceBytesPerSecond: {rate}");
+    }
+    if valid.external_listener.is_some() {
+        let _ = writeln!(others, "externalPort: {}", EXTERNAL_PORT.number);
     }
     // Keys and not variables: an older broker must refuse to start rather than serve without authentication.
     if let Some(auth) = &valid.auth {

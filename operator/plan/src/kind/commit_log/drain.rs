@@ -7,6 +7,7 @@ use quorate_wire::commit_log::{CommitLogMemberStatus, CommitLogSize, Resize};
 use serde_json::Value;
 
 use super::constants::GROUP;
+use super::listener::first_pending_broker;
 use crate::Action;
 use crate::common::owner::spec_version;
 use crate::group::{Group, LeaderView};
@@ -32,6 +33,12 @@ fn size(
 
 /// The pool with the brokers needed now. All stay until the cluster has acknowledged the spec, and then those with replicas.
 pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
+    if let Some(members) = first_pending_broker(resource, view.replicas()) {
+        return Pool {
+            members,
+            ..pool.clone()
+        };
+    }
     let lead = LeaderView::of(&view.observed_members, GROUP);
     let acknowledged = size(&view.observed_members, lead.as_ref());
     let acknowledged = acknowledged.filter(|size| size.generation == wanted(resource).generation);
@@ -41,6 +48,13 @@ pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
 /// Sends the desired broker count, and waits until the leaving brokers are drained.
 pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> Step {
     let (view, wanted) = (group.view(), wanted(resource));
+    if let Some(broker) = first_pending_broker(resource, view.replicas()) {
+        let service = view.pod_name(broker);
+        return Step::waits(
+            Reason::SCALING,
+            format!("waiting for the Service {service} to get an external address"),
+        );
+    }
     let Some((lead, size)) = group.leader_view().and_then(|lead| {
         let size = size(&view.observed_members, Some(lead))?;
         Some((lead, size))

@@ -21,5 +21,7 @@ pub const EXAMPLE: Example = Example {
     golden: &[
         ("secured", include_str!("testdata/secured.yaml")),
         ("cluster", include_str!("testdata/cluster.yaml")),
+        ("auth", include_str!("testdata/auth.yaml")),
+        ("listeners", include_str!("testdata/listeners.yaml")),
     ],
 };

@@ -7,6 +7,7 @@ mod dashboard;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
+mod listener;
 mod validate;
 
 use jiff::Timestamp;
@@ -22,17 +23,21 @@ use crate::slo::{
 };
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
+use constants::{CLUSTER_PORT_COUNT, GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use constants::{CommitLogs, POOL};
-use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use validate::{ValidCommitLog, validate};
 
 /// Crash recovery reads the tail of every log, which is slow on a slow disk.
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
-/// Problems that affect only some partitions.
-const PROBLEMS: [Problem; 2] = [
+/// Problems that affect only some partitions or clients.
+const PROBLEMS: [Problem; 3] = [
     Problem {
         code: DATA_OFFLINE,
+        affects_readiness: true,
+    },
+    Problem {
+        code: "NoExternalAddress",
         affects_readiness: true,
     },
     Problem {
@@ -82,7 +87,7 @@ impl Kind for CommitLogs {
 
     fn pools(valid: &ValidCommitLog) -> Vec<Pool> {
         let ports = match valid.is_cluster() {
-            true => &PORTS,
+            true => &PORTS[..CLUSTER_PORT_COUNT],
             false => &PORTS[..STANDALONE_PORT_COUNT],
         };
         let mut program = Program {
@@ -101,7 +106,11 @@ impl Kind for CommitLogs {
             problems: &PROBLEMS,
         };
         program.environment.extend(config::secret_variables(valid));
-        vec![Pool::new(&valid.common, POOL, valid.brokers, program)]
+        let mut pool = Pool::new(&valid.common, POOL, valid.brokers, program);
+        if let Some(external) = &valid.external_listener {
+            listener::expose(&mut pool, external, &valid.external_addresses);
+        }
+        vec![pool]
     }
 
     fn voters(valid: &ValidCommitLog) -> Option<Voters> {
@@ -186,9 +195,19 @@ impl Kind for CommitLogs {
             after_phases: drain::drain,
             restarts: None,
         };
-        group::decide(desired, observed, now, spec, Some(own), |status| {
+        let mut decision = group::decide(desired, observed, now, spec, Some(own), |status| {
             &mut status.group
-        })
+        });
+        let external = desired.valid.external_listener.as_ref();
+        decision.status.external_listener = external.map(|external| {
+            listener::status(
+                external,
+                &desired.pools[0].set,
+                observed,
+                desired.env.platform,
+            )
+        });
+        decision
     }
 
     fn report_status(

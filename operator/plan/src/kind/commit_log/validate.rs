@@ -1,10 +1,13 @@
 //! The operator's validation of a CommitLog spec: the CRD's CEL rules, and the checks that they cannot express.
 
-use quorate_api::commit_log::{CommitLogAuth, CommitLogRebalance};
+use quorate_api::commit_log::{
+    CommitLogAuth, CommitLogRebalance, ExternalAddress, ExternalListener,
+};
 use quorate_api::spec::KindSpec;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 
 use super::constants::{NAMES, POOL};
+use super::listener::recorded_addresses;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_host, pod_patterns};
 use crate::common::rules::Rules;
@@ -18,6 +21,8 @@ pub struct ValidCommitLog {
     pub(super) brokers: i32,
     pub(super) rebalance: CommitLogRebalance,
     pub(super) auth: Option<CommitLogAuth>,
+    pub(super) external_listener: Option<ExternalListener>,
+    pub(super) external_addresses: Vec<ExternalAddress>,
     pub(super) topics: Checked<CommitLogTopics>,
     pub(super) limits: Checked<CommitLogLimits>,
     /// The advertised host, with a variable reference in place of the pod name.
@@ -44,7 +49,13 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     let common = CommonSpec::checked(NAMES, resource, spec.common(), storage, env, &mut errors);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
+    let external_listener = spec.listeners.as_ref().map(|all| all.external.clone());
+    if let Some(listener) = &external_listener {
+        errors.annotations("spec.listeners.external.annotations", &listener.annotations);
+    }
     let valid = ValidCommitLog {
+        external_listener,
+        external_addresses: recorded_addresses(resource).to_vec(),
         allowed_hosts,
         advertised_host: pod_host(&common.owner, POOL, env, "$(QUORATE_NAME)"),
         common,

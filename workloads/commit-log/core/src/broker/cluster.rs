@@ -73,6 +73,7 @@ impl Broker {
             }
             Message::TransactionVerified(response) => self.on_verified(&response, now),
             Message::Quorum(quorum) => self.quorum = Some((now, quorum)),
+            Message::ExternalAddress(address) => self.external_addresses.insert(from, address),
             Message::RelayRequest(request) => self.serve_relayed(from, session, request, now),
             Message::RelayResponse(response) => self.on_relayed_response(response),
             Message::WriteMarkers(write) => self.write_markers(from, write, now),
@@ -184,6 +185,7 @@ impl Broker {
         self.relay.expire(now);
         self.clients.usage.expire(now);
         if self.lifecycle.is_registered() {
+            self.publish_external_address();
             self.report_failed_replicas(now);
         }
     }

@@ -15,6 +15,7 @@
 mod apis;
 mod authentication;
 mod cluster;
+mod external_listener;
 mod markers;
 mod queries;
 mod relay;
@@ -58,6 +59,7 @@ pub struct Broker {
     /// `None` if clients need not authenticate.
     policy: Option<Policy>,
     users: Users,
+    external_addresses: external_listener::ExternalAddresses,
     relay: relay::Relay,
     /// The last report of the metadata group's leader, and when it arrived.
     quorum: Option<(Millis, Quorum)>,
@@ -89,6 +91,7 @@ impl Broker {
             clients: Clients::default(),
             policy: None,
             relay: Default::default(),
+            external_addresses: Default::default(),
             quorum: None,
             users: Users::default(),
             channel: ClusterChannel::new(now),

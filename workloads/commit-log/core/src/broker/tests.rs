@@ -5,6 +5,7 @@ mod browse;
 mod cold_reads;
 mod configs;
 mod consumer_protocol;
+mod external_listener;
 mod fetch;
 mod groups;
 mod isolation;

@@ -73,6 +73,14 @@ quorate_kafka::message! {
         frame: Bytes,
     }
 
+    /// Where clients of the external listener reach a broker.
+    struct ExternalAddress {
+        /// The advertised host.
+        host: String,
+        /// The advertised port.
+        port: i32,
+    }
+
     /// Names the active controller.
     struct ControllerHint {
         /// The broker that hosts it, or -1 if unknown.
@@ -177,6 +185,8 @@ choice! {
         13 RelayRequest(RelayRequest),
         /// Its response.
         14 RelayResponse(RelayResponse),
+        /// A broker with an external listener to all others, from feature level 5.
+        15 ExternalAddress(ExternalAddress),
     }
 }
 

@@ -27,6 +27,8 @@ enum State {
 pub struct Session {
     /// The client's host and user.
     pub identity: Arc<Identity>,
+    /// Whether it came through the external listener.
+    pub is_external: bool,
     is_encrypted: bool,
     /// Whether tokens come without a request header.
     is_raw: bool,

@@ -5,6 +5,7 @@ mod client_tls;
 mod connection;
 mod flush;
 mod handle;
+mod listeners;
 mod memory_budget;
 mod metrics;
 mod offset_metrics;
@@ -24,15 +25,13 @@ use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use quorate_commit_log_core::{Broker, Identity, Millis, StandaloneController};
-use quorate_member::{Acceptor, Incoming};
-use quorate_node::conn::Conn;
+use quorate_commit_log_core::{Broker, Millis, StandaloneController};
 use quorate_node::health::Heartbeat;
 use quorate_node::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
 use rustls::server::danger::ClientCertVerifier;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio_util::sync::CancellationToken;
 
@@ -42,6 +41,7 @@ pub use metrics::Metrics;
 use crate::cluster::ClusterLinks;
 use client_tls::ClientTls;
 use handle::JobQueue;
+use listeners::Listeners;
 use memory_budget::MemoryBudget;
 use shard::Shard;
 use transport::Transport;
@@ -62,6 +62,8 @@ pub enum Mode {
 
 /// The data thread's settings.
 pub struct Options {
+    /// The listener whose clients are given external addresses.
+    pub external_listener: Option<StdListener>,
     /// Limit on client connections.
     pub max_clients: usize,
     /// The request size limit.
@@ -91,6 +93,8 @@ pub struct Report {
     pub clients: usize,
     /// Whether this broker is registered.
     pub is_registered: bool,
+    /// Whether it knows its external address.
+    pub has_external_address: bool,
     /// Whether its disk belongs to different cluster metadata.
     pub has_cluster_id_mismatch: bool,
     /// Partitions that would fall below `min.insync.replicas` without this broker.
@@ -200,29 +204,26 @@ async fn serve(
     let reading = spawn_local(read::run(Rc::clone(&shard)));
     let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
     let scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
-    let refused = options.metrics.refused.clone();
     let client_tls = options
         .tls
         .clone()
         .zip(options.client_ca)
         .map(|(tls, verifier)| ClientTls { tls, verifier });
-    let tls = options.tls.filter(|_| client_tls.is_none());
-    let acceptor = Acceptor {
-        on_over_limit: Some(Box::new(move || refused.inc())),
-        ..Acceptor::new("client", listener, tls, options.max_clients)
-    };
     let closing = CancellationToken::new();
-    let serve = |incoming| {
-        connection(
-            Rc::clone(&shard),
-            incoming,
-            client_tls.clone(),
-            options.max_request_bytes,
-            closing.clone(),
-        )
-    };
+    let listeners = Rc::new(Listeners {
+        shard: Rc::clone(&shard),
+        tls: options.tls.filter(|_| client_tls.is_none()),
+        client_tls,
+        permits: Semaphore::new(options.max_clients),
+        max_request_bytes: options.max_request_bytes,
+        closing: closing.clone(),
+    });
+    let external = options
+        .external_listener
+        .map(TcpListener::from_std)
+        .transpose()?;
     let connections = tokio::select! {
-        connections = acceptor.run_local(stop.cancelled(), serve) => connections,
+        connections = listeners.accept(listener, external, &stop) => connections,
         ended = flushing => return ended?,
         ended = reading => return ended?,
         ended = cleaning => return ended?,
@@ -238,57 +239,11 @@ async fn serve(
     let _ = tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, others_lead).await;
     closing.cancel();
     tokio::select! {
-        () = connections.wait() => {}
+        () = connections => {}
         () = deadline => {}
     }
     // The other tasks of this thread stop when this function returns.
     shard.borrow_mut().close()
-}
-
-async fn connection(
-    shard: Rc<RefCell<Shard>>,
-    incoming: Incoming,
-    client_tls: Option<ClientTls>,
-    max_request_bytes: usize,
-    stop: CancellationToken,
-) -> io::Result<()> {
-    let from = incoming.from;
-    let handshake = async {
-        match (incoming.handshake().await?, client_tls) {
-            (Conn::Left(tcp), Some(tls)) => tls
-                .accept(tcp)
-                .await
-                .inspect_err(|error| tracing::info!(%from, %error, "a TLS handshake failed")),
-            (conn, _) => Ok((conn, None)),
-        }
-    };
-    let (conn, user) = tokio::select! {
-        conn = handshake => conn?,
-        () = stop.cancelled() => return Ok(()),
-    };
-    let (client, outbox) = shard.borrow_mut().connect(
-        Identity {
-            user,
-            is_broker: false,
-            host: from.ip().to_string(),
-        },
-        matches!(conn, Conn::Right(_)),
-    );
-    let served =
-        connection::serve(&shard, conn, (client, &*outbox), max_request_bytes, &stop).await;
-    if shard.borrow().broker.has_failed_authentication(client) {
-        shard.borrow().metrics.authentication_failures.inc();
-        tracing::info!(%from, "a client failed to authenticate");
-    }
-    shard.borrow_mut().disconnect(client);
-    match served {
-        // Log the reason visibly, because the client gets none.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            tracing::info!(%from, %error, "a connection was closed");
-            Ok(())
-        }
-        served => served,
-    }
 }
 
 /// Runs the broker's timers and publishes status reports.

@@ -273,6 +273,7 @@ impl Shard {
             partitions,
             clients: self.clients.len(),
             is_registered: self.broker.lifecycle().is_registered(),
+            has_external_address: self.broker.external_address().is_some(),
             has_cluster_id_mismatch: self.broker.lifecycle().has_cluster_id_mismatch(),
             at_min_isr: self.broker.at_min_isr_partitions(),
             under_replicated: self.broker.under_replicated_partitions(),

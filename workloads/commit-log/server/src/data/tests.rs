@@ -53,6 +53,7 @@ impl Member {
         let alone = StandaloneController::open(Arc::new(disk.clone()), 0).unwrap();
         let broker = Broker::open(Arc::new(disk.clone()), settings, now()).unwrap();
         let options = Options {
+            external_listener: None,
             max_clients: 4,
             max_request_bytes: 4 << 20,
             max_held_bytes: HELD,

@@ -204,7 +204,15 @@ fn settings_of_broker(broker: &Broker, name: &str) -> Result<Vec<DescribedConfig
         );
         return Err((ErrorCode::INVALID_REQUEST, reason));
     }
-    let listener = format!("PLAINTEXT://{}:{}", own.host, own.port);
+    let external = broker
+        .external_address()
+        .map(|one| format!(",EXTERNAL://{}:{}", one.host, one.port));
+    let listener = format!(
+        "PLAINTEXT://{}:{}{}",
+        own.host,
+        own.port,
+        external.unwrap_or_default()
+    );
     let replicas = DEFAULT_REPLICATION_FACTOR.min(own.brokers);
     let settings = [
         ("advertised.listeners", listener),

@@ -212,6 +212,13 @@ pub fn request(
         amendments: Vec::new(),
         client: header.client.unwrap_or_default(),
     };
+    if broker
+        .clients
+        .session(client)
+        .is_some_and(|session| session.is_external)
+    {
+        call = broker.external_addresses.advertise_in(api, call);
+    }
     match served {
         Some(served) if served.versions.contains(&version) => {
             (served.serve)(broker, &mut reader, &call, now)?;
