@@ -211,8 +211,14 @@ impl Mounts {
                 })?;
             let folder = volume_dir(volume, namespace, dir, files)?;
             make_dir(&folder)?;
+            let mut written = Vec::new();
             for (name, content) in contents(volume, namespace, store)? {
-                write_mounted(&folder.join(name), &content)?;
+                let file = folder.join(name);
+                write_mounted(&file, &content)?;
+                written.push(file);
+            }
+            if volume.persistent_volume_claim.is_none() && volume.empty_dir.is_none() {
+                remove_other_files(&folder, &written)?;
             }
             mounts.0.push((
                 mount.mount_path.trim_end_matches('/').to_owned(),
@@ -261,6 +267,17 @@ impl Mounts {
         }
         out
     }
+}
+
+/// Deletes the files of keys that were removed from a Secret or ConfigMap, such as a revoked password.
+fn remove_other_files(folder: &Path, kept: &[PathBuf]) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.is_file() && !kept.contains(&path) {
+            std::fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 fn volume_dir(
