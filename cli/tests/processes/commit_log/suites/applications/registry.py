@@ -21,6 +21,7 @@ from google.protobuf import (
     message_factory,
     text_format,
 )
+from google.type import date_pb2
 
 URLS = [f"http://{broker.split(':')[0]}:7070" for broker in os.environ["BROKERS"].split(",")]
 writer, reader = (SchemaRegistryClient({"url": url}) for url in URLS[:2])
@@ -51,12 +52,14 @@ assert JSONDeserializer(None, schema_registry_client=reader)(serialized, value_o
 
 for source in (
     'name: "shop/item.proto" message_type { name: "Item" field { name: "name" number: 1 type: TYPE_STRING } }',
-    ('name: "order.proto" dependency: "shop/item.proto" message_type { name: "Order" '
+    ('name: "order.proto" dependency: ["shop/item.proto", "google/type/date.proto"] message_type { name: "Order" '
+    'field { name: "due" number: 2 type: TYPE_MESSAGE type_name: ".google.type.Date" } '
     'field { name: "item" number: 1 type: TYPE_MESSAGE type_name: ".Item" } }'),
 ):
     file = text_format.Parse(source, descriptor_pb2.FileDescriptorProto(syntax="proto3"))
     descriptor_pool.Default().AddSerializedFile(file.SerializeToString())
 order = message_factory.GetMessageClass(descriptor_pool.Default().FindMessageTypeByName("Order"))
-serialized = ProtobufSerializer(order, writer)(order(**ORDER), value_of("p"))
-assert ProtobufDeserializer(order, schema_registry_client=reader)(serialized, value_of("p")) == order(**ORDER)
+message = order(**ORDER, due=date_pb2.Date(year=2030))
+serialized = ProtobufSerializer(order, writer)(message, value_of("p"))
+assert ProtobufDeserializer(order, schema_registry_client=reader)(serialized, value_of("p")) == message
 assert "shop/item.proto" in reader.get_subjects()

@@ -1,6 +1,7 @@
 //! The schema formats of the registry. No parser reads a file or a URL.
 
 mod json_schema;
+mod known_types;
 mod protobuf;
 #[cfg(test)]
 mod tests;

@@ -11,20 +11,23 @@ use protox::prost_reflect::{
     Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
 };
 
-use super::Imports;
+use super::{Imports, known_types};
 
 /// The file name of the schema itself.
 const ROOT: &str = "default";
 /// The parser's memory grows with the square of the nesting.
 const MAX_DEPTH: usize = 32;
 
-/// Resolves imports to references and to Google's well-known types.
+/// Resolves imports to references and to the well-known types.
 struct Resolver(Imports);
 
 impl FileResolver for Resolver {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
         let Some(text) = self.0.get(name) else {
-            return GoogleFileResolver::new().open_file(name);
+            return match known_types::source(name) {
+                Some(source) => File::from_source(name, &source),
+                None => GoogleFileResolver::new().open_file(name),
+            };
         };
         match BASE64_STANDARD.decode(text) {
             Ok(mut bytes) => {

@@ -145,3 +145,23 @@ fn deep_nesting_is_refused() {
         assert!(Parsed::new(format, &nested("[", "]", 5000), Imports::new()).is_err());
     }
 }
+
+#[test]
+fn protobuf_knows_the_types_that_serializers_do_not_register() {
+    const IMPORTS: &str = "import 'google/type/date.proto'; import 'google/type/postal_address.proto';
+        import 'google/type/month.proto'; import 'confluent/types/decimal.proto'; import 'confluent/meta.proto';";
+    let decimal = "confluent.type.Decimal a = 1 [(confluent.field_meta) = { params: [{ key: 'scale', value: '2' }] }];";
+    check(
+        Format::Protobuf,
+        |fields| format!("syntax = 'proto3'; {IMPORTS} message M {{ {fields} }}"),
+        &[
+            (
+                "google.type.Date a = 1;",
+                "google.type.PostalAddress a = 1;",
+                false,
+            ),
+            ("int32 a = 1;", "google.type.Month a = 1;", true),
+            ("confluent.type.Decimal a = 1;", decimal, true),
+        ],
+    );
+}
