@@ -43,6 +43,9 @@ pub use security::{Access, Identity, Policy, Users};
 pub use settings::{Settings, TopicSettings};
 pub use standalone::StandaloneController;
 
+/// The topic of the schema registry.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+
 /// The position of a record in its partition.
 pub type Offset = i64;
 

@@ -82,7 +82,10 @@ struct Record {
 
 /// A key or a value.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
+#[serde(
+    untagged,
+    expecting = "a key or value must be a string, or an object with the field base64"
+)]
 pub enum Payload {
     Text(String),
     Binary { base64: Base64 },

@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
+use quorate_kafka::apis::{MetadataRequest, MetadataRequestTopic};
 use quorate_store::MemFs;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -172,5 +173,24 @@ fn the_registry_assigns_ids_once_and_deletes_in_two_steps() {
     server.request("DELETE /subjects/a?permanent=true");
     assert_eq!(server.request("GET /schemas/ids/2").1["error_code"], 40403);
     assert_eq!(register("a", "\"string\"")["id"], 3);
+    server.member.stop();
+}
+
+#[test]
+fn the_registry_works_after_a_client_has_auto_created_its_topic() {
+    let server = TestServer::start();
+    let request = MetadataRequest {
+        topics: Some(vec![MetadataRequestTopic::named("_schemas")]),
+        ..Default::default()
+    };
+    let response = server
+        .member
+        .running
+        .broker
+        .request(0, Default::default(), 9, &request);
+    let response = server.member.runtime.block_on(response).unwrap();
+    assert_eq!(response.topics[0].partitions.len(), 1);
+    let registered = server.send("POST /subjects/a/versions", &json!({ "schema": "\"int\"" }));
+    assert_eq!(registered.1["id"], 1, "{registered:?}");
     server.member.stop();
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_commit_log_core::Identity;
+use quorate_commit_log_core::{Identity, SCHEMAS_TOPIC as TOPIC};
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, Request, build_batch};
 use serde_json::{Value, json};
@@ -15,7 +15,6 @@ use super::formats::STACK_BYTES;
 use super::state::{Record, State};
 use crate::data::{BrokerHandle, now};
 
-const TOPIC: &str = "_schemas";
 /// How long a request is retried. It covers a failover.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -73,6 +72,9 @@ impl Store {
                             }
                             Err(error) => error,
                         }
+                    }
+                    Err(ErrorCode::INVALID_CONFIG) => {
+                        return Err(Code::Store.with("The topic _schemas is not compacted: set its cleanup.policy to compact."));
                     }
                     Err(error) => error,
                 };

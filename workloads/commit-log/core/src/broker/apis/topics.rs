@@ -10,7 +10,7 @@ use crate::clients::RequestContext;
 use crate::cluster::{Command, CreateAssigned, CreateTopic, Delete, Outcome};
 use crate::internal_topics::TRANSACTION_STATE;
 use crate::settings::DEFAULT_REPLICATION_FACTOR;
-use crate::{Millis, offsets_topic};
+use crate::{Millis, SCHEMAS_TOPIC, offsets_topic};
 
 const MAX_NAME_LENGTH: usize = 249;
 
@@ -44,7 +44,17 @@ pub fn create_topic_command(broker: &mut Broker, spec: TopicSpec) -> Command {
     Command::CreateTopic(new_topic(broker, spec))
 }
 
-fn new_topic(broker: &mut Broker, spec: TopicSpec) -> CreateTopic {
+fn new_topic(broker: &mut Broker, mut spec: TopicSpec) -> CreateTopic {
+    // Any client may cause the creation of the registry's topic, and the usual defaults would disable the registry.
+    if spec.name == SCHEMAS_TOPIC {
+        spec.partitions.get_or_insert(1);
+        if spec.settings.iter().all(|one| one.name != "cleanup.policy") {
+            spec.settings.push(ConfigEntry {
+                name: "cleanup.policy".into(),
+                value: Some("compact".into()),
+            });
+        }
+    }
     let own = &broker.settings;
     let settings = own.topic.with_overrides(&spec.settings);
     let settings = settings.unwrap_or_else(|_| own.topic.clone());
