@@ -123,6 +123,8 @@ codes! {
     OPERATION_NOT_ATTEMPTED = 55;
     /// An I/O error, or corrupt data.
     KAFKA_STORAGE_ERROR = 56;
+    /// The broker has no such log directory.
+    LOG_DIR_NOT_FOUND = 57;
     /// The credentials are wrong.
     SASL_AUTHENTICATION_FAILED = 58;
     /// The group has members.

@@ -16,9 +16,11 @@ tool TransactionsCommand describe --transactional-id open | grep t-0
 tool TransactionsCommand abort --topic t --partition 0 --start-offset 0
 
 echo '{"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [0, 1]}]}' >move.json
-tool reassign.ReassignPartitionsCommand --reassignment-json-file move.json --execute
+tool reassign.ReassignPartitionsCommand --reassignment-json-file move.json --execute | grep '^{' >rollback.json
 eventually 'tool reassign.ReassignPartitionsCommand --reassignment-json-file move.json --verify | grep "is completed"'
 kcat -b "$BROKERS" -L -t t | grep 'leader 0, replicas: 0,1,'
+tool reassign.ReassignPartitionsCommand --reassignment-json-file rollback.json --execute
+eventually 'kcat -b "$BROKERS" -L -t t | grep "replicas: 2,1, isrs"'
 tool MetadataQuorumCommand describe --status | grep 'CurrentVoters.*id.*id.*id'
 
 $JAVA -cp "$KAFKA/*" org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server "$BROKERS" --topic t --group g \

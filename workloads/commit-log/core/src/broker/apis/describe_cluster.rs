@@ -1,13 +1,10 @@
-//! The broker's handlers for Kafka's DescribeCluster, DescribeQuorum and DescribeLogDirs.
-
-use std::collections::BTreeMap;
+//! The broker's handlers for Kafka's DescribeCluster and DescribeQuorum.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use crate::Millis;
 use crate::broker::Broker;
-use crate::log_dirs::TOPICS_DIR;
 
 /// A report of the metadata group's leader is served for this long.
 const QUORUM_MAX_AGE: Millis = 3000;
@@ -62,49 +59,5 @@ pub fn describe_cluster(
         controller: broker.settings.broker,
         brokers: brokers.collect(),
         ..DescribeClusterResponse::default()
-    }
-}
-
-/// Handles DescribeLogDirs.
-pub fn describe_log_dirs(
-    broker: &Broker,
-    request: DescribeLogDirsRequest,
-) -> DescribeLogDirsResponse {
-    let is_requested = |name: &str, index: i32| {
-        let topics = request.topics.as_ref();
-        topics.is_none_or(|topics| {
-            let mut topics = topics.iter();
-            topics.any(|topic| topic.name == name && topic.partitions.contains(&index))
-        })
-    };
-    let mut topics = BTreeMap::<&str, Vec<LogDirPartition>>::new();
-    for (id, partition) in broker.replicas.partitions() {
-        let name = broker
-            .cluster_metadata()
-            .topic(id.topic)
-            .map(|(name, _)| name);
-        if let Some(name) = name
-            && is_requested(name, id.index)
-            && let Ok(log) = partition.log()
-        {
-            topics.entry(name).or_default().push(LogDirPartition {
-                index: id.index,
-                bytes: log.bytes() as i64,
-                ..LogDirPartition::default()
-            });
-        }
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| LogDirTopic {
-        name: name.to_owned(),
-        partitions,
-    });
-    let dir = LogDir {
-        path: TOPICS_DIR.to_owned(),
-        topics: topics.collect(),
-        ..LogDir::default()
-    };
-    DescribeLogDirsResponse {
-        dirs: vec![dir],
-        ..DescribeLogDirsResponse::default()
     }
 }

@@ -5,6 +5,7 @@ mod acls;
 mod configs;
 mod describe_cluster;
 mod find_coordinator;
+mod log_dirs;
 mod metadata;
 mod outcome;
 mod partitions;
@@ -106,7 +107,8 @@ static HANDLERS: &[ApiHandler] = &[
     api!(DeleteRecordsRequest, |b, request, call, now| b.replicas.delete_records(request, call, now)),
     api!(ElectLeadersRequest, partitions::elect_leaders),
     api!(DescribeClusterRequest, |b, request, _, _| Some(describe_cluster::describe_cluster(b, request))),
-    api!(DescribeLogDirsRequest, |b, request, _, _| Some(describe_cluster::describe_log_dirs(b, request))),
+    api!(DescribeLogDirsRequest, |b, request, _, _| Some(log_dirs::describe_log_dirs(b, request))),
+    api!(AlterReplicaLogDirsRequest, |b, request, _, _| Some(log_dirs::alter_replica_log_dirs(b, request))),
     api!(AddPartitionsToTxnRequest, |b, request, call, now| b.transactions.add_partitions(&mut b.replicas, request, call, now)),
     api!(AddOffsetsToTxnRequest, |b, request, call, now| b.transactions.add_offsets(&mut b.replicas, request, call, now)),
     api!(EndTxnRequest, |b, request, call, now| b.transactions.end_txn(&mut b.replicas, request, call, now)),

@@ -451,3 +451,29 @@ fn a_partition_that_lost_its_only_replica_is_offline_until_an_unclean_election()
     let response = lab.request(client, 9, &produce("new", ProducerStamp::NONE));
     assert_eq!(outcome(&response), (ErrorCode::NONE, 0));
 }
+
+#[test]
+fn a_replica_can_be_placed_only_in_the_described_log_dir() {
+    let (mut lab, client) = Harness::with_topic();
+    let own = lab
+        .request(client, 4, &DescribeLogDirsRequest::default())
+        .dirs
+        .remove(0)
+        .path;
+    for (path, index, expected) in [
+        (&*own, 0, ErrorCode::NONE),
+        (&*own, 9, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        ("/other", 0, ErrorCode::LOG_DIR_NOT_FOUND),
+    ] {
+        let topics = vec![TopicPartitions {
+            name: "t".into(),
+            partitions: vec![index],
+        }];
+        let dirs = vec![ReplicaLogDir {
+            path: path.into(),
+            topics,
+        }];
+        let response = lab.request(client, 2, &AlterReplicaLogDirsRequest { dirs });
+        assert_eq!(response.topics[0].partitions[0].error, expected);
+    }
+}

@@ -138,3 +138,18 @@ rule!(AlterClientQuotasRequest, |request, access| {
     );
     report(denied, |response| &mut response.entries)
 });
+
+rule!(AlterReplicaLogDirsRequest, |request, access| {
+    let topics = request.dirs.iter().flat_map(|dir| &dir.topics);
+    let denied = topics.map(|one| {
+        denied_topic(
+            one.name.clone(),
+            one.partitions.iter().copied(),
+            CLUSTER_DENIED,
+        )
+    });
+    require(access.cluster(Alter), || AlterReplicaLogDirsResponse {
+        throttle_ms: 0,
+        topics: denied.collect(),
+    })
+});
