@@ -114,6 +114,23 @@ impl Client {
         topics: &[MetadataTopic],
         time: i64,
     ) -> Result<BTreeMap<Partition, i64>> {
+        self.list_offsets(topics, time, quorate_kafka::READ_COMMITTED)
+    }
+
+    /// The end of each partition, including open transactions.
+    pub fn high_watermarks(
+        &mut self,
+        topics: &[MetadataTopic],
+    ) -> Result<BTreeMap<Partition, i64>> {
+        self.list_offsets(topics, ListOffsetsPartition::LATEST, 0)
+    }
+
+    fn list_offsets(
+        &mut self,
+        topics: &[MetadataTopic],
+        time: i64,
+        isolation: i8,
+    ) -> Result<BTreeMap<Partition, i64>> {
         let mut by_leader = BTreeMap::<i32, Vec<ListOffsetsTopic>>::new();
         for topic in topics {
             for partition in topic.partitions.iter().filter(|one| one.leader >= 0) {
@@ -133,7 +150,7 @@ impl Client {
         for (leader, topics) in by_leader {
             let request = ListOffsetsRequest {
                 topics,
-                isolation: quorate_kafka::READ_COMMITTED,
+                isolation,
                 ..ListOffsetsRequest::default()
             };
             for topic in self.request(leader, 6, &request)?.topics {

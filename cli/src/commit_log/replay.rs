@@ -16,6 +16,8 @@ pub type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Prints the table, one key and value per line.
 pub fn replay(client: &mut Client, args: &ReplayArgs, out: &mut impl Write) -> Result<()> {
     let topics = client.topics(Some(std::slice::from_ref(&args.topic)), false)?;
+    // Read first, so that a concurrent write does not look like an open transaction.
+    let high_watermarks = client.high_watermarks(&topics)?;
     let mut cursors = start_cursors(client, &topics)?;
     cursors.retain(|cursor| args.partition.is_none_or(|index| index == cursor.index));
     ensure!(
@@ -23,6 +25,16 @@ pub fn replay(client: &mut Client, args: &ReplayArgs, out: &mut impl Write) -> R
         "topic {} has no such partition",
         args.topic
     );
+    for Cursor {
+        topic, index, end, ..
+    } in &cursors
+    {
+        if high_watermarks.get(&(topic.clone(), *index)) > Some(end)
+            && args.offset.is_none_or(|offset| offset >= *end)
+        {
+            eprintln!("warning: an open transaction hides partition {index} from offset {end} on");
+        }
+    }
     if let Some(offset) = args.offset {
         ensure!(
             cursors.len() == 1,
