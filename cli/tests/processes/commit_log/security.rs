@@ -39,7 +39,7 @@ fn clients_need_a_password_or_a_certificate_and_passwords_reload() -> Result<()>
     let super_users = ["User:admin", "User:CN=rcgen self signed cert"];
     let auth = json!({ "usersSecretName": "users", "clientCaSecretName": "client-ca", "superUsers": super_users });
     let log = Log::start_with(
-        &json!({ "tls": { "secretName": "tls" }, "auth": auth }),
+        &json!({ "tls": { "secretName": "tls" }, "auth": auth, "listeners": { "external": { "type": "NodePort" } } }),
         &[brokers.clone(), client.clone()],
     )?;
     for (name, secret) in [("broker", brokers), ("client", client)] {
@@ -83,11 +83,13 @@ fn clients_need_a_password_or_a_certificate_and_passwords_reload() -> Result<()>
             "-X ssl.ca.location=broker.ca.crt -X ssl.endpoint.identification.algorithm=none",
             if is_served { 30 } else { 1 },
         );
-        let read = log.run_shell(&[&format!("kcat -b {address} {trust} -X security.protocol={login} -m {seconds} -C -t t -e -q | sort")])?;
-        ensure!(
-            read == if is_served { "1\n2\n3\n" } else { "" },
-            "{login}: {read}"
-        );
+        for address in [&address, &address.replace(":9092", ":9094")] {
+            let read = log.run_shell(&[&format!("kcat -b {address} {trust} -X security.protocol={login} -m {seconds} -C -t t -e -q | sort")])?;
+            ensure!(
+                read == if is_served { "1\n2\n3\n" } else { "" },
+                "{address} {login}: {read}"
+            );
+        }
     }
     let url = format!("https://{}", address.replace(":9092", ":7070"));
     for (login, route, status) in [
@@ -109,6 +111,11 @@ fn clients_need_a_password_or_a_certificate_and_passwords_reload() -> Result<()>
     )])?;
     log.up.wait("the new password works", DEADLINE, || {
         Ok(cli("rotated", "replay t")? == "a\t3\nb\t2\n")
+    })?;
+    log.up.wait("the removed user is refused", DEADLINE, || {
+        let curl =
+            format!("curl -sk -o /dev/null -w '%{{http_code}}' -u alice:alice-secret {url}/topics");
+        Ok(log.run_shell(&[&curl])? == "401")
     })?;
     ensure!(cli("admin-secret", "topics").is_err() && log.up.members()? == before);
     Ok(())
