@@ -174,6 +174,55 @@ spec:
                     - message: limits.partitionsPerBroker must be 16 to 10000; leave it out for 1000
                       rule: self >= 16 && self <= 10000
                 type: object
+              listeners:
+                description: Access for clients outside Kubernetes.
+                nullable: true
+                properties:
+                  external:
+                    description: >-
+                      The listener for clients outside Kubernetes, on port 9094. Each broker gets a
+                      Service that is named after its pod.
+                    properties:
+                      advertisedHost:
+                        description: >-
+                          The host that brokers advertise instead of their node's or load balancer's
+                          address. `{member}` stands for the pod's name.
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      allowUnauthenticated:
+                        default: false
+                        description: >-
+                          Allows this listener without `auth`. Every client that reaches it then has full
+                          access.
+                        type: boolean
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of each Service. `{member}` in a value stands for the pod's name.
+                        maxProperties: 64
+                        type: object
+                      type:
+                        description: The type of the Services.
+                        enum:
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    required:
+                    - type
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        listeners.external.advertisedHost must be a DNS name or an IPv4 address without
+                        a port, and may contain {member}
+                      rule: "!has(self.advertisedHost) || self.advertisedHost.matches('^([-.a-zA-Z0-9]|[{]member[}])+$')"
+                    - message: >-
+                        listeners.external.advertisedHost must contain {member} for the type
+                        LoadBalancer, because all brokers use the same port
+                      rule: "!has(self.advertisedHost) || self.type == 'NodePort' || self.advertisedHost.contains('{member}')"
+                required:
+                - external
+                type: object
               logging:
                 default:
                   filter: info
@@ -402,7 +451,9 @@ spec:
               service:
                 default:
                   type: ClusterIP
-                description: The bootstrap Service. Brokers advertise the DNS names of their pods.
+                description: >-
+                  The bootstrap Service. Brokers advertise the DNS names of their pods, so
+                  clients outside Kubernetes need `listeners`.
                 properties:
                   annotations:
                     additionalProperties:
@@ -641,6 +692,8 @@ spec:
                 auth.clientCaSecretName needs tls, and must name another Secret than
                 tls.secretName
               rule: "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && self.tls.secretName != self.auth.clientCaSecretName"
+            - message: "listeners.external needs either auth or allowUnauthenticated: true, and not both"
+              rule: "!has(self.listeners) || has(self.auth) != self.listeners.external.allowUnauthenticated"
           status:
             description: Observed state of a CommitLog.
             nullable: true
@@ -783,6 +836,38 @@ spec:
                   Absent unless the operator is configured with a Prometheus that evaluates its rules.
                 nullable: true
                 type: string
+              externalListener:
+                description: The addresses of `spec.listeners.external`.
+                nullable: true
+                properties:
+                  addresses:
+                    default: []
+                    description: The addresses of the brokers whose Service has one.
+                    items:
+                      description: The address of a broker's Service.
+                      properties:
+                        broker:
+                          description: The broker id.
+                          format: int32
+                          type: integer
+                        host:
+                          description: The host. If it is absent, the broker advertises the IP address of its node.
+                          nullable: true
+                          type: string
+                        port:
+                          description: The port.
+                          format: int32
+                          type: integer
+                      required:
+                      - broker
+                      - port
+                      type: object
+                    type: array
+                  bootstrapServers:
+                    default: ""
+                    description: The value of `bootstrap.servers` for clients outside Kubernetes.
+                    type: string
+                type: object
               group:
                 description: >-
                   The metadata Raft group, if there are several brokers. Recorded before
