@@ -198,6 +198,11 @@ impl Kind for CommitLogs {
         let mut decision = group::decide(desired, observed, now, spec, Some(own), |status| {
             &mut status.group
         });
+        if decision.stage.is_some() {
+            let surplus_services = pool::prune(&desired.pools, observed);
+            decision.actions.extend(surplus_services.actions);
+            decision.events.extend(surplus_services.events);
+        }
         let external = desired.valid.external_listener.as_ref();
         decision.status.external_listener = external.map(|external| {
             listener::status(
