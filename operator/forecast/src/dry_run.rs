@@ -164,6 +164,7 @@ fn final_state(cluster: &FakeCluster) -> FinalState {
 
 #[cfg(test)]
 mod tests {
+    mod commit_log;
     mod geo_store;
 
     use quorate_plan::testing::all;

@@ -93,8 +93,14 @@ impl Host for FakeHost<'_> {
         }))
     }
 
-    async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
+    async fn apply(&mut self, mut object: Object) -> Result<Object, HostError> {
         let (api, now) = (&mut self.cluster.api, self.cluster.now);
+        let live = api.objects.get(&(object.kind(), object.name().to_owned()));
+        if quorate_plan::is_member_service(&object)
+            && let Object::Service(service) = &mut object
+        {
+            crate::services::assign_addresses(service, live);
+        }
         if !api.is_applied(&object) {
             self.cluster.changes += 1;
         }

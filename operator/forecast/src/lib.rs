@@ -9,6 +9,7 @@ mod fake_cluster;
 mod host;
 mod planned_action;
 mod pods;
+mod services;
 
 pub use api::{FakeApi, set_of};
 pub use changes::ObjectDiff;
