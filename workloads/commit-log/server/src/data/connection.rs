@@ -36,6 +36,8 @@ const LENGTH: usize = 4;
 const IDLE_BUFFER_BYTES: usize = 1 << 10;
 /// The minimum buffer growth for a large request.
 const MIN_READ_BYTES: usize = 64 << 10;
+/// The next growth, which fits a producer's full batch. Each growth copies the buffer.
+const FULL_BATCH_BYTES: usize = 1 << 20;
 /// Chunks up to this size are coalesced into one write.
 const COALESCE_BYTES: usize = 16 << 10;
 
@@ -141,11 +143,11 @@ async fn receive(
             tokio::time::sleep(BUDGET_POLL_INTERVAL).await;
         }
         // Allocate by the bytes received, not by the declared length.
-        input.reserve(
-            missing
-                .min(input.len().max(MIN_READ_BYTES))
-                .max(IDLE_BUFFER_BYTES),
-        );
+        let growth = match input.len() {
+            ..MIN_READ_BYTES => MIN_READ_BYTES,
+            received => received.max(FULL_BATCH_BYTES),
+        };
+        input.reserve(missing.min(growth).max(IDLE_BUFFER_BYTES));
         match reader.read_buf(&mut input).await? {
             0 => return Ok(()),
             read => outbox.unhandled.add(read, now()),
