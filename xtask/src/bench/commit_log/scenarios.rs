@@ -79,18 +79,19 @@ pub const SUITES: [(&str, &[Scenario]); 4] = [
                 settings: Some(&["transactional.id=bench"]),
                 ..LARGE
             },
-            Scenario {
-                name: "100 B, unbatched",
-                records: 15_000,
-                settings: Some(&["batch.num.messages=1", "linger.ms=0"]),
-                ..LARGE
-            },
             WIDE,
         ],
     ),
     (
         "latency",
         &[
+            // First, so that Kafka's request path is compiled before its latency is measured.
+            Scenario {
+                name: "100 B, unbatched",
+                records: 10_000,
+                settings: Some(&["batch.num.messages=1", "linger.ms=0"]),
+                ..LARGE
+            },
             PACED,
             Scenario {
                 name: "beside a cold replay",
