@@ -23,6 +23,11 @@ impl Partition {
     /// See [`Log::end_scrub`](crate::log::Log::end_scrub). Corruption takes the replica offline.
     pub fn end_scrub(&mut self, scrub: &Scrub, now: Millis) -> Option<Offset> {
         let ended = self.log.as_mut().ok()?.end_scrub(scrub, now);
-        self.check_storage(ended).ok()
+        let next = self.check_storage(ended).ok();
+        // An error that leaves the replica online ends this scrub. It would otherwise start again at once, forever.
+        if next.is_none() && self.log.is_ok() {
+            self.scrubbed = Some(now);
+        }
+        next
     }
 }
