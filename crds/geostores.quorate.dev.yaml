@@ -37,6 +37,10 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.backup.lastSuccessTime
+      name: Backup
+      priority: 1
+      type: date
     - jsonPath: .status.endpoints.client
       name: Endpoints
       priority: 1
@@ -70,6 +74,78 @@ spec:
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+              backup:
+                description: Scheduled and on-demand backups.
+                nullable: true
+                properties:
+                  keep:
+                    default: 7
+                    description: How many good backups of this resource are kept.
+                    format: int32
+                    maximum: 200.0
+                    minimum: 1.0
+                    type: integer
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: >-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally
+                          `AWS_SESSION_TOKEN` and `ca.crt`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  schedule:
+                    description: >-
+                      A cron expression in UTC, such as `0 3 * * *`. Without it, backups are taken
+                      only on demand.
+                    maxLength: 128
+                    nullable: true
+                    type: string
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: backup needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               cacheSize:
                 default: 32Mi
                 description: Size of each member's read cache.
@@ -406,6 +482,73 @@ spec:
                     maxProperties: 16
                     type: object
                 type: object
+              restoreFrom:
+                description: >-
+                  The backup to start from. It can be set only at creation, and removed once the
+                  resource is Ready.
+                nullable: true
+                properties:
+                  name:
+                    description: The backup's name, from `quorate backup list`.
+                    maxLength: 100
+                    minLength: 1
+                    type: string
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: >-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally
+                          `AWS_SESSION_TOKEN` and `ca.crt`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: restoreFrom needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               rollout:
                 description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
@@ -640,6 +783,61 @@ spec:
                 description: "TLS certificates. If set, clients must use TLS. The certificate must cover every region: TAG is `geo-REGION`."
                 nullable: true
                 properties:
+                  altNames:
+                    description: More DNS names and IP addresses for an issued certificate.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
+                  caLifetimeSeconds:
+                    description: The lifetime of the operator's CA, by default 10 years.
+                    format: int64
+                    maximum: 2000000000.0
+                    minimum: 120.0
+                    nullable: true
+                    type: integer
+                  certManager:
+                    description: Creates a cert-manager Certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
+                    nullable: true
+                    properties:
+                      issuerRef:
+                        description: The issuer, which must provide `ca.crt`.
+                        properties:
+                          group:
+                            description: Its API group, by default `cert-manager.io`.
+                            maxLength: 253
+                            nullable: true
+                            type: string
+                          kind:
+                            description: Its kind, by default `Issuer`.
+                            maxLength: 63
+                            nullable: true
+                            type: string
+                          name:
+                            description: Its name.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - issuerRef
+                    type: object
+                  issuer:
+                    description: A built-in issuer.
+                    enum:
+                    - Operator
+                    nullable: true
+                    type: string
+                  lifetimeSeconds:
+                    description: The lifetime of an issued certificate, by default 90 days.
+                    format: int64
+                    maximum: 1000000000.0
+                    minimum: 60.0
+                    nullable: true
+                    type: integer
                   secretName:
                     description: |-
                       A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
@@ -648,15 +846,22 @@ spec:
                       when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
+                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                  rule: >-
+                    (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
+                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                - message: "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource"
+                  rule: has(self.issuer) == has(oldSelf.issuer)
               version:
                 description: |-
                   The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
@@ -698,6 +903,8 @@ spec:
                 self.storeId == oldSelf.storeId)
             - message: "tls cannot be switched on or off on an existing store: create a new store and copy the data (tls.secretName may change)"
               rule: has(self.tls) == has(oldSelf.tls)
+            - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
+              rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
             description: Observed state of a GeoStore.
             nullable: true
@@ -705,9 +912,117 @@ spec:
               adoptedClusterId:
                 description: |-
                   The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
-                  none; its own UID is the cluster ID then.
+                  none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
                 nullable: true
                 type: string
+              backup:
+                description: Its backups.
+                nullable: true
+                properties:
+                  backups:
+                    description: The complete backups after the last successful operation, oldest first.
+                    items:
+                      description: A complete backup.
+                      properties:
+                        bytes:
+                          description: Its stored size.
+                          format: int64
+                          type: integer
+                        name:
+                          description: Its name.
+                          type: string
+                        time:
+                          description: When it started.
+                          format: date-time
+                          type: string
+                      required:
+                      - bytes
+                      - name
+                      - time
+                      type: object
+                    type: array
+                  lastSuccessTime:
+                    description: When the last good backup started. `kubectl get -o wide` shows its age.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  requested:
+                    description: The latest operation that the annotation `quorate.dev/backup` requested.
+                    nullable: true
+                    properties:
+                      completionTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why it failed.
+                        nullable: true
+                        type: string
+                      members:
+                        default: []
+                        description: The pods that do the work.
+                        items:
+                          type: string
+                        type: array
+                      name:
+                        description: The backup's name.
+                        type: string
+                      request:
+                        description: The request, in the form of the annotation.
+                        type: string
+                      startTime:
+                        description: When it started.
+                        format: date-time
+                        type: string
+                    required:
+                    - name
+                    - request
+                    - startTime
+                    type: object
+                  restoreRefusal:
+                    description: Why a later change of `spec.restoreFrom` was refused.
+                    nullable: true
+                    type: string
+                  restoredFrom:
+                    description: The backup that the resource started from.
+                    nullable: true
+                    type: string
+                  scheduled:
+                    description: The latest scheduled backup.
+                    nullable: true
+                    properties:
+                      completionTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why it failed.
+                        nullable: true
+                        type: string
+                      members:
+                        default: []
+                        description: The pods that do the work.
+                        items:
+                          type: string
+                        type: array
+                      name:
+                        description: The backup's name.
+                        type: string
+                      request:
+                        description: The request, in the form of the annotation.
+                        type: string
+                      startTime:
+                        description: When it started.
+                        format: date-time
+                        type: string
+                    required:
+                    - name
+                    - request
+                    - startTime
+                    type: object
+                type: object
               budgetLeft:
                 description: Older name of `errorBudgetRemaining`, with the same value.
                 nullable: true

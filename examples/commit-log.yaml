@@ -39,7 +39,7 @@ spec:
   #  maxRequestBytes: 16777216
   #  maxFetchBytes: 16777216
 
-  # With `tls: {secretName: NAME}` client and inter-broker connections use TLS.
+  # With `tls: {issuer: Operator}` client and inter-broker connections use TLS.
   # With `auth: {usersSecretName: NAME, superUsers: ["User:admin"]}` clients must authenticate, and ACLs apply.
   # With `auth` and `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.
 

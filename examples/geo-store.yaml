@@ -45,7 +45,9 @@ spec:
   #    cpu: 200m
   #    memory: 256Mi
 
-  # With `tls: {secretName: NAME}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
+  # `backup` and `restoreFrom` are described in docs/backup.md.
+
+  # With `tls: {issuer: Operator}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
 
   #service:
   #  type: ClusterIP

@@ -51,7 +51,9 @@ spec:
   #    cpu: 200m
   #    memory: 256Mi
 
-  # With `tls: {secretName: NAME}` clients and workers speak TLS.
+  # `backup` and `restoreFrom` are described in docs/backup.md.
+
+  # With `tls: {issuer: Operator}` clients and workers speak TLS.
 
   #service:
   #  type: ClusterIP

@@ -140,6 +140,15 @@ rules:
   verbs:
   - create
   - get
+  - update
+- apiGroups:
+  - cert-manager.io
+  resources:
+  - certificates
+  verbs:
+  - create
+  - list
+  - patch
 - apiGroups:
   - events.k8s.io
   resources:

@@ -53,7 +53,9 @@ spec:
   #  lagBoundEntries: 1000
   #  freeSpaceReserveBytes: 67108864
 
-  # With `tls: {secretName: NAME}` all listeners except health use TLS. Decide before you create the
+  # `backup` and `restoreFrom` are described in docs/backup.md.
+
+  # With `tls: {issuer: Operator}` all listeners except health use TLS. Decide before you create the
   # cluster: it cannot be switched on or off later.
 
   #service:

@@ -59,7 +59,7 @@ spec:
   #  maxPendingRequests: 10000
   #  maxPendingBytes: 67108864
 
-  # With `tls: {secretName: NAME}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
+  # With `tls: {issuer: Operator}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
 
   #service:
   #  type: ClusterIP

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use super::{JobsArgs, KafkaArgs};
+use super::{BackupArgs, JobsArgs, KafkaArgs, KvArgs, RebuildArgs};
 use crate::completion::CompletionArgs;
 use crate::label_selector::LabelSelector;
 use crate::template::Template;
@@ -115,6 +115,18 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate jobs submit -- sh -c 'echo hi'\n  quorate jobs submit -f workflow.yaml\n  quorate jobs explain 7\n  quorate jobs top"
     )]
     Jobs(JobsArgs),
+    /// Reads, writes and watches the keys of a RaftCluster.
+    #[command(
+        after_help = "Examples:\n  quorate kv put config/mode fast\n  quorate kv get config/mode\n  quorate kv list config/\n  quorate kv watch --prefix config/"
+    )]
+    Kv(KvArgs),
+    /// Creates, lists and verifies backups, here or on Kubernetes.
+    #[command(
+        after_help = "Examples:\n  quorate backup create KIND/NAME\n  quorate backup verify KIND/NAME --kubernetes\n  quorate backup list s3://BUCKET/PREFIX"
+    )]
+    Backup(BackupArgs),
+    /// Rebuilds a RaftCluster from one survivor, after most members are lost for good.
+    Rebuild(RebuildArgs),
     /// Injects faults into a resource of the running `up`.
     #[command(
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"

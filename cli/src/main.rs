@@ -2,8 +2,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod args;
+mod backup;
 mod change;
 mod chaos;
+mod cluster_resource;
 mod commit_log;
 mod completion;
 mod demo;
@@ -11,6 +13,7 @@ mod describe;
 mod example;
 mod fault_journal;
 mod get;
+mod http_client;
 mod job_queue;
 mod jsonpath;
 mod keyboard;
@@ -20,6 +23,7 @@ mod manifest;
 mod observe;
 mod output;
 mod plan;
+mod raft_cluster;
 mod rollout;
 mod selection;
 mod serialize;
@@ -39,8 +43,10 @@ use clap::{CommandFactory, Parser};
 use quorate_local::{Control, StateDir, default_state_dir, exec_member};
 
 use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
+use backup::{BackupArgs, backup};
 use commit_log::{KafkaArgs, kafka};
 use job_queue::{JobsArgs, jobs};
+use raft_cluster::{KvArgs, RebuildArgs, kv, rebuild};
 
 fn main() -> ExitCode {
     let quorate = Quorate::parse();
@@ -91,6 +97,9 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
             Command::Logs(args) => logs(&control(&state)?, &args).await,
             Command::Kafka(args) => kafka(control(&state), args).await,
             Command::Jobs(args) => jobs(control(&state), args).await,
+            Command::Kv(args) => kv(control(&state), args).await,
+            Command::Backup(args) => backup(control(&state), args).await,
+            Command::Rebuild(args) => rebuild(control(&state), args).await,
             Command::Chaos(args) => chaos::chaos(&control(&state)?, args).await,
             Command::Demo(args) => demo::demo(args).await,
             Command::Version(args) => version::version(|| optional_control(&state), &args).await,

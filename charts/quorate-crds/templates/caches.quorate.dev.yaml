@@ -699,6 +699,61 @@ spec:
                 description: TLS certificates. If set, clients must use TLS.
                 nullable: true
                 properties:
+                  altNames:
+                    description: More DNS names and IP addresses for an issued certificate.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
+                  caLifetimeSeconds:
+                    description: The lifetime of the operator's CA, by default 10 years.
+                    format: int64
+                    maximum: 2000000000.0
+                    minimum: 120.0
+                    nullable: true
+                    type: integer
+                  certManager:
+                    description: Creates a cert-manager Certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
+                    nullable: true
+                    properties:
+                      issuerRef:
+                        description: The issuer, which must provide `ca.crt`.
+                        properties:
+                          group:
+                            description: Its API group, by default `cert-manager.io`.
+                            maxLength: 253
+                            nullable: true
+                            type: string
+                          kind:
+                            description: Its kind, by default `Issuer`.
+                            maxLength: 63
+                            nullable: true
+                            type: string
+                          name:
+                            description: Its name.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - issuerRef
+                    type: object
+                  issuer:
+                    description: A built-in issuer.
+                    enum:
+                    - Operator
+                    nullable: true
+                    type: string
+                  lifetimeSeconds:
+                    description: The lifetime of an issued certificate, by default 90 days.
+                    format: int64
+                    maximum: 1000000000.0
+                    minimum: 60.0
+                    nullable: true
+                    type: integer
                   secretName:
                     description: |-
                       A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
@@ -707,15 +762,22 @@ spec:
                       when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
+                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                  rule: >-
+                    (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
+                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                - message: "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource"
+                  rule: has(self.issuer) == has(oldSelf.issuer)
               ttlJitterPercent:
                 default: 0
                 description: |-
@@ -765,7 +827,7 @@ spec:
               adoptedClusterId:
                 description: |-
                   The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
-                  none; its own UID is the cluster ID then.
+                  none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
                 nullable: true
                 type: string
               budgetLeft:

@@ -6,6 +6,7 @@ mod geo_store;
 mod harness;
 mod http;
 mod job_queue;
+mod raft_cluster;
 mod rate_limiter;
 
 use anyhow::{Context, anyhow, ensure};
@@ -23,7 +24,14 @@ use harness::{Demo, Harness, Kind};
 use job_queue::KIND as JOB_QUEUES;
 use rate_limiter::KIND as RATE_LIMITERS;
 
-const KINDS: [&Kind; 5] = [&CACHES, &LOGS, &GEO_STORES, &JOB_QUEUES, &RATE_LIMITERS];
+const KINDS: [&Kind; 6] = [
+    &CACHES,
+    &LOGS,
+    &GEO_STORES,
+    &JOB_QUEUES,
+    &raft_cluster::KIND,
+    &RATE_LIMITERS,
+];
 
 pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
     let kinds = match &args.kind {

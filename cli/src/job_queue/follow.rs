@@ -10,8 +10,9 @@ use http_body_util::BodyExt;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::client::{Client, RETRY_DELAY, is_workflow, path_of};
+use super::client::{Client, is_workflow, path_of};
 use super::show::{cell, list};
+use crate::http_client::RETRY_DELAY;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const EXPLAIN_INTERVAL: Duration = Duration::from_secs(2);

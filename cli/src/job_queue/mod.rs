@@ -12,10 +12,11 @@ use http::Method;
 use quorate_local::Control;
 use serde_json::{Value, json};
 
+use crate::http_client::escape;
 use crate::output::print;
 use args::{Format, Id, JobsCommand};
 pub(crate) use args::{JobsArgs, Target};
-use client::{Client, escape, is_workflow, path_of};
+use client::{Client, is_workflow, path_of};
 use show::{Columns, list, table};
 
 /// Runs a subcommand. After a job that did not succeed, the process exits with that job's code.

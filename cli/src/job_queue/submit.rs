@@ -7,7 +7,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::args::{JobFlags, SubmitArgs};
-use super::client::{Client, escape};
+use super::client::Client;
+use crate::http_client::escape;
 use crate::manifest::input;
 
 /// The schedulers' limit on a request.

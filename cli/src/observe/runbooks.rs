@@ -14,6 +14,7 @@ macro_rules! runbooks {
 
 /// Each alert's name and its runbook in Markdown.
 const RUNBOOKS: &[(&str, &str)] = runbooks![
+    "QuorateBackupOverdue",
     // A member's TLS certificate expires soon.
     "QuorateCertificateEnds",
     // A member rejects connections at its connection limit.

@@ -83,8 +83,7 @@
   by: Schema
 - case: TLS without a Secret
   spec: { tls: {} }
-  error: missing field
-  by: Schema
+  error: tls needs exactly one
 
 # --- bad, by a rule
 - case: a name of 41 characters
@@ -431,3 +430,49 @@
   old: {}
   spec: { limits: { maxKeyBytes: 4095 } }
   error: limits.maxKeyBytes can only grow
+
+# --- issued certificates
+- case: the operator's CA with other names
+  spec: { tls: { issuer: Operator, altNames: ["*.example.com", 10.0.0.1], lifetimeSeconds: 600, caLifetimeSeconds: 1200 } }
+- case: from a Secret to cert-manager
+  old: { tls: { secretName: a } }
+  spec: { tls: { certManager: { issuerRef: { name: a } } } }
+- case: from a Secret to another CA
+  old: { tls: { secretName: a } }
+  spec: { tls: { issuer: Operator } }
+  error: tls.issuer cannot be set or removed
+- case: a lifetime for the user's own certificate
+  spec: { tls: { secretName: a, lifetimeSeconds: 600 } }
+  error: need issuer or certManager
+- case: a CA that expires before its certificates
+  spec: { tls: { issuer: Operator, caLifetimeSeconds: 1200 } }
+  error: at least twice lifetimeSeconds
+  by: Guard
+
+# --- backup and restore
+- case: a restore from a volume with backups to S3
+  spec:
+    backup: { schedule: "@daily", s3: { bucket: b, prefix: a/b/, endpoint: "http://s3:9000", secretName: s } }
+    restoreFrom: { name: a, volume: { claimName: c } }
+- case: a backup without a destination
+  spec: { backup: {} }
+  error: backup needs exactly one
+- case: a restore without a source
+  spec: { restoreFrom: { name: a } }
+  error: restoreFrom needs exactly one
+- case: a restore over existing data
+  old: {}
+  spec: { restoreFrom: { name: a, volume: { claimName: c } } }
+  error: restoreFrom cannot be added
+- case: a schedule that never comes
+  spec: { backup: { schedule: "0 0 30 2 *", volume: { claimName: c } } }
+  error: must be a cron expression
+  by: Guard
+- case: a prefix that leaves the volume
+  spec: { backup: { volume: { claimName: c, prefix: ../a } } }
+  error: spec.backup.volume.prefix
+  by: Guard
+- case: an endpoint with a password
+  spec: { backup: { s3: { bucket: b, endpoint: "http://a:b@s3", secretName: s } } }
+  error: spec.backup.s3.endpoint
+  by: Guard

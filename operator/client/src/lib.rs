@@ -17,7 +17,7 @@ pub use cached_queries::QueryCache;
 pub use client::{Client, Timeouts};
 pub use error::Error;
 pub use prometheus::{Prometheus, PrometheusError, QueryResult, Sample};
-pub use quorate_certificates::random_bytes;
+pub use quorate_certificates::{issue, random_bytes};
 pub use resolver::{Lookup, Resolver};
 pub use status_connection::StatusConnection;
 pub use tls::{ClientCertificate, TlsError};

@@ -41,6 +41,8 @@ pub struct Expectations {
     backoff: Option<Backoff>,
     /// Until when the last reconcile stays valid, if its inputs do not change.
     valid_until: Option<Timestamp>,
+    /// When the issued certificate changes next.
+    pub(crate) certificate_due: Option<Timestamp>,
 }
 
 impl Expectations {
@@ -55,6 +57,7 @@ impl Expectations {
     /// Whether a reconcile would do nothing now, provided that it observed the same as the last one.
     pub fn is_settled(&self, now: Timestamp) -> bool {
         self.valid_until.is_some_and(|until| now < until)
+            && self.certificate_due.is_none_or(|due| now < due)
     }
 
     /// The requeue delay after a skipped reconcile. `previous` is the delay that led to it.
@@ -182,7 +185,12 @@ impl Expectations {
 
     /// Records a request before it is sent, because it may take effect even if the response is lost.
     pub(crate) fn before_action(&mut self, action: &Action, now: Timestamp) {
-        if let Action::AdminRequest { pod_uid, .. } = action {
+        // A backup changes nothing that other decisions depend on.
+        if let Action::AdminRequest {
+            pod_uid, request, ..
+        } = action
+            && request.name != quorate_wire::BACKUP_REQUEST
+        {
             self.requested_at.insert(pod_uid.clone(), now);
         }
     }

@@ -4,8 +4,11 @@
 use std::future::Future;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
 use quorate_plan::slo::{RuleOptions, RulesFormat};
-use quorate_plan::{Action, AnalysisRun, AnyKind, Env, Event, Object, Observed, TokenSecret};
+use quorate_plan::{
+    Action, AnalysisRun, AnyKind, Env, Event, ManagedCertificate, Object, Observed, TokenSecret,
+};
 use quorate_wire::Problem;
 use serde_json::Value;
 
@@ -25,6 +28,14 @@ pub struct Snapshot {
     pub resource: Value,
     /// Its objects and its members' status.
     pub observed: Observed,
+}
+
+/// The Secret of an issued certificate.
+pub struct IssuedSecret {
+    /// The Secret.
+    pub secret: Secret,
+    /// When the operator has to change it next.
+    pub next_change: Option<Timestamp>,
 }
 
 /// A failed host operation. The next reconcile always starts from a new observation.
@@ -114,6 +125,15 @@ pub trait Host: Send {
         _secret: &TokenSecret,
     ) -> impl Future<Output = Result<(), HostError>> + Send {
         std::future::ready(Ok(()))
+    }
+
+    /// Issues or renews a certificate if that is due, and returns its Secret once that exists. The default suits a host that
+    /// starts no real pods.
+    fn ensure_certificate(
+        &mut self,
+        _certificate: &ManagedCertificate,
+    ) -> impl Future<Output = Result<Option<IssuedSecret>, HostError>> + Send {
+        std::future::ready(Ok(None))
     }
 
     /// Executes one action.

@@ -3,11 +3,13 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backoff;
+mod certificate;
 mod expectations;
 mod host;
 mod reconcile;
 mod volatile;
 
+pub use certificate::renewed_secret;
 pub use expectations::Expectations;
 pub use host::*;
 pub use reconcile::{ReconcileOutcome, reconcile};

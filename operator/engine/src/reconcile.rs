@@ -218,6 +218,14 @@ async fn apply<H: Host>(
             observed.objects.into_iter().chain(sets).collect(),
         ));
     };
+    expectations.certificate_due = None;
+    if let Some(certificate) = desired.certificate()
+        && let Some(issued) = host.ensure_certificate(&certificate).await?
+        && let Some(authority) = certificate.config_map(&issued.secret)
+    {
+        expectations.certificate_due = issued.next_change;
+        host.apply(authority).await?;
+    }
     for secret in desired.token_secrets() {
         host.ensure_token(&secret).await?;
     }

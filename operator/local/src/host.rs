@@ -7,11 +7,12 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
-use quorate_engine::{Host, HostError, Key, Snapshot};
+use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot, renewed_secret};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, Env, Event, INSTANCE, Object, Observed, StoredObjects, TokenSecret,
-    admin_address, certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
+    APP, Action, AnyKind, Env, Event, INSTANCE, ManagedCertificate, Object, Observed,
+    StoredObjects, TokenSecret, admin_address, certificate_names, co_owner_reference, is_analysed,
+    is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -243,6 +244,42 @@ impl Host for LocalHost {
         observed.certificate_problem = self.validate_secret(kind, &resource, &observed.pods);
         self.seen = Some((key, resource.clone()));
         Ok(Some(Snapshot { resource, observed }))
+    }
+
+    async fn ensure_certificate(
+        &mut self,
+        certificate: &ManagedCertificate,
+    ) -> Result<Option<IssuedSecret>, HostError> {
+        let (store, (key, ..)) = (&self.node.store, self.resource()?);
+        let live: Option<Secret> = store.get_as("secrets", &key.namespace, &certificate.name);
+        // Without cluster DNS, clients connect by address. Covering the subnet saves a renewal for each new pod.
+        let mut certificate = certificate.clone();
+        certificate.request.names.extend(
+            self.node
+                .subnet
+                .addresses()
+                .map(|address| address.to_string()),
+        );
+        let issued = renewed_secret(
+            &certificate,
+            live.as_ref(),
+            self.now(),
+            quorate_client::issue,
+        )?;
+        match live {
+            None => {
+                _ = store
+                    .create("secrets", json!(issued.secret))
+                    .map_err(failure)?
+            }
+            Some(live) if live == issued.secret => {}
+            Some(_) => {
+                _ = store
+                    .replace("secrets", json!(issued.secret))
+                    .map_err(failure)?
+            }
+        }
+        Ok(Some(issued))
     }
 
     async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {

@@ -75,6 +75,11 @@ impl Subnet {
         Ipv4Addr::new(127, b, c, host)
     }
 
+    /// Every address that a pod can get.
+    pub fn addresses(self) -> impl Iterator<Item = Ipv4Addr> {
+        (1..=253).map(move |host| self.address(host))
+    }
+
     /// Whether the address is in this subnet.
     pub fn contains(self, address: Ipv4Addr) -> bool {
         self.address(0).octets()[..3] == address.octets()[..3]

@@ -52,7 +52,7 @@ pub struct Node {
     pub(crate) hosts: Arc<Hosts>,
     /// Cached error budget queries, if a Prometheus is configured.
     pub(crate) objectives: QueryCache,
-    subnet: Subnet,
+    pub(crate) subnet: Subnet,
     started_at: Timestamp,
     notices: UnboundedSender<Notice>,
     reported: Mutex<BTreeSet<String>>,

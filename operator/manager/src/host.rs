@@ -14,12 +14,12 @@ use kube::api::{
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Client, Error, Resource};
 use quorate_client::ClientCertificate;
-use quorate_engine::{Host, HostError, Key, Snapshot};
+use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
-    Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, TokenSecret,
-    analysis_run, certificate_names, co_owner_reference, component, health_addresses, is_analysed,
-    is_member_service, is_pod_of, owner_reference,
+    Action, AnalysisRun, AnyKind, Argo, Env, Event, ManagedCertificate, Object, Observed,
+    StoredObjects, TokenSecret, analysis_run, certificate_names, co_owner_reference, component,
+    health_addresses, is_analysed, is_member_service, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -27,6 +27,7 @@ use serde_json::{Value, json};
 use crate::apply::{Applier, failure};
 use crate::budgets::ErrorBudgets;
 use crate::caches::Caches;
+use crate::certificates::Certificates;
 use crate::drift::{DesiredObject, DriftTracker, is_owned_by};
 use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
@@ -68,6 +69,7 @@ pub(crate) struct KubeHost {
     members: StatusPoller,
     secret_check: Option<SecretCheck>,
     tokens: TokenSecrets,
+    certificates: Certificates,
 }
 
 /// How often the TLS Secret is read while no pod waits for it.
@@ -145,6 +147,7 @@ impl KubeHost {
             members: StatusPoller::default(),
             secret_check: None,
             tokens: TokenSecrets::default(),
+            certificates: Certificates::default(),
         }
     }
 
@@ -495,6 +498,22 @@ impl Host for KubeHost {
             ..Observed::default()
         };
         Ok(Some(Snapshot { resource, observed }))
+    }
+
+    async fn ensure_certificate(
+        &mut self,
+        certificate: &ManagedCertificate,
+    ) -> Result<Option<IssuedSecret>, HostError> {
+        let namespace = self.seen()?.key.namespace.clone();
+        let issued = self
+            .certificates
+            .ensure(&self.shared.client, &namespace, certificate)
+            .await?;
+        // The Secret that was missing exists now.
+        self.secret_check.take_if(|check| {
+            check.content.is_err() && issued.as_ref().is_some_and(|it| it.next_change.is_some())
+        });
+        Ok(issued)
     }
 
     async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {

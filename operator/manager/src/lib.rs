@@ -7,6 +7,7 @@
 mod apply;
 mod budgets;
 mod caches;
+mod certificates;
 mod check;
 mod drift;
 mod election;

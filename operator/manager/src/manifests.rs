@@ -150,8 +150,13 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
             &["persistentvolumeclaims", "pods"],
             &["delete", "list", "patch", "watch"],
         ),
-        // Secrets are read by name, and never listed or changed. Missing tokens are created.
-        rule("", &["secrets"], &["create", "get"]),
+        // Secrets are read by name, and never listed. Missing tokens are created, and issued certificates are renewed.
+        rule("", &["secrets"], &["create", "get", "update"]),
+        rule(
+            "cert-manager.io",
+            &["certificates"],
+            &["create", "list", "patch"],
+        ),
         rule("events.k8s.io", &["events"], &["create", "get", "patch"]),
         // Only events say why the StatefulSet controller cannot create a pod.
         rule("", &["events"], &["list"]),

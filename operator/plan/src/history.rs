@@ -5,7 +5,9 @@ use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 15] = [
+const UNVERSIONED: [&str; 17] = [
+    "backup",
+    "restoreFrom",
     "members",
     "brokers",
     "shards",

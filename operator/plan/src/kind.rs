@@ -21,7 +21,7 @@ use kube::CustomResourceExt;
 use kube::core::object::{HasSpec, HasStatus};
 use kube::core::{ObjectMeta, Resource};
 use quorate_api::spec::KindSpec;
-use quorate_api::{ConditionType, Status, condition};
+use quorate_api::{BackupStatus, ConditionType, Status, condition};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -31,7 +31,10 @@ use crate::common::names::set_name;
 use crate::common::rules::Rules;
 use crate::history;
 use crate::pool::rollout_plan::RolloutPlan;
-use crate::pool::{self, KindNames, ObservedMembers, Pool, PoolName, TokenSecret, revision};
+use crate::pool::{
+    self, Backups, KindNames, ManagedCertificate, ObservedMembers, Pool, PoolName, TokenSecret,
+    revision,
+};
 use crate::slo::{self, AlertSpec, Indicator, KindPanels, RequestClass, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
 
@@ -132,6 +135,11 @@ pub struct StoredObjects<'a> {
 pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'static {
     /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
+    /// The backup status, if the kind has backups.
+    fn backup(&mut self) -> Option<&mut Option<BackupStatus>> {
+        None
+    }
+
     /// Clears the fields that are valid only while an operator observes the members.
     fn clear_observed(&mut self) {}
 }
@@ -236,6 +244,29 @@ impl<K: Kind + ?Sized> Desired<K> {
         let before = read::<K>(&before)?;
         K::RULES.validate_update(resource, &before).ok()?;
         Some(K::pools(&K::validate(&before, env).ok()?))
+    }
+
+    /// Backups run beside all other phases, and never delay them.
+    fn advance_backups(
+        &self,
+        decision: &mut Decision<K::Status>,
+        observed: &Observed,
+        now: Timestamp,
+    ) {
+        let has_been_ready = KindStatus::common(&mut decision.status).stable.is_some();
+        if decision.stage.is_some()
+            && let Some(backups) =
+                Backups::of(&self.pools, K::voters(&self.valid).is_some(), observed, now)
+            && let Some(status) = decision.status.backup()
+        {
+            let step = backups.advance(
+                self.resource.meta(),
+                has_been_ready,
+                status.get_or_insert_default(),
+            );
+            decision.actions.extend(step.actions);
+            decision.events.extend(step.events);
+        }
     }
 
     /// Records the spec once the resource is Ready. A rollback returns to it.
@@ -359,6 +390,10 @@ pub trait AnyDesired: Send + Sync {
     fn build(&self, stage: &Stage) -> Objects<Prepared>;
     /// The Secrets with generated tokens that its pods mount.
     fn token_secrets(&self) -> Vec<TokenSecret>;
+    /// The certificate to issue, unless the spec names a Secret.
+    fn certificate(&self) -> Option<ManagedCertificate> {
+        None
+    }
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
     /// Adds the status fields that depend on the applied objects.
@@ -504,7 +539,15 @@ where
 
     fn tls_secret_name(&self, resource: &Value) -> Option<String> {
         let resource = read::<K>(resource)?;
-        Some(resource.spec().common().tls?.secret_name.clone())
+        let base = set_name(
+            resource.meta().name.as_deref()?,
+            K::names_of(&resource),
+            PoolName::new("", ""),
+        );
+        Some(crate::common::tls::secret_name(
+            resource.spec().common().tls?,
+            &base,
+        ))
     }
 
     fn without_observed(&self, status: &Value) -> Value {
@@ -545,7 +588,9 @@ impl<K: Kind> AnyDesired for Desired<K> {
     }
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
-        K::decide(self, observed, now).map(|mut status| {
+        let mut decision = K::decide(self, observed, now);
+        self.advance_backups(&mut decision, observed, now);
+        decision.map(|mut status| {
             self.record_stable_spec(KindStatus::common(&mut status));
             Box::new(status) as Box<dyn AnyStatus>
         })
@@ -557,6 +602,10 @@ impl<K: Kind> AnyDesired for Desired<K> {
 
     fn build(&self, stage: &Stage) -> Objects<Prepared> {
         Desired::build(self, stage)
+    }
+
+    fn certificate(&self) -> Option<ManagedCertificate> {
+        ManagedCertificate::of(&self.pools, &self.env)
     }
 
     fn token_secrets(&self) -> Vec<TokenSecret> {

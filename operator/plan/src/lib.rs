@@ -42,8 +42,8 @@ pub use common::short_name::ShortName;
 pub use decision::*;
 pub use defaults::{ConditionalDefault, conditional_defaults};
 pub use group::{
-    FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED, REMOVED,
-    Voters,
+    FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED,
+    REBUILD_FROM, REMOVED, Voters,
 };
 pub use kind::*;
 pub use object::Object;

@@ -28,3 +28,16 @@ impl CertificateProblem {
         }
     }
 }
+
+/// The certificate that the operator's own CA issues for the members of one resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateRequest {
+    /// The subject.
+    pub common_name: String,
+    /// The DNS names and IP addresses.
+    pub names: Vec<String>,
+    /// The lifetime of the members' certificate.
+    pub lifetime_seconds: i64,
+    /// The lifetime of the CA.
+    pub ca_lifetime_seconds: i64,
+}

@@ -6,6 +6,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod backup;
 pub mod cache;
 mod certificates;
 pub mod commit_log;
@@ -26,6 +27,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
+pub use backup::*;
 pub use certificates::*;
 pub use constraint::*;
 pub use group::*;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{GroupStatus, LeadershipDeficit, SummaryPair};
+use crate::{BackupProgress, GroupStatus, LeadershipDeficit, SummaryPair};
 
 /// The version of [`MemberStatus`] that this code writes.
 pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
@@ -50,6 +50,9 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "lackingShare")]
     pub leadership_deficit: Option<LeadershipDeficit>,
+    /// The latest backup operation. Absent if the member has no backup settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupProgress>,
     /// Kind-specific values to show to users, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub summary: Vec<SummaryPair>,

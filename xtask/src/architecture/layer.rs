@@ -3,8 +3,8 @@
 use std::fmt;
 
 use Layer::{
-    Api, Certificates, Check, Cli, Client, Core, Engine, Forecast, History, Lab, Local, Manager,
-    Model, Plan, Planted, Sans, Server, Shell, Sim, Wire, Xtask,
+    Api, Backup, Certificates, Check, Cli, Client, Core, Engine, Forecast, History, Lab, Local,
+    Manager, Model, Plan, Planted, Sans, Server, Shell, Sim, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/architecture.md.
@@ -14,6 +14,8 @@ pub enum Layer {
     Wire,
     /// `operator/certificates`
     Certificates,
+    /// `operator/backup`
+    Backup,
     /// `operator/api`
     Api,
     /// `operator/plan`
@@ -72,6 +74,7 @@ impl Layer {
         let layer = match folder.split('/').collect::<Vec<_>>()[..] {
             ["operator", "wire"] => Wire,
             ["operator", "certificates"] => Certificates,
+            ["operator", "backup"] => Backup,
             ["operator", "api"] => Api,
             ["operator", "plan"] => Plan,
             ["operator", "model"] => Model,
@@ -103,7 +106,7 @@ impl Layer {
             Xtask => true,
             _ if *used == Planted => self.is_simulated(),
             Planted | Wire | Model | History => false,
-            Api | Certificates => matches!(used, Wire),
+            Api | Backup | Certificates => matches!(used, Wire),
             Client => matches!(used, Wire | Certificates),
             Plan => matches!(used, Api | Wire),
             Engine => matches!(used, Plan | Api | Wire),
@@ -111,7 +114,7 @@ impl Layer {
             Manager => matches!(used, Client) || reaches(&Engine, used),
             Local => reaches(&Client, used) || reaches(&Forecast, used),
             Sans(_) | Core(_) => matches!(used, Sans(_) | Wire),
-            Shell(_) => matches!(used, Shell(_) | Sans(_) | Wire | Certificates),
+            Shell(_) => matches!(used, Shell(_) | Sans(_) | Wire | Certificates | Backup),
             // One workload uses another by its protocol only.
             Server(kind) => {
                 matches!(used, Core(other) | Server(other) if other == kind)
@@ -124,7 +127,7 @@ impl Layer {
             }
             Cli => {
                 used.is_entry_points_only()
-                    || matches!(used, Lab(_))
+                    || matches!(used, Lab(_) | Backup)
                     || reaches(&Sim, used)
                     || reaches(&Local, used)
             }
@@ -162,8 +165,8 @@ fn reaches(from: &Layer, to: &Layer) -> bool {
 impl fmt::Display for Layer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Wire | Certificates | Api | Plan | Model | Engine | Forecast | Client | Local
-            | Manager => {
+            Wire | Certificates | Backup | Api | Plan | Model | Engine | Forecast | Client
+            | Local | Manager => {
                 write!(f, "operator/{}", format!("{self:?}").to_lowercase())
             }
             Planted => f.write_str("workloads/common/planted"),

@@ -95,6 +95,21 @@ pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
     Ok(module["Dir"].as_str().context("no folder")?.to_owned())
 }
 
+/// The path of one binary that is built from source, which is built first if it is missing.
+pub fn binary(root: &Path, name: &str) -> Result<PathBuf> {
+    let mut all = MODULES
+        .iter()
+        .flat_map(|module| module.binaries.iter().map(move |binary| (module, binary)));
+    let (module, (_, package)) = all
+        .find(|(_, binary)| binary.0 == name)
+        .context("no module has that binary")?;
+    let folder = module.folder(root, &ClusterPaths::for_user()?)?;
+    if !folder.join(name).exists() {
+        module.build(root, &folder, name, package)?;
+    }
+    Ok(folder.join(name))
+}
+
 /// The built binaries.
 #[derive(Debug)]
 pub struct Binaries(Vec<PathBuf>);

@@ -3,7 +3,7 @@
 
 mod addresses;
 mod argo_rollouts;
-mod build;
+pub mod build;
 mod certificates;
 mod cgroups;
 mod chaos_mesh;

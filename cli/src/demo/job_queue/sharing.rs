@@ -5,7 +5,8 @@ use serde_json::json;
 
 use super::cluster::{FOREVER, Tenant};
 use crate::demo::harness::{Assertion, Harness};
-use crate::job_queue::client::{path_of, status_of};
+use crate::http_client::status_of;
+use crate::job_queue::client::path_of;
 use crate::job_queue::show::{JOBS, QUEUES, USAGE, details, list};
 
 pub(super) async fn tenants(harness: &Harness) -> Result<Vec<Assertion>> {

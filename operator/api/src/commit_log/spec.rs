@@ -30,7 +30,7 @@ pub const TLS_IMMUTABLE: Rule = (
 
 /// Certificates of the brokers' own CA open their internal ports.
 pub const CLIENT_CA: Rule = (
-    "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && self.tls.secretName != self.auth.clientCaSecretName",
+    "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)",
     "auth.clientCaSecretName needs tls, and must name another Secret than tls.secretName",
 );
 

@@ -1,9 +1,11 @@
 //! Spec and status types that all of Quorate's CRDs share.
 
 mod auth;
+mod backup;
 mod logging;
 mod monitoring;
 mod pods;
+mod rebuild;
 mod rollout;
 mod service;
 mod slo;
@@ -12,9 +14,14 @@ mod storage;
 mod tls;
 
 pub use auth::Auth;
+pub use backup::{
+    Backup, BackupEntry, BackupOperation, BackupStatus, RESTORE_ONLY_AT_CREATION, RestoreFrom,
+    S3Location, VolumeLocation,
+};
 pub use logging::{LogFormat, Logging};
 pub use monitoring::Monitoring;
 pub use pods::{PodOverrides, Pods, Resources, Spread, Toleration};
+pub use rebuild::{Rebuild, RebuildPhase};
 pub use rollout::{
     Counted, Progress, Release, Rollback, Rollout, RolloutPhase, RolloutSpec, RolloutStep,
     STEPS_ASCEND,
@@ -25,4 +32,4 @@ pub use status::{
     ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status, condition, set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
-pub use tls::Tls;
+pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer};

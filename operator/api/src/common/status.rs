@@ -77,7 +77,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
     /// The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
-    /// none; its own UID is the cluster ID then.
+    /// none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted_cluster_id: Option<String>,
     /// The release that all members ran when the cluster last matched its spec. An aborted upgrade returns to it.

@@ -1,4 +1,4 @@
-//! `spec.tls` of the custom resources: the Secret with the TLS certificates.
+//! `spec.tls` of the custom resources: where the TLS certificates come from.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,8 +7,21 @@ use crate::rules::{Rule, attach};
 
 /// The name of a Secret is a DNS subdomain.
 pub const SECRET_IS_A_NAME: Rule = (
-    "self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')",
+    "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')",
     "tls.secretName must be the name of a Secret in the same namespace, with the keys tls.crt, tls.key and ca.crt",
+);
+const ONE_SOURCE: Rule = (
+    "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)",
+    "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator",
+);
+const SETTINGS_ARE_USED: Rule = (
+    "(!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) && (has(self.issuer) || !has(self.caLifetimeSeconds))",
+    "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer",
+);
+/// Members with different CAs cannot connect, so no restart order keeps them together.
+const ISSUER_IMMUTABLE: Rule = (
+    "has(self.issuer) == has(oldSelf.issuer)",
+    "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource",
 );
 
 /// Certificates for every listener but the health one.
@@ -20,10 +33,69 @@ pub struct Tls {
     /// `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
     /// `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
     /// when it changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
-    pub secret_name: String,
+    pub secret_name: Option<String>,
+    /// With `Operator`, the operator issues and rotates a CA and the certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<TlsIssuer>,
+    /// Creates a cert-manager Certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cert_manager: Option<CertManager>,
+    /// More DNS names and IP addresses for an issued certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 253)))]
+    pub alt_names: Vec<String>,
+    /// The lifetime of an issued certificate, by default 90 days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 60, max = 1_000_000_000))]
+    pub lifetime_seconds: Option<i64>,
+    /// The lifetime of the operator's CA, by default 10 years.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 120, max = 2_000_000_000))]
+    pub ca_lifetime_seconds: Option<i64>,
+}
+
+/// A built-in issuer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TlsIssuer {
+    /// The operator.
+    Operator,
+}
+
+/// The settings of a cert-manager Certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CertManager {
+    /// The issuer, which must provide `ca.crt`.
+    pub issuer_ref: IssuerRef,
+}
+
+/// A cert-manager issuer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct IssuerRef {
+    /// Its name.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Its kind, by default `Issuer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub kind: Option<String>,
+    /// Its API group, by default `cert-manager.io`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub group: Option<String>,
 }
 
 fn rules(schema: &mut schemars::Schema) {
-    attach(schema, &[SECRET_IS_A_NAME]);
+    attach(
+        schema,
+        &[
+            SECRET_IS_A_NAME,
+            ONE_SOURCE,
+            SETTINGS_ARE_USED,
+            ISSUER_IMMUTABLE,
+        ],
+    );
 }

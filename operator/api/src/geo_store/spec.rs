@@ -124,6 +124,7 @@ custom_resource! {
         validation = STORE_ID_IMMUTABLE,
         validation = TLS_IMMUTABLE
     )]
+    #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct GeoStoreSpec {
         /// The regions that this resource runs. Adding or resizing one restarts no pod. A region can be removed once it has
         /// `members: 0`; its volumes are then deleted, whatever `storage.retention` says.
@@ -151,6 +152,12 @@ custom_resource! {
         /// The volume of each member.
         #[serde(default)]
         pub storage: Storage,
+        /// Scheduled and on-demand backups.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backup: Option<crate::Backup>,
+        /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<crate::RestoreFrom>,
         /// Size of each member's read cache.
         #[serde(default = "default_cache_size")]
         #[schemars(schema_with = "crate::quantity::size_schema")]
@@ -180,6 +187,7 @@ custom_resource! {
         pub auth: Option<Auth>,
     }
     slo_classes = SLO_CLASSES;
+    wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
     describe {
         /// Resource requests and limits of each member. Memory is raised to what `cacheSize` and `maxHintSize` need.
         resources,

@@ -13,6 +13,9 @@ pub struct GeoStoreStatus {
     /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
+    /// Its backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<crate::BackupStatus>,
     /// Regions whose members are all Ready, out of those with members, such as `2/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_regions: Option<String>,

@@ -73,6 +73,7 @@ custom_resource! {
         validation = POOL_TENANTS_EXIST,
         validation = TLS_IMMUTABLE
     )]
+    #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct JobQueueSpec {
         /// Number of schedulers, which form a Raft group. `kubectl scale` sets it.
         #[serde(default = "default_replicas")]
@@ -95,9 +96,16 @@ custom_resource! {
         /// The volume of each scheduler. Workers have none.
         #[serde(default)]
         pub storage: Storage,
+        /// Scheduled and on-demand backups.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backup: Option<crate::Backup>,
+        /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<crate::RestoreFrom>,
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Leader", type_ = "string", json_path = ".status.leader");
+    wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
 }
 
 fn default_replicas() -> i32 {

@@ -13,6 +13,9 @@ pub struct JobQueueStatus {
     /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
+    /// Its backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<crate::BackupStatus>,
     /// The bootstrap state of the schedulers' Raft group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupBootstrap>,

@@ -90,6 +90,7 @@ custom_resource! {
         printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader")
     )]
     #[x_kube(validation = TLS_IMMUTABLE, validation = STORAGE_FITS_LOG)]
+    #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct RaftClusterSpec {
         /// Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
         #[serde(default = "default_members")]
@@ -99,6 +100,12 @@ custom_resource! {
         /// The volume of each member.
         #[serde(default)]
         pub storage: Storage,
+        /// Scheduled and on-demand backups.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backup: Option<crate::Backup>,
+        /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<crate::RestoreFrom>,
         /// Raft election and heartbeat timing.
         #[serde(default)]
         pub timing: RaftClusterTiming,
@@ -122,6 +129,7 @@ custom_resource! {
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Term", type_ = "integer", json_path = ".status.term");
+    wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
     describe {
         /// TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
         /// reports `insecure`.

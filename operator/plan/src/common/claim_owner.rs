@@ -1,7 +1,7 @@
 //! The annotations that record which resource owns a PersistentVolumeClaim, and which cluster's data it holds.
 //!
 //! Members write the cluster ID to their disks and refuse a disk or a peer with another one. It is the UID of the resource that
-//! created the data, and it never changes: a resource that adopts claims takes over their cluster ID.
+//! created the data, and only a rebuild changes it: a resource that adopts claims takes over their cluster ID.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 

@@ -1,6 +1,7 @@
 //! Spec validation and Kubernetes object builders that the operator shares between its CRDs.
 
 pub(crate) mod auth;
+pub(crate) mod backup;
 mod bounds;
 pub(crate) mod canonical;
 pub(crate) mod check;
@@ -15,3 +16,4 @@ pub(crate) mod pods;
 pub(crate) mod rules;
 pub(crate) mod short_name;
 pub(crate) mod storage;
+pub(crate) mod tls;

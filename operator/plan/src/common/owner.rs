@@ -79,9 +79,14 @@ impl Owner {
         set_name(&self.name, self.names, pool)
     }
 
+    /// The start of the names of objects that belong to no pool.
+    pub(crate) fn base_name(&self) -> String {
+        self.set(PoolName::new("", ""))
+    }
+
     /// The name of the object with the Prometheus rules. It names no pool, because pools can be removed.
     pub(crate) fn rules_name(&self) -> String {
-        self.set(PoolName::new("", "")) + "-rules"
+        self.base_name() + "-rules"
     }
 
     /// Its kind, such as `RaftCluster`.

@@ -2,7 +2,7 @@
 //! volume claim, records the request in status, and only then sends it. If either record survives, no later reconcile bootstraps
 //! another member.
 
-use quorate_wire::{Bootstrap, GroupRequest, MemberState};
+use quorate_wire::{Bootstrap, GroupRequest, MemberRequest, MemberState};
 
 use super::founder::Founder;
 use super::predicates::may_bootstrap;
@@ -83,6 +83,17 @@ impl<'a> Group<'a> {
                 .max(view.wanted());
             Step::default().replicas(view.pool.name.name, replicas)
         };
+        // A failed restore has formed no group, and may need the volume or the credentials of a corrected spec.
+        let has_failed = view
+            .statuses()
+            .flat_map(|status| &status.problems)
+            .any(|problem| problem.code == quorate_wire::RESTORE_FAILED);
+        if view.pool.backup.source.is_some()
+            && !self.is_known_to_others(founder)
+            && (has_failed || view.replicas() == Some(0) || view.statuses().next().is_none())
+        {
+            return self.create_pods();
+        }
         // With partition 0 no pod is stuck below the partition, but the StatefulSet controller may still wait for it.
         let is_superseded = |member: &Member<'a>| {
             is_stuck_at_old_revision(self, member)
@@ -191,7 +202,17 @@ impl<'a> Group<'a> {
             let message = format!("{pod} is chosen to bootstrap the group");
             return Step::attempt(Reason::FORMING, allowed, message, [patch]);
         }
-        let message = format!("{pod} bootstraps the group");
+        let message = match &view.pool.backup.config.restore {
+            Some(source) => format!("{pod} restores the backup {}", source.name),
+            None => format!("{pod} bootstraps the group"),
+        };
+        if member
+            .status
+            .and_then(|status| status.backup.as_ref())
+            .is_some_and(|it| it.running || it.restored.is_some())
+        {
+            return Step::waits(Reason::FORMING, message);
+        }
         if founder.bootstrap_requested || planted!(BootstrapsBeforeStatusWrite) {
             let action = self.bootstrap(member, &founder.id);
             return Step::attempt(Reason::FORMING, allowed, message, action);
@@ -203,11 +224,16 @@ impl<'a> Group<'a> {
     }
 
     fn bootstrap(&self, member: &Member<'_>, founder: &str) -> Option<Action> {
-        let request = GroupRequest::Bootstrap(Bootstrap {
+        let body = Bootstrap {
             group: self.spec.number,
             incarnation: founder.to_owned(),
-        });
-        self.member_request(member, request)
+        };
+        // A member that cannot restore refuses this route, and so never starts an empty group instead.
+        let request = match self.view.pool.backup.source {
+            Some(_) => MemberRequest::new("Restore", "restore", &body),
+            None => GroupRequest::Bootstrap(body).into(),
+        };
+        Action::admin_request(&self.view.pod_name(member.ordinal), member, request)
     }
 
     fn is_in_group(&self, member: &Member<'_>) -> bool {

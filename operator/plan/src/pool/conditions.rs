@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::{ConditionType, Progress, Rollout, Status, condition, set_condition};
 use quorate_wire::{
     BAD_CERTIFICATES, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES, MemberState,
+    RESTORE_FAILED,
 };
 
 use super::canary;
@@ -190,6 +191,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
         return Some((Reason::FOREIGN_CLAIM, foreign.message.clone()));
     }
     let found = damaged(view)
+        .or_else(|| problem(view, RESTORE_FAILED, Reason(RESTORE_FAILED)))
         .or_else(|| stopped(member_set, step))
         .or_else(|| bad_disk(view))
         .or_else(|| bad_certificates(view))
@@ -306,8 +308,7 @@ fn bad_certificates(view: &View<'_>) -> Option<ReasonMessage> {
     let cause_found =
         expired(view).or_else(|| problem(view, BAD_CERTIFICATES, Reason::BAD_CERTIFICATES));
     let (reason, text) = cause_found?;
-    let tls = view.pool.tls.as_ref();
-    let secret = tls.map_or("", |tls| &tls.secret_name);
+    let secret = view.pool.tls_secret_name().unwrap_or_default();
     Some((reason, format!("correct the Secret {secret}: {text}")))
 }
 

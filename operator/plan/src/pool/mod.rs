@@ -7,6 +7,7 @@
 mod adoption;
 mod analysis;
 mod argo_analysis;
+mod backup;
 pub(crate) mod build;
 mod canary;
 mod canary_traffic;
@@ -31,7 +32,9 @@ mod stuck;
 mod view;
 pub(crate) mod volumes;
 
-pub use build::{TokenSecret, is_member_service};
+pub use backup::BACKUP;
+pub(crate) use backup::Backups;
+pub use build::{ManagedCertificate, TokenSecret, is_member_service};
 pub(crate) use canary::advance_canary;
 pub(crate) use conditions::{finish_status, set_invalid_conditions, update_status};
 pub(crate) use decision::build_decision;
@@ -40,7 +43,7 @@ pub use independent::Independent;
 pub use member_set::{Disruption, MemberSet, Outage};
 pub(crate) use observed_members::VOLUME;
 pub use observed_members::{Member, ObservedMembers};
-pub(crate) use predicates::{error_budget_allows, is_idle, may_create_pods};
+pub(crate) use predicates::{error_budget_allows, is_idle, may_create_pods, may_reconcile};
 pub(crate) use prune::prune;
 pub(crate) use report::{member_entries, report_status, saturating};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};

@@ -9,13 +9,14 @@ use quorate_api::spec::CommonFields;
 use quorate_api::{Release, Resources, Storage, quantity};
 
 use super::rollout_plan::RolloutPlan;
+use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::claim_owner::ADOPT_CLAIMS;
 use crate::common::hosts::pod_host;
 use crate::common::names::{KindNames, PoolName, Port};
 use crate::common::overrides::Overrides;
 use crate::common::owner::Owner;
-use crate::common::pods;
+use crate::common::{pods, tls};
 use crate::{Env, PoolStage, Template};
 
 /// The validated spec fields common to all kinds.
@@ -29,6 +30,7 @@ pub struct CommonSpec {
     pub storage: Option<Checked<Storage>>,
     pub(crate) resources: Checked<Resources>,
     pub(crate) tls: Option<api::Tls>,
+    pub(crate) backup: BackupPlan,
     pub(crate) service: api::Service,
     pub(crate) monitoring: api::Monitoring,
     pub(crate) slo: api::Slo,
@@ -49,6 +51,13 @@ pub struct CommonSpec {
 pub const IGNORE_BLOCKERS: &str = "quorate.dev/ignore-restart-blockers";
 
 impl CommonSpec {
+    pub(crate) fn tls_secret_name(&self) -> Option<String> {
+        Some(tls::secret_name(
+            self.tls.as_ref()?,
+            &self.owner.base_name(),
+        ))
+    }
+
     /// Validates what CRD rules cannot check. `raw` is the resource's [`KindSpec::common`], with the kind's adjustments.
     ///
     /// [`KindSpec::common`]: quorate_api::spec::KindSpec::common
@@ -83,7 +92,11 @@ impl CommonSpec {
                 })
             }),
             resources: pods::checked_resources("spec.resources", raw.resources, errors),
-            tls: raw.tls.cloned(),
+            tls: raw
+                .tls
+                .inspect(|spec| tls::check(spec, env, errors))
+                .cloned(),
+            backup: BackupPlan::default(),
             service: raw.service.clone(),
             monitoring: raw.monitoring.clone(),
             slo: raw.slo.clone(),
@@ -190,6 +203,8 @@ pub struct Pool {
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
     pub external_port: Option<ExternalPort>,
+    /// The member ID that a rebuild is starting from.
+    pub(crate) survivor: Option<String>,
     /// The rollout plan, if spec or status has one.
     pub(crate) rollout_plan: Option<RolloutPlan>,
 }
@@ -213,6 +228,7 @@ impl Pool {
             program,
             credentials: Credentials::default(),
             external_port: None,
+            survivor: None,
             rollout_plan: None,
         }
     }

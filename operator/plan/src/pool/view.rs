@@ -87,7 +87,14 @@ impl<'a> View<'a> {
             old_status: old,
             unobserved_writes: &observed.unobserved_writes,
             denial: observed.denials.get(&pool.set).map(String::as_str),
-            certificate_problem: observed.certificate_problem.as_ref(),
+            // An issued Secret is created together with the first pods.
+            certificate_problem: observed.certificate_problem.as_ref().filter(|_| {
+                !observed.stateful_sets.is_empty()
+                    || pool
+                        .tls
+                        .as_ref()
+                        .is_none_or(|tls| tls.secret_name.is_some())
+            }),
             budget: observed.budget,
             metrics: &observed.metrics,
             argo: &observed.argo,

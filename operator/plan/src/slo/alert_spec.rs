@@ -104,6 +104,19 @@ impl AlertSpec {
         alerts
     }
 
+    pub(super) fn backup_overdue() -> Self {
+        Self {
+            name: "QuorateBackupOverdue",
+            severity: Severity::Ticket,
+            series: Series::of("quorate_backup_overdue_seconds"),
+            by: &["namespace"],
+            when: AlertCondition::Above(45 * 60),
+            minutes: 15,
+            summary: "a scheduled backup has been due for over an hour, and none has succeeded"
+                .into(),
+        }
+    }
+
     /// The Prometheus alerting rule.
     pub(super) fn alert(&self, target: &MetricTarget) -> Alert {
         let series = self.series.selector(target);

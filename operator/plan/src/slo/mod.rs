@@ -70,6 +70,7 @@ impl Slo {
         let target = target_of(first, pools);
         let members = pools.iter().map(|pool| pool.members).sum();
         let mut alert_specs = AlertSpec::common(members, first.tls.is_some());
+        alert_specs.extend(first.backup.is_scheduled.then(AlertSpec::backup_overdue));
         alert_specs.extend(own);
         Self {
             objectives: objectives(pools, &classes),

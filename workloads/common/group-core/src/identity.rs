@@ -155,7 +155,7 @@ pub fn open_identity(
             damage: None,
         });
     }
-    quarantine(disk, found, name, new_id)?;
+    quarantine(disk, found, cluster, name, new_id)?;
     Ok(Identity {
         id: new_id,
         cluster: cluster.into(),
@@ -164,6 +164,23 @@ pub fn open_identity(
         quarantined: Some(id),
         damage: None,
     })
+}
+
+/// If the disk holds `survivor` of a cluster other than `cluster`, quarantines its data and makes it `new_id` of `cluster`.
+pub fn retire_identity(
+    disk: &dyn FileSystem,
+    survivor: MemberId,
+    cluster: &str,
+    new_id: MemberId,
+) -> Result<(), IdentityError> {
+    match read(disk) {
+        Ok(Some(found)) if found.id == survivor.0 && found.cluster != cluster => {
+            let name = found.name.clone();
+            quarantine(disk, found, cluster, &name, new_id)
+        }
+        Err(ReadError::Io(error)) => Err(error.into()),
+        Ok(_) | Err(ReadError::Damaged(_)) => Ok(()),
+    }
 }
 
 /// Durably marks this identity as removed from its group.
@@ -229,6 +246,7 @@ pub(crate) fn data_size(disk: &dyn FileSystem) -> io::Result<u64> {
 fn quarantine(
     disk: &dyn FileSystem,
     found: OnDisk,
+    cluster: &str,
     name: &str,
     new_id: MemberId,
 ) -> Result<(), IdentityError> {
@@ -252,7 +270,7 @@ fn quarantine(
     write(
         disk,
         &OnDisk {
-            cluster: found.cluster,
+            cluster: cluster.into(),
             id: new_id.0,
             earlier,
             begun: false,

@@ -9,7 +9,7 @@ use crate::types::GroupId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Space {
-    /// Two keys: the applied metadata ([`META`]) and the snapshot install marker ([`INSTALLING`]).
+    /// The applied metadata ([`META`]), and the markers of a snapshot install ([`INSTALLING`]) and of an import.
     Meta = 1,
     /// Sessions by id.
     Session = 2,

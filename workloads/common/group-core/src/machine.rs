@@ -25,6 +25,16 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     fn required_level(&self, _command: &Bytes) -> Result<u32, StateError> {
         Ok(0)
     }
+
+    /// The value to store for a pair of a backup. `index` is the restored group's log index, far above any earlier one.
+    fn restore_value(&self, _key: &[u8], value: Bytes, _index: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    /// Runs after the last restored pair. Counters must skip the values that clients may have seen since the backup.
+    fn finish_restore(&self, _txn: &mut Txn<'_, '_>, _index: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 /// The error for a command or stored state that this build cannot decode.

@@ -19,7 +19,7 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const PART: &str = ".part";
 
 /// The quarantine directory for a removed identity's data.
-pub(crate) fn quarantine_dir(id: MemberId) -> String {
+pub fn quarantine_dir(id: MemberId) -> String {
     format!("removed-{id}")
 }
 

@@ -19,6 +19,7 @@ use crate::log_writer::LogWriter;
 use crate::meta::Meta;
 use crate::paths;
 use crate::replay::{GroupLog, Replay};
+use crate::restore::discard_unfinished;
 use crate::snapshot_file::SnapshotError;
 use crate::types::GroupId;
 
@@ -139,6 +140,9 @@ fn read(
     store: &dyn StateStore,
     now: Now,
 ) -> Result<Recovered, RecoveryFailure> {
+    for group in groups_of(store)? {
+        discard_unfinished(store, group)?;
+    }
     let stored = groups_of(store)?;
     let names = disk
         .list(Path::new(paths::LOG))

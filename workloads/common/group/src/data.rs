@@ -13,7 +13,7 @@ use quorate_store::{Disk, MapStore, RealFs, StateError, StateStore};
 use crate::start::Disks;
 
 /// The folder of the state store.
-const STATE: &str = "state";
+pub(crate) const STATE: &str = "state";
 
 /// The opened data folder.
 pub struct Data {
@@ -77,7 +77,7 @@ pub fn open(
 }
 
 /// Locks the directory, because two processes writing one WAL would corrupt it.
-fn lock(dir: &Path) -> anyhow::Result<File> {
+pub(crate) fn lock(dir: &Path) -> anyhow::Result<File> {
     let folder = File::open(dir).with_context(|| format!("data-dir: {}", dir.display()))?;
     match folder.try_lock() {
         Ok(()) => Ok(folder),

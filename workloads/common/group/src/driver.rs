@@ -195,6 +195,7 @@ impl Driver {
                     Admission::Accepted
                 });
             }
+            Event::Imported(imported) => self.groups.add_imported(imported, now, effects),
             Event::Shutdown(timeout) => self.begin_shutdown(timeout, now, effects),
             Event::Fatal(fatal) => return Err(fatal),
         }

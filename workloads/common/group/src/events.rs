@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_group_core::{GroupId, Input};
+use quorate_group_core::{GroupId, Imported, Input};
 use quorate_raft::MemberId;
 use tokio::sync::{mpsc, oneshot};
 
@@ -11,7 +11,6 @@ use crate::fatal::Fatal;
 /// An event for the driver. The queue is unbounded, but each sender either only completes work that the driver gave
 /// it or sends rarely.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "nearly every event is an input")]
 pub(crate) enum Event {
     /// An input for the groups.
     Input(Input),
@@ -21,6 +20,8 @@ pub(crate) enum Event {
         name: String,
         response: oneshot::Sender<Admission>,
     },
+    /// An import has committed.
+    Imported(Imported),
     /// Transfer leadership and stop within the given timeout.
     Shutdown(Duration),
     /// Stop at once.

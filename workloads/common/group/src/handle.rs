@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_group_core::{GroupId, Input, Refused, Reply, Request};
+use quorate_group_core::{GroupId, Input, Refused, Reply, Request, StateMachine};
 use quorate_node::trace::{self, TraceContext};
 use quorate_raft::Now;
 use quorate_store::{StateError, StateStore};
@@ -14,6 +14,7 @@ use tracing::{Instrument, Span};
 use crate::budget::{Permit, RequestBudget};
 use crate::events::{Event, Events};
 use crate::fatal::Fatal;
+use crate::options::Options;
 use crate::spans::outcome;
 use crate::status::GroupsStatus;
 
@@ -45,6 +46,8 @@ pub struct Handle {
     pub(crate) max_command_bytes: usize,
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) status: watch::Receiver<Arc<GroupsStatus>>,
+    pub(crate) machine: Arc<dyn StateMachine>,
+    pub(crate) options: Arc<Options>,
     pub(crate) origin: Instant,
     pub(crate) stopped: CancellationToken,
 }

@@ -119,7 +119,7 @@ pub async fn start(
     let workers = Workers::start(Worker {
         disk: Arc::clone(&disks.disk),
         store: Arc::clone(&disks.store),
-        machine,
+        machine: Arc::clone(&machine),
         feature_level: options.core.feature_level,
         events: events.clone(),
         metrics: Arc::clone(&metrics),
@@ -176,6 +176,8 @@ pub async fn start(
         max_command_bytes: options.transport.max_message_bytes() / 2,
         store: disks.store,
         status,
+        machine,
+        options,
         origin,
         stopped,
     };

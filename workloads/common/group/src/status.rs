@@ -79,7 +79,7 @@ impl GroupsStatus {
 }
 
 /// Parses a member id in its API form: 16 hexadecimal digits, not zero.
-pub(crate) fn parse_id(text: &str) -> Option<MemberId> {
+pub fn parse_id(text: &str) -> Option<MemberId> {
     let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     u64::from_str_radix(text, 16)
         .ok()

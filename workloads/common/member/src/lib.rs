@@ -11,6 +11,7 @@
 //! | [`metadata`] | a Raft group for cluster metadata, and its controller |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod backup;
 pub mod bus;
 mod lifecycle;
 pub mod link;

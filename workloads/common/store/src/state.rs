@@ -60,3 +60,18 @@ pub trait StateStore: Read + Sync {
     /// A view that later writes do not change.
     fn view(&self) -> Result<Box<dyn Read>, StateError>;
 }
+
+impl Read for Box<dyn Read> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
+        (**self).get(key)
+    }
+
+    fn scan(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        (**self).scan(start, end, visit)
+    }
+}

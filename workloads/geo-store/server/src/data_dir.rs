@@ -15,7 +15,8 @@ use crate::store::SharedStore;
 /// The version of the directory's layout. The store has its own version for its rows.
 const FORMAT_VERSION: u32 = 1;
 const IDENTITY: &str = "identity";
-const STATE: &str = "state";
+/// The folder of the store.
+pub const STATE: &str = "state";
 /// The size of a memtable. Up to three exist at a time.
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
 /// The table files that RocksDB keeps open.
@@ -45,6 +46,11 @@ struct Identity {
 
 /// Opens or creates the member's data directory. Blocks.
 pub fn open(settings: &MemberSettings) -> anyhow::Result<DataDir> {
+    open_at(settings, STATE)
+}
+
+/// Like [`open`], with the store in another folder of the data directory.
+pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDir> {
     let dir = &settings.data_dir;
     let disk = RealFs::open(dir).context("give a folder that this user may write to")?;
     let disk: Disk = Arc::new(disk);
@@ -57,7 +63,7 @@ pub fn open(settings: &MemberSettings) -> anyhow::Result<DataDir> {
         write_buffer_bytes: WRITE_BUFFER_BYTES,
         write_ahead_log: true,
     };
-    let store = RocksStore::open(&dir.join(STATE), &options).map_err(explain)?;
+    let store = RocksStore::open(&dir.join(folder), &options).map_err(explain)?;
     // RocksDB does not sync the parent of the directory that it creates.
     disk.sync_dir(Path::new(""))?;
     Ok(DataDir {

@@ -5,6 +5,7 @@
 //! The front ends translate their protocol into requests and pass them to a `handle::Handle`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod backup;
 mod clients;
 mod conflict_log;
 mod data_dir;

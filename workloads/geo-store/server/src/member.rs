@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_member::backup::Backups;
 use quorate_member::peer::PeerConfig;
 use quorate_member::{Kind, Member};
 use quorate_node::health::Heartbeat;
 use tokio::time::{sleep, timeout};
 
+use crate::backup::{self, ReplicaSnapshot};
 use crate::clients::ClientListeners;
 use crate::runtime::{Environment, Runtime};
 use crate::settings::MemberSettings;
@@ -35,7 +37,19 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let status = StatusReporter::new(info, settings.member_id(), Arc::clone(&shared), stop);
     let status = Arc::new(status);
     let clients = ClientListeners::new(&settings)?;
-    member.serve_health(member.bind_health().await?, Arc::clone(&status));
+    let backups = Backups::new(&member, &settings.backup)?;
+    member.serve_health(
+        member.bind_health().await?,
+        backups.report_in(Arc::clone(&status)),
+    );
+    tokio::select! {
+        restored = backup::restore(&backups, &settings) => restored?,
+        () = keep_alive(&member.heartbeat) => unreachable!("it never returns"),
+    }
+    // An interrupted restore must not be followed by an empty store.
+    if member.stop.is_cancelled() {
+        return Ok(());
+    }
 
     let environment = Environment {
         peers: PeerConfig {
@@ -51,6 +65,15 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         started = Runtime::start(&settings, environment) => started?,
         () = keep_alive(&member.heartbeat) => unreachable!("it never returns"),
     };
+    if settings.backup.backup_file.is_some() {
+        let listener = member.bind("admin", settings.admin_port).await?;
+        let (settings, shared, store) =
+            (settings.clone(), Arc::clone(&shared), runtime.store.clone());
+        member.serve_admin(
+            listener,
+            backups.routes(move || ReplicaSnapshot::take(&settings, &shared, &store)),
+        );
+    }
     let redis = clients.open(&member, &settings, &runtime.handle, Arc::clone(&status));
     let redis = redis.await?;
     tokio::spawn(status.await_recovery());

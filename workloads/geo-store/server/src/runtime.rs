@@ -24,6 +24,7 @@ use crate::node_metrics::NodeMetrics;
 use crate::pending::Pending;
 use crate::settings::MemberSettings;
 use crate::shared::{Shared, Snapshot};
+use crate::store::SharedStore;
 use crate::transport::Transport;
 use crate::{data_dir, topology_file};
 
@@ -52,6 +53,8 @@ pub struct Environment {
 pub struct Runtime {
     /// The handle for the client protocols.
     pub handle: Handle,
+    /// The store, for backups.
+    pub store: SharedStore,
     driver: JoinHandle<Result<(), StateError>>,
     stop: DropGuard,
     _tasks: JoinSet<()>,
@@ -89,7 +92,7 @@ impl Runtime {
         let (inbox, receivers) = inbox::channel();
         let mut driver = Driver {
             node,
-            store: data.store,
+            store: data.store.clone(),
             clock,
             receivers,
             pending: Pending::default(),
@@ -138,6 +141,7 @@ impl Runtime {
         let rounds = driver.run(stop.clone());
         Ok(Self {
             handle,
+            store: data.store,
             driver: tokio::task::spawn_blocking(move || runtime.block_on(rounds)),
             stop: stop.drop_guard(),
             _tasks: tasks,
@@ -172,7 +176,8 @@ async fn report_disk_full(mut changes: watch::Receiver<bool>, inbox: Inbox) {
     }
 }
 
-fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
+/// The state machine's configuration, with a new actor.
+pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
     Ok(Config {
         me: settings.member_id(),
         replica: ReplicaConfig {

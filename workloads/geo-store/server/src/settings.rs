@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use quorate_geo_store_core::node::MemberId;
 use quorate_member::CommonSettings;
+use quorate_member::backup::BackupSettings;
 use quorate_node::address::name_error;
 use quorate_node::config::{ConfigErrors, Settings};
 use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
@@ -17,6 +18,10 @@ pub struct MemberSettings {
     #[command(flatten)]
     #[serde(flatten)]
     pub common: CommonSettings,
+    /// The backup settings.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub backup: BackupSettings,
     /// Region of this member; its ordinal there is the number at the end of --name
     #[arg(long)]
     pub region: String,
@@ -38,6 +43,9 @@ pub struct MemberSettings {
     /// Port for replication between members
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
+    /// Port for the operator's backup requests; open only with --backup-file
+    #[arg(long, default_value_t = 7072)]
+    pub admin_port: u16,
     /// File with the password that clients must send
     #[arg(long)]
     pub password_file: Option<PathBuf>,
@@ -93,6 +101,7 @@ impl Settings for MemberSettings {
             ("client_port", self.client_port),
             ("redis_port", self.redis_port),
             ("bus_port", self.bus_port),
+            ("admin_port", self.admin_port),
         ];
         self.common.check(&ports, errors);
         if !self.common.peer_address.is_empty() {

@@ -47,6 +47,11 @@ impl SharedStore {
         self.store.flush()
     }
 
+    /// A view that later writes do not change.
+    pub fn view(&self) -> Result<Box<dyn Read>, StateError> {
+        self.store.view()
+    }
+
     fn cache(&self) -> MutexGuard<'_, RowCache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_group_core::metadata::{Get, Machine};
-use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_group_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use crate::planted::planted; // test-only bugs that the simulator must find
@@ -18,6 +18,18 @@ use crate::proto::{Batch, Command, Part, Version};
 pub const FORMAT: u32 = 1;
 const VERSION_KEY: &[u8] = b"version";
 const MAX_PART_BYTES: usize = 1 << 20;
+
+/// The row with the last ID and the last revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Counters {
+    pub last_id: u64,
+    pub revision: u64,
+}
+
+impl Counters {
+    pub const KEY: &str = "row/counters";
+}
 
 /// The state machine. It responds to every command with the current [`Version`].
 #[derive(Debug, Default)]
@@ -100,6 +112,24 @@ impl StateMachine for JobMachine {
         let version = Bytes::from(version.encode_to_vec());
         txn.put(VERSION_KEY, version.clone());
         Ok(version)
+    }
+
+    /// Skips the IDs and revisions that were given out after the backup.
+    fn finish_restore(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        let stored = txn
+            .get(Counters::KEY.as_bytes())?
+            .map(|json| serde_json::from_slice(&json));
+        let mut counters: Counters = stored
+            .transpose()
+            .map_err(|error| undecodable("the counters", error))?
+            .unwrap_or_default();
+        counters.last_id += MIN_INDEX_JUMP;
+        counters.revision += MIN_INDEX_JUMP;
+        txn.put(
+            Counters::KEY.as_bytes(),
+            serde_json::json!(counters).to_string().into(),
+        );
+        Ok(())
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use quorate_member::backup::BackupSettings;
 use quorate_member::{CommonSettings, RaftSettings};
 use quorate_node::config::{ConfigErrors, Settings};
 use quorate_node::resolve::split;
@@ -17,6 +18,9 @@ pub struct MemberSettings {
     #[command(flatten)]
     #[serde(flatten)]
     pub(crate) raft: RaftSettings,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(crate) backup: BackupSettings,
     /// Directory with the token files admin, tenant-NAME and pool-NAME; reloaded when they change
     #[arg(long)]
     pub(crate) token_dir: PathBuf,
@@ -85,6 +89,7 @@ impl MemberSettings {
             ("policy_file", self.policy_file.is_some()),
             ("tls_dir", self.common.tls_dir.is_some()),
             ("kubernetes", self.kubernetes),
+            ("backup_file", self.backup != BackupSettings::default()),
         ];
         reject(&unused, "is not a setting of a worker", errors);
     }

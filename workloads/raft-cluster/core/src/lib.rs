@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod command;
+mod feed;
 mod layout;
 mod machine;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod response;
 mod view;
 
 pub use command::{Command, Condition, Expect, InvalidCommand, Operation};
+pub use feed::{Change, ChangeFeed, Compacted};
 pub use machine::KeyValue;
 pub use record::Record;
 pub use response::{Applied, CommandResponse, Failed, OperationResult, Verdict};

@@ -1,11 +1,12 @@
 //! RaftCluster's Raft state machine: applies committed commands to the key-value state.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quorate_group_core::{StateMachine, Txn};
 use quorate_store::StateError;
 
 use crate::command::{Command, Operation};
-use crate::layout::{REVISION, decode_revision, record_key};
+use crate::feed::{Change, ChangeFeed};
+use crate::layout::{RECORDS, REVISION, decode_revision, record_key};
 use crate::record::Record;
 use crate::response::{Applied, CommandResponse, Failed, OperationResult, Verdict};
 
@@ -21,6 +22,39 @@ impl StateMachine for KeyValue {
         command: Bytes,
     ) -> Result<Bytes, StateError> {
         Ok(apply(txn, command)?.to_bytes())
+    }
+
+    /// Every key counts as changed by the restore, so that no earlier entity tag matches.
+    fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {
+        match key.first() {
+            Some(&RECORDS) => Ok(Record {
+                mod_revision: index,
+                ..Record::from_bytes(value)?
+            }
+            .to_bytes()),
+            _ => Ok(value),
+        }
+    }
+
+    fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        txn.put(REVISION, Bytes::copy_from_slice(&index.to_be_bytes()));
+        Ok(())
+    }
+}
+
+impl KeyValue {
+    /// Like [`StateMachine::apply`], and publishes the changes.
+    pub fn apply_and_publish(
+        self,
+        txn: &mut Txn<'_, '_>,
+        command: Bytes,
+        feed: &ChangeFeed,
+    ) -> Result<Bytes, StateError> {
+        let (response, changes) = apply_with_changes(txn, command)?;
+        if !changes.is_empty() {
+            feed.publish(response.revision, changes);
+        }
+        Ok(response.to_bytes())
     }
 }
 
@@ -46,35 +80,38 @@ impl Table for Txn<'_, '_> {
 }
 
 pub(crate) fn apply(txn: &mut impl Table, command: Bytes) -> Result<CommandResponse, StateError> {
-    let revision = decode_revision(txn.get(REVISION)?.as_deref())?;
+    Ok(apply_with_changes(txn, command)?.0)
+}
+
+fn apply_with_changes(
+    txn: &mut impl Table,
+    command: Bytes,
+) -> Result<(CommandResponse, Vec<Change>), StateError> {
+    let mut revision = decode_revision(txn.get(REVISION)?.as_deref())?;
+    let unchanged = |verdict| Ok((CommandResponse::new(revision, verdict), Vec::new()));
     let command = match Command::decode(command) {
         Ok(command) => command,
-        Err(invalid) => {
-            return Ok(CommandResponse::new(
-                revision,
-                Verdict::Rejected(invalid.to_string()),
-            ));
-        }
+        Err(invalid) => return unchanged(Verdict::Rejected(invalid.to_string())),
     };
     if let Some(failed) = first_failed(txn, &command)? {
-        return Ok(CommandResponse::new(revision, Verdict::Failed(failed)));
+        return unchanged(Verdict::Failed(failed));
     }
-    let mut changed = false;
+    let mut changes = Vec::with_capacity(command.operations.len());
     let mut results = Vec::with_capacity(command.operations.len());
     for operation in command.operations {
         let previous = find(txn, operation.key())?;
-        changed |= write(txn, operation, previous.as_ref(), revision + 1);
+        changes.extend(write(txn, operation, previous.as_ref(), revision + 1));
         results.push(OperationResult {
             previous: previous.map_or(0, |record| record.mod_revision),
         });
     }
-    let revision = if changed { revision + 1 } else { revision };
-    if changed {
+    if !changes.is_empty() {
+        revision += 1;
         txn.put(REVISION, Bytes::copy_from_slice(&revision.to_be_bytes()));
     }
-    Ok(CommandResponse::new(
-        revision,
-        Verdict::Applied(Applied { results }),
+    Ok((
+        CommandResponse::new(revision, Verdict::Applied(Applied { results })),
+        changes,
     ))
 }
 
@@ -98,26 +135,33 @@ fn find(txn: &impl Table, key: &[u8]) -> Result<Option<Record>, StateError> {
         .transpose()
 }
 
-/// Applies an operation. Returns whether it changed anything.
+/// Applies an operation. Returns its change, if it made one.
 fn write(
     txn: &mut impl Table,
     operation: Operation,
     previous: Option<&Record>,
     revision: u64,
-) -> bool {
-    match operation {
-        Operation::Put { key, value } => {
-            txn.put(
-                &record_key(&key),
-                Record::written(previous, revision, value).to_bytes(),
-            );
-            true
+) -> Option<Change> {
+    let mut key = record_key(operation.key());
+    let stored = match operation {
+        Operation::Put { value, .. } => {
+            let stored = Record::written(previous, revision, value).to_bytes();
+            txn.put(&key, stored.clone());
+            Some(stored)
         }
-        Operation::Delete { key } => {
-            txn.delete(&record_key(&key));
-            previous.is_some()
+        Operation::Delete { .. } => {
+            previous?;
+            txn.delete(&key);
+            None
         }
-    }
+    };
+    // The command's own key would keep the whole peer message in memory.
+    key.advance(size_of_val(&RECORDS));
+    Some(Change {
+        revision,
+        key,
+        stored,
+    })
 }
 
 #[cfg(test)]

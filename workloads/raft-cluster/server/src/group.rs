@@ -11,12 +11,13 @@ use quorate_member::Member;
 use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
 use quorate_node::http_listeners::ADMIN_MAX_FDS;
 use quorate_raft::MemberAddress;
-use quorate_raft_cluster_core::KeyValue;
 use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 
+use crate::GROUP;
 use crate::build_variant::Build;
 use crate::settings::MemberSettings;
+use crate::watches::Watches;
 
 /// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
 const RESERVED_REQUESTS: usize = 64;
@@ -53,6 +54,7 @@ pub async fn start(
     settings: &MemberSettings,
     build: Build,
     fd_budget: FdBudget,
+    watches: Arc<Watches>,
     listener: TcpListener,
 ) -> anyhow::Result<(Handle, Running, Data)> {
     let opened = settings.clone();
@@ -63,18 +65,28 @@ pub async fn start(
         options(member, settings, build, fd_budget),
         data.disks.clone(),
     );
-    let started = quorate_group::start(
-        options,
-        disks,
-        Arc::new(KeyValue),
-        listener,
-        &member.registry,
-    );
+    let started = quorate_group::start(options, disks, watches, listener, &member.registry);
     let (handle, running) = started.await.with_context(|| {
         let dir = settings.data_dir.display();
         format!("data-dir: the member cannot start on {dir}; check the disk and its free space")
     })?;
     Ok((handle, running, data))
+}
+
+/// Rebuilds the group, if the settings name this disk's earlier member as the survivor.
+pub async fn rebuild(handle: Handle, settings: &MemberSettings) -> anyhow::Result<()> {
+    let Some(survivor) = settings.survivor() else {
+        return Ok(());
+    };
+    let dir = settings.data_dir.clone();
+    let rebuild = move || {
+        handle.rebuild(GROUP, &dir, survivor, |dir| {
+            RocksStore::open(dir, &RocksOptions::default())
+        })
+    };
+    tokio::task::spawn_blocking(rebuild)
+        .await?
+        .context("the rebuild failed; it needs room for a second copy of the data")
 }
 
 /// Opens the data directory. Blocks.
@@ -84,6 +96,9 @@ fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> an
         ..RocksOptions::default()
     };
     let (cluster, name) = (&settings.common.cluster, &settings.common.name);
+    if let Some(survivor) = settings.survivor() {
+        quorate_group::retire_survivor(&settings.data_dir, cluster, survivor)?;
+    }
     data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
         Ok(Arc::new(RocksStore::open(dir, &options)?))
     })

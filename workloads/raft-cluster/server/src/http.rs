@@ -11,6 +11,7 @@ mod session;
 mod sessions;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use quorate_node::resolve::{Resolver, split};
 use tokio::sync::Semaphore;
 
 use crate::settings::MemberSettings;
+use crate::watches::Watches;
 
 /// The header with the store's revision, on every successful response.
 pub const REVISION: HeaderName = HeaderName::from_static("quorate-revision");
@@ -46,11 +48,12 @@ pub struct Api<G> {
     /// Limits concurrent range scans.
     scan_permits: Arc<Semaphore>,
     resolver: Resolver,
+    watches: Arc<Watches>,
 }
 
 impl<G: GroupAccess> Api<G> {
     /// The API of a group.
-    pub fn new(group: G, settings: MemberSettings) -> Self {
+    pub fn new(group: G, settings: MemberSettings, watches: Arc<Watches>) -> Self {
         let admission = Admission::new(settings.max_pending_requests, settings.max_pending_bytes);
         let resolver = Resolver::new(settings.common.hosts_file.clone());
         Self {
@@ -59,6 +62,7 @@ impl<G: GroupAccess> Api<G> {
             admission,
             scan_permits: Arc::new(Semaphore::new(max_concurrent_scans())),
             resolver,
+            watches,
         }
     }
 

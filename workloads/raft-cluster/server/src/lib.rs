@@ -9,6 +9,7 @@ mod member;
 mod program;
 mod settings;
 mod status;
+mod watches;
 
 pub use build_variant::Build;
 pub use program::start;

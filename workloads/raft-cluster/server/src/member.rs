@@ -6,6 +6,7 @@ use quorate_group::GroupStatusSource;
 use quorate_group::admin::Admin;
 use quorate_group::lifecycle::{probe_liveness, run_until};
 use quorate_member::Member;
+use quorate_member::backup::{Backups, group_routes};
 use quorate_node::conn::ClientAuth;
 use quorate_node::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
 
@@ -15,6 +16,7 @@ use crate::group::{self, FdBudget};
 use crate::http::Api;
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
+use crate::watches::Watches;
 
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
@@ -25,9 +27,14 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     let admin = member.bind("admin", settings.raft.admin_port).await?;
     let health = member.bind_health().await?;
     let fds = FdBudget::new(&settings)?;
-    let (handle, running, _data) = group::start(&member, &settings, build, fds, peer).await?;
+    let (watches, backups) = (
+        Watches::new(member.stop.clone()),
+        Backups::new(&member, &settings.backup)?,
+    );
+    let (handle, running, _data) =
+        group::start(&member, &settings, build, fds, watches.clone(), peer).await?;
 
-    let api = Api::new(handle.group(GROUP), settings.clone());
+    let api = Api::new(handle.group(GROUP), settings.clone(), watches);
     member.http.serve(HttpListener {
         name: "client",
         listener: client,
@@ -42,7 +49,9 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
         client_auth: ClientAuth::Required,
         origin_policy: settings.origin_policy(),
         max_connections: ADMIN_MAX_CONNECTIONS,
-        routes: Admin::new(handle.group(GROUP), settings.request_timeout() * 2).routes(),
+        routes: Admin::new(handle.group(GROUP), settings.request_timeout() * 2)
+            .routes()
+            .merge(group_routes(&backups, &handle, GROUP)),
     });
     let group = GroupStatusSource {
         info: member.info.clone(),
@@ -50,7 +59,7 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
         groups: handle.status(),
         stop: member.stop.clone(),
     };
-    member.serve_health(health, StatusReporter { group, build });
+    member.serve_health(health, backups.report_in(StatusReporter { group, build }));
     let heartbeat = member.heartbeat.clone();
     tokio::spawn(probe_liveness(handle.clone(), GROUP, heartbeat));
 
@@ -60,5 +69,6 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
         Ok(())
     };
     let group = run_until(&handle, running, signal(), settings.common.drain_timeout());
-    tokio::try_join!(group, member.serve(signal(), pending())).map(drop)
+    let rebuild = group::rebuild(handle.clone(), &settings);
+    tokio::try_join!(group, rebuild, member.serve(signal(), pending())).map(drop)
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_member::backup::BackupSettings;
 use quorate_member::{CommonSettings, RaftSettings};
 use quorate_node::config::{ConfigErrors, Settings, check_limits};
 use quorate_node::http::origin_policy::OriginPolicy;
@@ -23,6 +24,13 @@ pub struct MemberSettings {
     #[command(flatten)]
     #[serde(flatten)]
     pub raft: RaftSettings,
+    /// The backup settings.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub backup: BackupSettings,
+    /// ID of the member whose data starts this cluster after a quorum loss; only the operator should set it
+    #[arg(long)]
+    pub rebuild_from: Option<String>,
     /// Directory for the log, state, snapshots and identity
     #[arg(long)]
     pub data_dir: PathBuf,
@@ -95,6 +103,11 @@ pub struct MemberSettings {
 }
 
 impl MemberSettings {
+    /// The member to rebuild from.
+    pub fn survivor(&self) -> Option<quorate_raft::MemberId> {
+        quorate_group::parse_id(self.rebuild_from.as_deref()?)
+    }
+
     /// The group's limit on pending command bytes. It leaves room for the largest admitted body plus its key and encoding.
     pub fn max_pending_command_bytes(&self) -> usize {
         self.max_pending_bytes
@@ -127,6 +140,9 @@ impl Settings for MemberSettings {
         }
         if let Some(error) = self.allowed_origins.origin_error() {
             errors.add("allowed_origins", error);
+        }
+        if self.rebuild_from.is_some() && self.survivor().is_none() {
+            errors.add("rebuild_from", "must be a member ID: 16 hexadecimal digits");
         }
         check_limits(self, &limits::LIMITS, &limits::CONSTRAINTS, errors);
     }

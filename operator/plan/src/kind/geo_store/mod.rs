@@ -150,6 +150,10 @@ impl KindStatus for GeoStoreStatus {
         &mut self.common
     }
 
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        Some(&mut self.backup)
+    }
+
     fn clear_observed(&mut self) {
         (self.divergence, self.diverged) = (None, None);
         for region in &mut self.regions {

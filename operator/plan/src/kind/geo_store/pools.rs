@@ -49,7 +49,21 @@ pub(super) fn pools(valid: &ValidGeoStore) -> Vec<Pool> {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &PROBLEMS,
         };
-        let program = with_password(program, spec.auth.as_ref());
+        let mut program = with_password(program, spec.auth.as_ref());
+        if valid.common.backup.is_enabled() {
+            // The admin listener accepts only the member's own names.
+            let host = pod_host(
+                &valid.common.owner,
+                region.pool,
+                &valid.env,
+                "$(QUORATE_NAME)",
+            );
+            program.environment.push((
+                "QUORATE_PEER_ADDRESS",
+                format!("{host}:{}", Port::BUS.number),
+            ));
+            program.ports.push(Port::ADMIN);
+        }
         let mut pool = Pool::new(&valid.common, region.pool, region.members, program);
         let mut pods = Pods::clone(&pool.pods);
         pods.node_selector.extend(region.spec.node_selector.clone());

@@ -7,6 +7,7 @@ use quorate_api::{GeoStore, GeoStoreRemoteRegion, GeoStoreSpec, quantity};
 
 use super::constants::NAMES;
 use super::regions::{Region, regions};
+use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::rules::Rules;
@@ -41,6 +42,14 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
         let path = format!("spec.regions[{index}].nodeSelector");
         errors.labels(&path, &region.node_selector);
     }
+    if (spec.member_service.is_some() || !spec.remote_regions.is_empty())
+        && spec.tls.as_ref().is_some_and(|tls| tls.issuer.is_some())
+    {
+        errors.add(
+            "spec.tls.issuer",
+            "gives each resource its own CA; a multi-cluster store needs certManager or secretName",
+        );
+    }
     check_endpoints(&spec.remote_regions, &mut errors);
     if let Some(service) = &spec.member_service {
         errors.annotations("spec.memberService.annotations", &service.annotations);
@@ -59,8 +68,22 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
         resources: &resources,
         ..spec.common()
     };
+    let status = resource
+        .status
+        .as_ref()
+        .and_then(|status| status.backup.as_ref());
+    let backup = BackupPlan::checked(
+        spec.backup.as_ref(),
+        spec.restore_from.as_ref(),
+        &resource.metadata,
+        status,
+        &mut errors,
+    );
     let valid = ValidGeoStore {
-        common: CommonSpec::checked(NAMES, resource, raw, Some(&spec.storage), env, &mut errors),
+        common: CommonSpec {
+            backup,
+            ..CommonSpec::checked(NAMES, resource, raw, Some(&spec.storage), env, &mut errors)
+        },
         spec: Checked::new(spec.clone()),
         regions: regions(resource),
         cache_bytes,

@@ -128,6 +128,10 @@ impl KindStatus for JobQueueStatus {
         &mut self.common
     }
 
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        Some(&mut self.backup)
+    }
+
     fn clear_observed(&mut self) {
         (self.leader, self.running_jobs, self.pending_jobs) = (None, None, None);
     }

@@ -116,6 +116,7 @@ fn workers(valid: &ValidJobQueue) -> impl Iterator<Item = Pool> {
             .extend(workers.spec.node_selector.clone());
         pool.common.pods = Checked::new(pods);
         pool.common.storage = None;
+        pool.common.backup = Default::default();
         if let Some(resources) = resources {
             pool.common.resources = resources.clone();
         }

@@ -9,6 +9,7 @@ use quorate_wire::job_queue::{Amounts, GPU, MAX_GPUS, Policy, Scoring, Share, Te
 
 use super::constants::NAMES;
 use super::workers::{Workers, workers};
+use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors, is_dns_subdomain};
 use crate::common::pods::checked_resources;
 use crate::common::rules::Rules;
@@ -73,16 +74,31 @@ pub fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Inv
             .map(|resources| checked_resources(&path, resources, &mut errors));
         (pool, resources)
     });
+    let workers = workers.collect();
+    let status = resource
+        .status
+        .as_ref()
+        .and_then(|status| status.backup.as_ref());
+    let backup = BackupPlan::checked(
+        spec.backup.as_ref(),
+        spec.restore_from.as_ref(),
+        &resource.metadata,
+        status,
+        &mut errors,
+    );
     let valid = ValidJobQueue {
-        workers: workers.collect(),
-        common: CommonSpec::checked(
-            NAMES,
-            resource,
-            spec.common(),
-            Some(&spec.storage),
-            env,
-            &mut errors,
-        ),
+        workers,
+        common: CommonSpec {
+            backup,
+            ..CommonSpec::checked(
+                NAMES,
+                resource,
+                spec.common(),
+                Some(&spec.storage),
+                env,
+                &mut errors,
+            )
+        },
         replicas: spec.replicas,
         policy,
         env: env.clone(),

@@ -22,7 +22,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::All,
     salvage_hint: "GET /kv?consistency=stale lists it without a leader, at the addresses in status.endpoints, and \
-              docs/http-api.md#what-is-left shows how to copy it to another cluster",
+              docs/http-api.md#what-is-left shows how to copy it to another cluster. Or keep this cluster with `quorate rebuild`",
     other_data: None,
 };
 

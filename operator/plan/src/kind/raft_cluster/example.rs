@@ -19,6 +19,7 @@ pub const EXAMPLE: Example = Example {
     defaults: defaults::<RaftClusterSpec>,
     cases: CASES,
     golden: &[
+        ("backup", include_str!("testdata/backup.yaml")),
         ("full", include_str!("testdata/full.yaml")),
         ("single", include_str!("testdata/single.yaml")),
         ("tls", include_str!("testdata/tls.yaml")),

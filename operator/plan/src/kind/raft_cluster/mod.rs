@@ -68,7 +68,10 @@ impl Kind for RaftClusters {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
-        vec![Pool::new(&valid.common, POOL, valid.members, program)]
+        vec![Pool {
+            survivor: valid.survivor.clone(),
+            ..Pool::new(&valid.common, POOL, valid.members, program)
+        }]
     }
 
     fn voters(_: &Self::Valid) -> Option<Voters> {
@@ -125,6 +128,10 @@ impl Kind for RaftClusters {
 impl KindStatus for RaftClusterStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        Some(&mut self.backup)
     }
 
     fn clear_observed(&mut self) {

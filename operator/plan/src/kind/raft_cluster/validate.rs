@@ -6,6 +6,7 @@ use quorate_api::spec::KindSpec;
 
 use super::constants::POOL;
 use super::legacy;
+use crate::common::backup::BackupPlan;
 use crate::common::canonical;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::client_names;
@@ -17,6 +18,8 @@ use crate::{Env, Invalid};
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidRaftCluster {
     pub(super) common: CommonSpec,
+    /// The member ID that a rebuild is starting from.
+    pub(super) survivor: Option<String>,
     pub(super) members: i32,
     pub(super) timing: Checked<api::RaftClusterTiming>,
     pub(super) snapshots: Checked<api::RaftClusterSnapshots>,
@@ -38,8 +41,26 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
     let common = CommonSpec::checked(names, resource, spec.common(), storage, env, &mut errors);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(canonical::set(&spec.allowed_hosts));
+    let status = resource
+        .status
+        .as_ref()
+        .and_then(|status| status.backup.as_ref());
+    let backup = BackupPlan::checked(
+        spec.backup.as_ref(),
+        spec.restore_from.as_ref(),
+        &resource.metadata,
+        status,
+        &mut errors,
+    );
+    let rebuild = resource
+        .status
+        .as_ref()
+        .and_then(|status| status.rebuild.as_ref());
     let valid = ValidRaftCluster {
-        common,
+        common: CommonSpec { backup, ..common },
+        survivor: rebuild
+            .filter(|it| it.phase == api::RebuildPhase::Starting)
+            .and_then(|it| it.incarnation.clone()),
         members: spec.members,
         timing: Checked::new(spec.timing.clone()),
         snapshots: Checked::new(spec.snapshots.clone()),

@@ -4,6 +4,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use sha2::{Digest, Sha256};
 
+use super::backup;
 use crate::digest::short;
 use crate::pool::Pool;
 
@@ -15,28 +16,30 @@ pub(super) const FILE: &str = "config.yaml";
 pub(super) fn config_map(pool: &Pool) -> ConfigMap {
     let live = pool.program.live_file.iter();
     let live = live.map(|file| (file.name.to_owned(), file.content.clone()));
+    let backup = pool.backup.is_enabled().then(|| {
+        (
+            backup::FILE.to_owned(),
+            serde_json::json!(pool.backup.config).to_string(),
+        )
+    });
+    let survivor = pool
+        .survivor
+        .as_ref()
+        .map(|id| format!("rebuildFrom: \"{id}\"\n"));
     ConfigMap {
         metadata: pool.meta("-config"),
-        data: Some(live.chain([(FILE.to_owned(), yaml(pool))]).collect()),
+        data: Some(
+            live.chain(backup)
+                .chain([(FILE.to_owned(), yaml(pool) + &survivor.unwrap_or_default())])
+                .collect(),
+        ),
         ..ConfigMap::default()
     }
 }
 
-/// A digest of what members read only when they start.
-pub(super) fn hash(config: &ConfigMap) -> String {
-    let mut digest = Sha256::new();
-    for (name, content) in config
-        .data
-        .iter()
-        .flatten()
-        .filter(|(name, _)| *name == FILE)
-    {
-        digest.update(name);
-        digest.update([0]);
-        digest.update(content);
-        digest.update([0]);
-    }
-    short(digest)
+/// A digest of the settings whose change needs a restart. It omits the survivor of a rebuild, who is named only for one start.
+pub(super) fn hash(pool: &Pool) -> String {
+    short(Sha256::new_with_prefix(format!("{FILE}\0{}\0", yaml(pool))))
 }
 
 fn yaml(pool: &Pool) -> String {

@@ -1,6 +1,8 @@
 //! Builds one of a resource's StatefulSets (a "pool") and the Kubernetes objects that it needs. Pure and infallible, because the
 //! spec is validated.
 
+mod backup;
+mod certificate;
 mod config;
 mod disruption_budget;
 mod network;
@@ -13,6 +15,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+pub use certificate::ManagedCertificate;
 pub use services::is_member_service;
 pub(crate) use statefulset::stateful_set;
 pub use tokens::TokenSecret;

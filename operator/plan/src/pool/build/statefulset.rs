@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::{config, tokens};
+use super::{backup, config, tokens};
 use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -95,10 +95,11 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     spec.automount_service_account_token = Some(pool.credentials.uses_api_server);
     spec.containers = vec![container(pool, release, env)];
     spec.volumes = Some(volumes(pool, config, env));
+    backup::add_to(&mut spec, &pool.backup, CONFIG);
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
-            annotations: Some(annotations(pool, release, config).into_iter().collect()),
+            annotations: Some(annotations(pool, release).into_iter().collect()),
             ..ObjectMeta::default()
         }),
         spec: Some(spec),
@@ -146,9 +147,9 @@ fn has_data_parent(pool: &Pool, env: &Env) -> bool {
     pool.storage.is_some() && env.platform != Platform::Local
 }
 
-fn annotations(pool: &Pool, release: &Release, config: &ConfigMap) -> Vec<(String, String)> {
+fn annotations(pool: &Pool, release: &Release) -> Vec<(String, String)> {
     let mut annotations = vec![
-        (CONFIG_HASH.into(), config::hash(config)),
+        (CONFIG_HASH.into(), config::hash(pool)),
         (IMAGE.into(), release.image.clone()),
     ];
     if let Some(health) = pool
@@ -318,21 +319,15 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
         volumes.push(zone_volume());
     }
     volumes.extend(tokens::volume(pool));
-    let only_ca = || {
-        vec![KeyToPath {
-            key: CA_FILE.into(),
-            path: CA_FILE.into(),
-            mode: None,
-        }]
-    };
-    let tls = pool.tls.iter().map(|tls| ("tls", &tls.secret_name));
+    let tls_secret = pool.tls_secret_name();
+    let tls = tls_secret.iter().map(|name| ("tls", name));
     let own = pool.program.secrets.iter();
     let own = own.map(|secret| (secret.volume, &secret.name));
     volumes.extend(tls.chain(own).map(|(volume, name)| Volume {
         name: volume.into(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(name.clone()),
-            items: (runs_user_code && volume == "tls").then(only_ca),
+            items: tls_files(pool).filter(|_| volume == "tls"),
             // Readable only by the owner and the member's group.
             default_mode: Some(0o440),
             ..SecretVolumeSource::default()
@@ -340,6 +335,27 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
         ..Volume::default()
     }));
     volumes
+}
+
+/// The keys of the TLS Secret that a pod may read; `None` for all. The operator's own Secret also has the CA's private key.
+fn tls_files(pool: &Pool) -> Option<Vec<KeyToPath>> {
+    let keys: &[&str] = match pool.credentials.runs_user_code {
+        true => &[CA_FILE],
+        false => pool
+            .tls
+            .as_ref()?
+            .issuer
+            .map(|_| &[CA_FILE, "tls.crt", "tls.key"])?,
+    };
+    Some(
+        keys.iter()
+            .map(|&key| KeyToPath {
+                key: key.into(),
+                path: key.into(),
+                mode: None,
+            })
+            .collect(),
+    )
 }
 
 fn empty_dir(name: &str, size_limit: Option<&str>) -> Volume {

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::core::ObjectMeta;
 
-use crate::pool::{Pool, PoolName};
+use crate::pool::Pool;
 
 pub(super) const VOLUME: &str = "quorate-tokens";
 pub(super) const DIR: &str = "/etc/quorate-tokens";
@@ -40,7 +40,7 @@ impl TokenSecret {
 }
 
 fn secret_name(pool: &Pool, token: &str) -> String {
-    format!("{}-{token}", pool.owner.set(PoolName::new("", "")))
+    format!("{}-{token}", pool.owner.base_name())
 }
 
 /// `None` if the pool has no tokens.

@@ -12,9 +12,27 @@ use super::pending::Pending;
 use crate::io::Effect;
 use crate::record::Record;
 use crate::request::{Refused, Reply};
+use crate::restore::Imported;
 use crate::types::GroupId;
 
 impl Groups {
+    /// Starts a group from its imported state, as recovery would.
+    pub fn add_imported(
+        &mut self,
+        Imported { group, meta }: Imported,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let restored = Restored {
+            snapshot: meta.applied,
+            ..Restored::default()
+        };
+        if !(self.may_add(group) && self.add(group, restored, meta.level, now)) {
+            self.mark_damaged("it joined a group during a restore".into(), now, out);
+        }
+        out.push(Effect::Changed);
+    }
+
     pub(super) fn bootstrap(
         &mut self,
         correlation_id: CorrelationId,
@@ -89,7 +107,7 @@ impl Groups {
                 entries: vec![self.first_entry()],
                 ..Restored::default()
             };
-            self.add(group, restored, now);
+            self.add(group, restored, 0, now);
             for correlation_id in pending.correlation_ids {
                 out.push(Effect::Reply {
                     correlation_id,

@@ -200,7 +200,7 @@ impl Groups {
             PeerBody::SnapshotOffer { .. } | PeerBody::RemovalNotice => true,
             _ => false,
         };
-        is_or_was_member && self.may_add(group) && self.add(group, Restored::default(), now)
+        is_or_was_member && self.may_add(group) && self.add(group, Restored::default(), 0, now)
     }
 
     fn may_add(&self, group: GroupId) -> bool {
@@ -209,7 +209,7 @@ impl Groups {
         room && !self.bootstraps.contains(group)
     }
 
-    fn add(&mut self, group: GroupId, restored: Restored, now: Now) -> bool {
+    fn add(&mut self, group: GroupId, restored: Restored, level: u32, now: Now) -> bool {
         let configuration = restored.snapshot.configuration.clone();
         // The configuration was validated at startup, and the log was built here.
         let Ok(raft) = Raft::new(
@@ -225,7 +225,7 @@ impl Groups {
             raft,
             configuration,
             removed: BTreeSet::new(),
-            level: 0,
+            level,
         };
         self.groups.insert(group, Group::new(start, self.shared.id));
         self.touched.insert(group);

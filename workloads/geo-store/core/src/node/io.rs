@@ -108,6 +108,8 @@ pub struct Status {
     pub replica: ReplicaStats,
     /// Partitions that the ring assigns to this member.
     pub owned_partitions: u32,
+    /// The owned partitions that have caught up within the region.
+    pub recovered: Vec<crate::causal::Partition>,
     /// Owned partitions that have not caught up with the reachable replicas since the start or the last ring change.
     pub recovering_partitions: u32,
     /// Partitions that this member no longer owns, and keeps until their replicas have its updates.

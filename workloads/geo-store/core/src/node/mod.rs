@@ -17,6 +17,7 @@
 //!   failure detection or agreement on the topology.
 
 mod anti_entropy;
+pub mod backup;
 mod coordinator;
 mod deltas;
 mod history;

@@ -86,6 +86,10 @@ impl<S: Read> Node<S> {
         Status {
             replica: self.replica.stats(),
             owned_partitions: count(&is_owned),
+            recovered: self
+                .all_partitions()
+                .filter(|it| is_owned(*it) && self.state(*it).region_recovery == Recovery::Done)
+                .collect(),
             recovering_partitions: count(&|it| {
                 is_owned(it) && self.state(it).global_recovery != Recovery::Done
             }),

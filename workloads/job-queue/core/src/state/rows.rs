@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::State;
 use crate::job::{Idempotency, Job, WorkflowId};
-use crate::machine::JobMachine;
+use crate::machine::{Counters, JobMachine};
 use crate::proto::write::Operation;
 use crate::proto::{Batch, Version, Write};
 use crate::resources::Resources;
@@ -38,13 +38,6 @@ pub(super) enum RowKey {
     Cron(String),
     Worker(String),
     Tenant(String),
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Counters {
-    pub last_id: u64,
-    pub revision: u64,
 }
 
 /// Its tasks are the jobs that name it.
@@ -149,7 +142,7 @@ impl Rows {
             }
         }
         match key {
-            RowKey::Counters => write("row/counters".into(), Some(&self.counters)),
+            RowKey::Counters => write(Counters::KEY.into(), Some(&self.counters)),
             RowKey::Job(id) => write(format!("row/job/{id:016x}"), self.jobs.get(id)),
             RowKey::Workflow(id) => {
                 write(format!("row/workflow/{id:016x}"), self.workflows.get(id))

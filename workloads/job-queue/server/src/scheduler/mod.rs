@@ -23,6 +23,7 @@ use quorate_job_queue_core::controller::{Event, JobController, Output};
 use quorate_job_queue_core::machine::JobMachine;
 use quorate_job_queue_core::state::Rows;
 use quorate_member::Member;
+use quorate_member::backup::Backups;
 use quorate_member::metadata::MetadataGroup;
 use quorate_node::conn::ClientAuth;
 use quorate_node::fd_limit::FdLimit;
@@ -133,13 +134,17 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
             routes,
         });
     }
-    member.serve_admin(admin, group.admin_routes());
+    let backups = Backups::new(&member, &settings.backup)?;
+    member.serve_admin(
+        admin,
+        group.admin_routes().merge(group.backup_routes(&backups)),
+    );
     member.serve_health(
         health,
-        status::Status {
+        backups.report_in(status::Status {
             group: group.status_source(member.stop.clone()),
             handle,
-        },
+        }),
     );
     let stopped = async {
         member.stop.cancelled().await;

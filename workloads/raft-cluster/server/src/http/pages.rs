@@ -16,7 +16,7 @@ use quorate_raft_cluster_core::{Entry, Page, PageQuery};
 use serde::Serialize;
 
 use super::read::{CONSISTENCY, Consistency};
-use super::{Api, REVISION};
+use super::{Api, REVISION, watch};
 
 /// The page size if `limit` is not given.
 const DEFAULT_LIMIT: usize = 100;
@@ -66,6 +66,9 @@ pub async fn page<G: GroupAccess>(
     uri: Uri,
     usage: ConnectionUsage,
 ) -> Result<Response, ApiError> {
+    if watch::is_requested(&uri) {
+        return watch::watch(api, &uri, usage).await;
+    }
     let parameters = Parameters::of(&uri, &["prefix", "start", "limit", CONSISTENCY])?;
     let consistency = Consistency::of(&parameters)?;
     let query = PageQuery {

@@ -94,7 +94,10 @@ impl<G: GroupAccess> Api<G> {
     }
 
     /// Waits until the local state is fresh enough (ReadIndex). For a stale read, returns the time that its age counts from.
-    async fn read_barrier(&self, consistency: Consistency) -> Result<Option<Duration>, ApiError> {
+    pub(super) async fn read_barrier(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Option<Duration>, ApiError> {
         match consistency {
             Consistency::Linearizable => {
                 let (reply, leader) = self.request(Request::Read).await;

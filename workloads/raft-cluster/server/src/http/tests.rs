@@ -96,7 +96,12 @@ async fn send(
         replies: Arc::new(Mutex::new(replies.into())),
         ..FakeGroup::default()
     };
-    let routes = Api::new(script.clone(), settings()).routes();
+    let routes = Api::new(
+        script.clone(),
+        settings(),
+        crate::watches::Watches::new(Default::default()),
+    )
+    .routes();
     let (head, body) = routes.oneshot(request).await.unwrap().into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let requests = std::mem::take(&mut *script.requests.lock().unwrap());

@@ -32,12 +32,17 @@ pub(super) fn decide(
     );
     let group = Group::of(view, GROUP, old.and_then(|old| old.group.clone()));
     let deleting = resource.metadata.deletion_timestamp.is_some();
-    let result = pool::run_phases(&[&group], deleting, || {
-        group::phases(&group).and(legacy::remove_duplicates(resource, observed))
-    });
-
-    let group = group.after(&result.step);
     let mut status = old.cloned().unwrap_or_default();
+    let result = match group.rebuild(&resource.metadata, &mut status.rebuild) {
+        Some(step) => pool::PhaseResult {
+            step,
+            applies: true,
+        },
+        None => pool::run_phases(&[&group], deleting, || {
+            group::phases(&group).and(legacy::remove_duplicates(resource, observed))
+        }),
+    };
+    let group = group.after(&result.step);
     status.group = group.record().cloned();
     report(resource, &[&group.view().observed_members], &mut status);
     let generation = resource.metadata.generation;

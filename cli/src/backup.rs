@@ -1,0 +1,219 @@
+//! `quorate backup`: creates, lists and verifies backups, through a resource or directly at their location.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::{Args, Subcommand};
+use jiff::Timestamp;
+use quorate_backup::{BackupStore, S3Credentials};
+use quorate_local::{BACKUP, Control};
+use quorate_wire::S3Bucket;
+use serde_json::Value;
+use tokio::task::spawn_blocking;
+
+use crate::cluster_resource::{ClusterResource, HostArgs};
+use crate::output::{lines, print};
+use crate::table::age;
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupArgs {
+    #[command(subcommand)]
+    command: BackupCommand,
+    #[command(flatten)]
+    host: HostArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// Takes a backup, waits until it is verified, and prints its name.
+    Create {
+        /// KIND/NAME of a resource with spec.backup.
+        resource: String,
+    },
+    /// Lists backups, oldest first.
+    List(Source),
+    /// Reads a whole backup and checks its checksums.
+    Verify {
+        #[command(flatten)]
+        source: Source,
+        /// The backup's name. [default: the resource's newest]
+        name: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Source {
+    /// KIND/NAME, or a location: s3://BUCKET/PREFIX, or a folder that begins with / or a dot.
+    ///
+    /// A location needs no running resource. S3 uses AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally
+    /// AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE.
+    source: String,
+}
+
+impl Source {
+    /// `None` if it names a resource.
+    fn store(&self) -> Result<Option<BackupStore>> {
+        let Some(path) = self.source.strip_prefix("s3://") else {
+            return self
+                .source
+                .starts_with(['/', '.'])
+                .then(|| BackupStore::on_volume(Path::new(&self.source), ""))
+                .transpose();
+        };
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
+        let region = variable("AWS_REGION").unwrap_or_else(|| "us-east-1".into());
+        let bucket = S3Bucket {
+            bucket: bucket.into(),
+            endpoint: variable("AWS_ENDPOINT_URL"),
+            region,
+        };
+        let authority = variable("AWS_CA_BUNDLE")
+            .map(std::fs::read_to_string)
+            .transpose()
+            .context("AWS_CA_BUNDLE")?;
+        BackupStore::in_bucket(&bucket, prefix, S3Credentials::read(variable, authority)?).map(Some)
+    }
+}
+
+pub(crate) async fn backup(
+    control: Result<Control>,
+    BackupArgs { command, host }: BackupArgs,
+) -> Result<()> {
+    let open = |target| ClusterResource::new(control, &host, target);
+    match &command {
+        BackupCommand::Create { resource } => print(&format!(
+            "{}\n",
+            request(&open(resource)?, "create")
+                .await
+                .context("the backup failed")?
+        )),
+        BackupCommand::List(source) => {
+            let mut rows = match source.store()? {
+                Some(store) => spawn_blocking(move || stored_rows(&store)).await??,
+                None => recorded_rows(&with_backups(&open(&source.source)?).await?),
+            };
+            rows.insert(
+                0,
+                ["NAME", "KIND", "TIME", "AGE", "BYTES"]
+                    .map(String::from)
+                    .into(),
+            );
+            print(&lines(&rows))
+        }
+        BackupCommand::Verify { source, name } => {
+            let (name, result) = match (source.store()?, name.clone()) {
+                (Some(_), None) => bail!("name the backup; `quorate backup list` shows the names"),
+                (Some(store), Some(name)) => (
+                    name.clone(),
+                    spawn_blocking(move || store.open(&name)?.verify()).await?,
+                ),
+                (None, name) => {
+                    let resource = open(&source.source)?;
+                    let newest = recorded_rows(&with_backups(&resource).await?)
+                        .pop()
+                        .map(|row| row[0].clone());
+                    let name = name.or(newest).context("the resource has no backup yet")?;
+                    ensure!(
+                        quorate_wire::is_backup_name(&name),
+                        "{name} is not the name of a backup"
+                    );
+                    (
+                        name.clone(),
+                        request(&resource, &format!("verify {name}"))
+                            .await
+                            .map(drop),
+                    )
+                }
+            };
+            result.with_context(|| format!("backup {name} failed verification"))?;
+            print(&format!("backup {name} is intact\n"))
+        }
+    }
+}
+
+async fn with_backups(resource: &ClusterResource<'_>) -> Result<Value> {
+    let object = resource.get().await?;
+    ensure!(
+        object["spec"]["backup"].is_object(),
+        "this {} has no spec.backup",
+        resource.resource_type.kind
+    );
+    Ok(object)
+}
+
+/// Runs an operation, and returns its backup's name.
+async fn request(resource: &ClusterResource<'_>, command: &str) -> Result<String> {
+    with_backups(resource).await?;
+    let is_running =
+        |operation: &Value| operation.is_object() && operation["completionTime"].is_null();
+    let is_queued = |object: &Value| {
+        ["scheduled", "requested"]
+            .iter()
+            .any(|field| is_running(&object["status"]["backup"][field]))
+    };
+    let value = format!("{command} {}", Timestamp::now());
+    let operation = resource
+        .request(
+            (BACKUP, &value),
+            "/status/backup/requested",
+            is_queued,
+            |operation, _| !is_running(operation),
+        )
+        .await?;
+    ensure!(operation["error"].is_null(), text(&operation["error"]));
+    Ok(text(&operation["name"]))
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn row(name: String, kind: String, time: String, bytes: impl ToString) -> Vec<String> {
+    vec![
+        name,
+        kind,
+        time.clone(),
+        age(&time, Timestamp::now()),
+        bytes.to_string(),
+    ]
+}
+
+fn recorded_rows(resource: &Value) -> Vec<Vec<String>> {
+    let backups = resource["status"]["backup"]["backups"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    backups
+        .map(|it| {
+            row(
+                text(&it["name"]),
+                text(&resource["kind"]),
+                text(&it["time"]),
+                &it["bytes"],
+            )
+        })
+        .collect()
+}
+
+fn stored_rows(store: &BackupStore) -> Result<Vec<Vec<String>>> {
+    let mut rows = Vec::new();
+    for name in store.names()? {
+        match store
+            .open(&name)
+            .map(|backup| (backup.kind().to_owned(), backup.summary()))
+        {
+            Ok((kind, backup)) => rows.push(row(
+                name,
+                kind,
+                Timestamp::from_second(backup.time)
+                    .unwrap_or_default()
+                    .to_string(),
+                backup.bytes,
+            )),
+            Err(error) => eprintln!("Warning: backup {name}: {error:#}"),
+        }
+    }
+    rows.sort_by(|a, b| a[2].cmp(&b[2]));
+    Ok(rows)
+}

@@ -1,0 +1,167 @@
+//! `spec.backup`, `spec.restoreFrom` and `status.backup` of the kinds that have backups.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::rules::{Rule, attach};
+
+/// A restore never replaces existing data.
+pub const RESTORE_ONLY_AT_CREATION: Rule = (
+    "!has(self.restoreFrom) || has(oldSelf.restoreFrom)",
+    "restoreFrom cannot be added to an existing resource: create a new one from the backup",
+);
+const ONE_DESTINATION: Rule = (
+    "has(self.s3) != has(self.volume)",
+    "backup needs exactly one of s3 and volume",
+);
+const ONE_SOURCE: Rule = (
+    "has(self.s3) != has(self.volume)",
+    "restoreFrom needs exactly one of s3 and volume",
+);
+
+/// Scheduled and on-demand backups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(transform = backup_rules)]
+pub struct Backup {
+    /// A cron expression in UTC, such as `0 3 * * *`. Without it, backups are taken only on demand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub schedule: Option<String>,
+    /// How many good backups of this resource are kept.
+    #[serde(default = "default_keep")]
+    #[schemars(range(min = 1, max = 200))]
+    pub keep: i32,
+    /// An S3-compatible store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Location>,
+    /// A volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeLocation>,
+}
+
+/// The backup that a new resource starts from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(transform = restore_rules)]
+pub struct RestoreFrom {
+    /// The backup's name, from `quorate backup list`.
+    #[schemars(length(min = 1, max = 100))]
+    pub name: String,
+    /// An S3-compatible store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Location>,
+    /// A volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeLocation>,
+}
+
+/// A folder in a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct S3Location {
+    /// The bucket, which must exist.
+    #[schemars(length(min = 1, max = 63))]
+    pub bucket: String,
+    /// A folder in it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = 253))]
+    pub prefix: String,
+    /// The store's URL, if it is not AWS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 270))]
+    pub endpoint: Option<String>,
+    /// The bucket's region.
+    #[serde(default = "default_region")]
+    #[schemars(length(max = 63))]
+    pub region: String,
+    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN` and `ca.crt`.
+    #[schemars(length(min = 1, max = 253))]
+    pub secret_name: String,
+}
+
+/// A folder on a volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct VolumeLocation {
+    /// A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+    #[schemars(length(min = 1, max = 253))]
+    pub claim_name: String,
+    /// A folder on it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = 253))]
+    pub prefix: String,
+}
+
+/// The state of a resource's backups.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupStatus {
+    /// When the last good backup started. `kubectl get -o wide` shows its age.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_success_time: Option<Time>,
+    /// The complete backups after the last successful operation, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<BackupEntry>,
+    /// The latest scheduled backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduled: Option<BackupOperation>,
+    /// The latest operation that the annotation `quorate.dev/backup` requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested: Option<BackupOperation>,
+    /// The backup that the resource started from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_from: Option<String>,
+    /// Why a later change of `spec.restoreFrom` was refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_refusal: Option<String>,
+}
+
+/// A complete backup.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupEntry {
+    /// Its name.
+    pub name: String,
+    /// When it started.
+    pub time: Time,
+    /// Its stored size.
+    pub bytes: i64,
+}
+
+/// The creation or the verification of a backup.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupOperation {
+    /// The request, in the form of the annotation.
+    pub request: String,
+    /// The backup's name.
+    pub name: String,
+    /// The pods that do the work.
+    #[serde(default)]
+    pub members: Vec<String>,
+    /// When it started.
+    pub start_time: Time,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+fn default_keep() -> i32 {
+    7
+}
+
+fn default_region() -> String {
+    "us-east-1".into()
+}
+
+fn backup_rules(schema: &mut schemars::Schema) {
+    attach(schema, &[ONE_DESTINATION]);
+}
+
+fn restore_rules(schema: &mut schemars::Schema) {
+    attach(schema, &[ONE_SOURCE]);
+}

@@ -1,0 +1,27 @@
+//! Backups on a volume or in an S3-compatible store. Members write and restore them, and the CLI lists and verifies them.
+//!
+//! A backup is a folder with one part for each member that contributed:
+//!
+//! ```text
+//! NAME/part-0.data   key-value records in compressed, checksummed blocks
+//! NAME/part-0.json   the manifest, written only after the data was read back and verified
+//! ```
+//!
+//! The kinds define what the records mean. All calls block, and need the context of a tokio runtime.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod blocks;
+mod catalog;
+mod manifest;
+mod part;
+mod s3;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use catalog::Backup;
+pub use manifest::Contents;
+pub use part::Sink;
+pub use s3::S3Credentials;
+pub use store::BackupStore;

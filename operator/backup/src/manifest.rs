@@ -1,0 +1,45 @@
+//! The manifest of one part of a backup.
+
+use anyhow::{Context, Result, ensure};
+use quorate_wire::BackupPart;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The version of the manifest and of the block encoding.
+pub(crate) const FORMAT: u64 = 1;
+
+/// What a part holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Contents {
+    /// The kind of the resource.
+    pub kind: String,
+    /// When the snapshot was taken, in Unix seconds.
+    pub time: i64,
+    /// The partitions that the part has in full. Together the parts must have all.
+    pub partitions: Vec<u16>,
+    /// The number of partitions of the resource.
+    pub partition_count: u16,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    pub format: u64,
+    pub part: BackupPart,
+    pub contents: Contents,
+    pub bytes: u64,
+    pub sha256: String,
+}
+
+impl Manifest {
+    /// Checks the version first, because a newer manifest may have other fields.
+    pub fn parse(json: &[u8]) -> Result<Self> {
+        let json: Value = serde_json::from_slice(json).context("its manifest is corrupt")?;
+        let format = json["format"].as_u64().unwrap_or(FORMAT);
+        ensure!(
+            format <= FORMAT,
+            "it has the newer format {format}, and this version reads only {FORMAT}; use a newer version"
+        );
+        serde_json::from_value(json).context("its manifest is corrupt")
+    }
+}

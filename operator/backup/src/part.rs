@@ -1,0 +1,161 @@
+//! Writes and reads one part of a backup as a stream, in bounded memory.
+
+use std::io::Read;
+
+use anyhow::{Context, Result, ensure};
+use bytes::{Bytes, BytesMut};
+use futures::TryStreamExt;
+use object_store::{GetResultPayload, ObjectStoreExt, WriteMultipart};
+use quorate_wire::BackupPart;
+use ring::digest::{self, SHA256};
+
+use crate::blocks::{self, BLOCK_BYTES};
+use crate::manifest::{Contents, FORMAT, Manifest};
+use crate::store::BackupStore;
+
+/// S3 accepts 10,000 chunks, so a part can have 156 GiB.
+const CHUNK_BYTES: usize = 16 << 20;
+const MAX_MANIFEST_BYTES: u64 = 1 << 20;
+
+/// Receives the key and the value of each record.
+pub type Sink<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<()>;
+
+impl BackupStore {
+    /// Uploads the records that `export` produces, reads them back, and then writes the manifest. A part that has a manifest
+    /// is never overwritten.
+    pub fn write_part(
+        &self,
+        name: &str,
+        part: BackupPart,
+        contents: Contents,
+        export: impl FnOnce(Sink<'_>) -> Result<()>,
+    ) -> Result<()> {
+        if self.manifest(name, part.index)?.is_some() {
+            return Ok(());
+        }
+        let upload = self.wait(
+            self.objects
+                .put_multipart(&self.file(name, part.index, "data")?),
+        )?;
+        let mut upload = WriteMultipart::new_with_chunk_size(upload, CHUNK_BYTES);
+        let (bytes, sha256) = match self.upload(&mut upload, export) {
+            Ok(uploaded) => uploaded,
+            Err(error) => {
+                let _ = self.wait(upload.abort());
+                return Err(error);
+            }
+        };
+        self.wait(upload.finish())?;
+        let manifest = Manifest {
+            format: FORMAT,
+            part,
+            contents,
+            bytes,
+            sha256,
+        };
+        self.read_part(name, &manifest, &mut |_| Ok(()))
+            .context("the upload failed verification")?;
+        let json = serde_json::to_vec_pretty(&manifest)?;
+        self.wait(
+            self.objects
+                .put(&self.file(name, part.index, "json")?, json.into()),
+        )
+        .map(drop)
+    }
+
+    /// Returns the size and the digest.
+    fn upload(
+        &self,
+        upload: &mut WriteMultipart,
+        export: impl FnOnce(Sink<'_>) -> Result<()>,
+    ) -> Result<(u64, String)> {
+        let (mut records, mut bytes, mut digest) = (Vec::new(), 0, digest::Context::new(&SHA256));
+        let mut flush = |records: &mut Vec<u8>| {
+            let block = blocks::encode(records);
+            records.clear();
+            bytes += block.len() as u64;
+            digest.update(&block);
+            upload.put(block);
+            self.wait(upload.wait_for_capacity(2))
+        };
+        export(&mut |key, value| {
+            blocks::put_record(&mut records, key, value);
+            if records.len() < BLOCK_BYTES {
+                Ok(())
+            } else {
+                flush(&mut records)
+            }
+        })?;
+        flush(&mut records)?;
+        Ok((bytes, hex(digest)))
+    }
+
+    pub(crate) fn manifest(&self, name: &str, part: usize) -> Result<Option<Manifest>> {
+        let Some(object) = self.find(self.objects.get(&self.file(name, part, "json")?))? else {
+            return Ok(None);
+        };
+        ensure!(
+            object.meta.size <= MAX_MANIFEST_BYTES,
+            "its manifest is corrupt: it is too large"
+        );
+        Manifest::parse(&self.wait(object.bytes())?).map(Some)
+    }
+
+    pub(crate) fn read_part(
+        &self,
+        name: &str,
+        manifest: &Manifest,
+        visit: &mut dyn FnMut(Vec<(Bytes, Bytes)>) -> Result<()>,
+    ) -> Result<()> {
+        let index = manifest.part.index;
+        let object = self.find(self.objects.get(&self.file(name, index, "data")?))?;
+        let object = object
+            .with_context(|| format!("it is incomplete: the data of part {index} is missing"))?;
+        let (size, expected) = (object.meta.size, manifest.bytes);
+        ensure!(
+            size >= expected,
+            "part {index} is truncated: it has {size} of {expected} bytes"
+        );
+        ensure!(
+            size == expected,
+            "part {index} is corrupt: it has {size} bytes instead of {expected}"
+        );
+        let (mut input, mut digest) = (BytesMut::new(), digest::Context::new(&SHA256));
+        let mut payload = object.payload;
+        while let Some(chunk) = self.next_chunk(&mut payload)? {
+            digest.update(&chunk);
+            input.extend_from_slice(&chunk);
+            while let Some(records) =
+                blocks::decode(&mut input).with_context(|| format!("part {index} is corrupt"))?
+            {
+                visit(records)?;
+            }
+        }
+        ensure!(
+            input.is_empty() && hex(digest) == manifest.sha256,
+            "part {index} is corrupt: its SHA-256 differs from the manifest"
+        );
+        Ok(())
+    }
+
+    /// Reads a file directly, because its stream would hand every 8 KiB to another thread.
+    fn next_chunk(&self, payload: &mut GetResultPayload) -> Result<Option<Bytes>> {
+        match payload {
+            GetResultPayload::Stream(stream) => self.wait(stream.try_next()),
+            GetResultPayload::File(file, _) => {
+                let mut chunk = Vec::with_capacity(BLOCK_BYTES);
+                file.take(BLOCK_BYTES as u64).read_to_end(&mut chunk)?;
+                self.wait(async { Ok((!chunk.is_empty()).then(|| chunk.into())) })
+            }
+        }
+    }
+}
+
+fn hex(digest: digest::Context) -> String {
+    digest
+        .finish()
+        .as_ref()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}

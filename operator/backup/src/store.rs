@@ -1,0 +1,95 @@
+//! A blocking, cancellable client of a backup location.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use object_store::ObjectStore;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use quorate_wire::{S3Bucket, is_backup_name};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use crate::s3::{self, S3Credentials};
+
+/// The limit on one transfer, with its retries.
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The backups below one prefix.
+#[derive(Clone)]
+pub struct BackupStore {
+    pub(crate) objects: Arc<dyn ObjectStore>,
+    pub(crate) prefix: Path,
+    pub(crate) volume: Option<std::path::PathBuf>,
+    stop: CancellationToken,
+}
+
+impl BackupStore {
+    /// The backups in a folder, which must exist.
+    pub fn on_volume(folder: &std::path::Path, prefix: &str) -> Result<Self> {
+        let objects = LocalFileSystem::new_with_prefix(folder)?;
+        Ok(Self {
+            volume: Some(folder.into()),
+            ..Self::new(objects.with_fsync(true), prefix)?
+        })
+    }
+
+    /// The backups in a bucket.
+    pub fn in_bucket(bucket: &S3Bucket, prefix: &str, credentials: S3Credentials) -> Result<Self> {
+        Self::new(s3::connect(bucket, credentials)?, prefix)
+    }
+
+    fn new(objects: impl ObjectStore, prefix: &str) -> Result<Self> {
+        Ok(Self {
+            objects: Arc::new(objects),
+            prefix: Path::parse(prefix)?,
+            volume: None,
+            stop: CancellationToken::new(),
+        })
+    }
+
+    /// Makes every call fail once `stop` is cancelled.
+    #[must_use]
+    pub fn until(self, stop: CancellationToken) -> Self {
+        Self { stop, ..self }
+    }
+
+    pub(crate) fn folder(&self, name: &str) -> Result<Path> {
+        ensure!(
+            is_backup_name(name),
+            "a backup's name has only lower-case letters, digits and '-'"
+        );
+        Ok(self.prefix.clone().join(name))
+    }
+
+    pub(crate) fn file(&self, name: &str, part: usize, extension: &str) -> Result<Path> {
+        Ok(self.folder(name)?.join(format!("part-{part}.{extension}")))
+    }
+
+    pub(crate) fn wait<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        let call = self
+            .stop
+            .run_until_cancelled(tokio::time::timeout(TIMEOUT, call));
+        let result = Handle::current()
+            .block_on(call)
+            .context("the process is stopping")?;
+        // The store's message already includes its causes.
+        result
+            .context("the backup store timed out")?
+            .map_err(anyhow::Error::msg)
+    }
+
+    /// Like [`Self::wait`], with `None` for a missing object.
+    pub(crate) fn find<T>(
+        &self,
+        call: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<Option<T>> {
+        self.wait(async {
+            match call.await {
+                Err(object_store::Error::NotFound { .. }) => Ok(None),
+                result => result.map(Some),
+            }
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! Tests of the backup format and of retention, on a volume.
+
+use std::fs;
+use std::path::Path;
+
+use quorate_wire::BackupPart;
+
+use crate::{BackupStore, Contents};
+
+fn with_store(test: impl FnOnce(&BackupStore, &Path)) {
+    let (runtime, folder) = (
+        tokio::runtime::Runtime::new().unwrap(),
+        tempfile::tempdir().unwrap(),
+    );
+    let _context = runtime.enter();
+    test(
+        &BackupStore::on_volume(folder.path(), "p").unwrap(),
+        &folder.path().join("p"),
+    );
+}
+
+fn contents(partition: u16, partition_count: u16) -> Contents {
+    Contents {
+        kind: "Test".into(),
+        time: 7,
+        partitions: vec![partition],
+        partition_count,
+    }
+}
+
+fn write(store: &BackupStore, name: &str, (index, count): (u16, u16), records: u32) {
+    let part = BackupPart {
+        index: index.into(),
+        count: count.into(),
+    };
+    let written = store.write_part(name, part, contents(index, count), |sink| {
+        (0..records).try_for_each(|at| sink(&at.to_be_bytes(), b"value"))
+    });
+    written.unwrap();
+}
+
+fn error_of(store: &BackupStore, name: &str) -> String {
+    format!(
+        "{:#}",
+        store
+            .open(name)
+            .and_then(|backup| backup.verify())
+            .unwrap_err()
+    )
+}
+
+#[test]
+fn records_return_in_order_and_a_finished_part_is_not_overwritten() {
+    with_store(|store, _| {
+        write(store, "a", (0, 1), 50_000);
+        write(store, "a", (0, 1), 1);
+        let mut keys = Vec::new();
+        let read = store.open("a").unwrap().read(|records| {
+            keys.extend(records.into_iter().map(|(key, _)| key.to_vec()));
+            Ok(())
+        });
+        read.unwrap();
+        assert!(keys.into_iter().eq((0..50_000u32).map(u32::to_be_bytes)));
+    });
+}
+
+#[test]
+fn every_truncation_every_changed_byte_and_a_newer_format_are_refused() {
+    with_store(|store, folder| {
+        write(store, "a", (0, 1), 20);
+        let file = folder.join("a/part-0.data");
+        let data = fs::read(&file).unwrap();
+        for at in 0..data.len() {
+            fs::write(&file, &data[..at]).unwrap();
+            assert!(error_of(store, "a").contains("is truncated"));
+            let mut changed = data.clone();
+            changed[at] ^= 0x40;
+            fs::write(&file, changed).unwrap();
+            assert!(error_of(store, "a").contains("is corrupt"));
+        }
+        fs::write(folder.join("a/part-0.json"), r#"{"format": 2}"#).unwrap();
+        assert!(error_of(store, "a").contains("newer format 2"));
+        assert!(error_of(store, "../a").contains("lower-case letters"));
+    });
+}
+
+#[test]
+fn a_backup_needs_all_parts_and_all_partitions() {
+    with_store(|store, _| {
+        write(store, "a", (0, 2), 1);
+        assert!(error_of(store, "a").contains("part 1 of 2 is missing"));
+        let part = BackupPart { index: 1, count: 2 };
+        assert!(
+            store
+                .write_part("a", part, contents(1, 2), |_| anyhow::bail!("no disk"))
+                .is_err()
+        );
+        assert!(error_of(store, "a").contains("part 1 of 2 is missing"));
+        store
+            .write_part("a", part, contents(0, 2), |_| Ok(()))
+            .unwrap();
+        assert!(error_of(store, "a").contains("no part has partition 1"));
+    });
+}
+
+#[test]
+fn retention_counts_only_complete_backups_of_its_own_resource() {
+    with_store(|store, _| {
+        for name in ["0-other", "1-own", "2-own", "3-own"] {
+            write(store, name, (0, 1), 1);
+        }
+        write(store, "4-own", (0, 2), 1);
+        write(store, "5-own", (0, 2), 1);
+        store.prune("-own", 2, "5-own").unwrap();
+        assert_eq!(
+            Vec::from_iter(store.names().unwrap()),
+            ["0-other", "2-own", "3-own", "5-own"]
+        );
+        write(store, "5-own", (1, 2), 1);
+        store.prune("-own", 2, "5-own").unwrap();
+        assert_eq!(
+            Vec::from_iter(store.names().unwrap()),
+            ["0-other", "3-own", "5-own"]
+        );
+    });
+}

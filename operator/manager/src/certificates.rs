@@ -1,0 +1,91 @@
+//! Keeps a resource's issued certificate current: its Secret, or its cert-manager Certificate.
+
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::PostParams;
+use kube::{Api, Client};
+use quorate_engine::{HostError, IssuedSecret, renewed_secret};
+use quorate_plan::ManagedCertificate;
+use serde_json::Value;
+
+use crate::apply::{Applier, failure};
+
+/// How often a cert-manager Certificate is applied again, because the operator does not watch it.
+const APPLY_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The Certificate that was applied last, and when.
+#[derive(Default)]
+pub(crate) struct Certificates(Option<(Value, Instant)>);
+
+impl Certificates {
+    /// Returns the Secret, once it exists.
+    pub async fn ensure(
+        &mut self,
+        client: &Client,
+        namespace: &str,
+        certificate: &ManagedCertificate,
+    ) -> Result<Option<IssuedSecret>, HostError> {
+        let (secrets, name) = (
+            Api::<Secret>::namespaced(client.clone(), namespace),
+            &certificate.name,
+        );
+        let failed = |error| failure(&format!("Secret {name}"), error);
+        let live = secrets.get_opt(name).await.map_err(failed)?;
+        if let Some(wanted) = certificate.cert_manager_certificate() {
+            if self
+                .0
+                .as_ref()
+                .is_none_or(|(applied, at)| *applied != wanted || at.elapsed() > APPLY_INTERVAL)
+            {
+                apply(
+                    &Applier::new(client, namespace, &wanted, "Certificate", name),
+                    client,
+                    &wanted,
+                )
+                .await?;
+                self.0 = Some((wanted, Instant::now()));
+            }
+            return Ok(live.map(|secret| IssuedSecret {
+                secret,
+                next_change: None,
+            }));
+        }
+        let issued = renewed_secret(
+            certificate,
+            live.as_ref(),
+            Timestamp::now(),
+            quorate_client::issue,
+        )?;
+        let written = match live {
+            None => secrets.create(&PostParams::default(), &issued.secret).await,
+            Some(live) if live == issued.secret => Ok(live),
+            Some(_) => {
+                secrets
+                    .replace(name, &PostParams::default(), &issued.secret)
+                    .await
+            }
+        };
+        written.map(|_| Some(issued)).map_err(failed)
+    }
+}
+
+async fn apply(applier: &Applier, client: &Client, wanted: &Value) -> Result<(), HostError> {
+    let served = client.list_api_group_resources("cert-manager.io/v1").await;
+    if matches!(served, Err(kube::Error::Api(status)) if status.code == 404) {
+        return Err(HostError::Denied(
+            "spec.tls.certManager needs cert-manager, which is not installed".into(),
+        ));
+    }
+    let owner = |object: &Value| object["metadata"]["ownerReferences"][0]["uid"].clone();
+    match applier.read().await? {
+        None => applier
+            .create(wanted)
+            .await?
+            .map(drop)
+            .ok_or_else(|| applier.conflict()),
+        Some(live) if owner(&live) == owner(wanted) => applier.apply(wanted, &live).await.map(drop),
+        Some(_) => Err(HostError::NotOwned(format!("Certificate {}", applier.name))),
+    }
+}

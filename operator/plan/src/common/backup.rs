@@ -1,0 +1,186 @@
+//! The validated backup and restore settings of a resource.
+
+use chrono::DateTime;
+use croner::Cron;
+use jiff::Timestamp;
+use kube::core::ObjectMeta;
+use quorate_api::{Backup, BackupStatus, RestoreFrom, S3Location, VolumeLocation};
+use quorate_wire::{
+    BackupConfig, BackupDestination, BackupLocation, RestoreSource, S3Bucket, is_backup_name,
+};
+use sha2::{Digest, Sha256};
+
+use super::check::{ValidationErrors, is_dns_subdomain, is_label_value};
+use crate::digest::short;
+
+/// What a pod mounts to reach a location.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum BackupMount {
+    Claim(String),
+    Credentials(String),
+}
+
+/// The default is a resource without backups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct BackupPlan {
+    /// The members' backup file.
+    pub config: BackupConfig,
+    pub destination: Option<BackupMount>,
+    pub source: Option<BackupMount>,
+    pub is_scheduled: bool,
+    /// This is no validation error, because an invalid spec would stop backups and certificate renewal.
+    pub restore_refusal: Option<String>,
+}
+
+impl BackupPlan {
+    pub fn checked(
+        backup: Option<&Backup>,
+        restore: Option<&RestoreFrom>,
+        meta: &ObjectMeta,
+        status: Option<&BackupStatus>,
+        errors: &mut ValidationErrors,
+    ) -> Self {
+        let mut plan = Self::default();
+        if let Some(backup) = backup
+            && let Some((location, mount)) = locate(
+                "spec.backup",
+                backup.s3.as_ref(),
+                backup.volume.as_ref(),
+                errors,
+            )
+        {
+            let owner = short(Sha256::new_with_prefix(
+                meta.uid.as_deref().unwrap_or_default(),
+            ));
+            let last = status.and_then(|status| status.last_success_time.as_ref());
+            plan.destination = Some(mount);
+            plan.config.destination = Some(BackupDestination {
+                location,
+                suffix: format!("-{}", &owner[..8]),
+                keep: backup.keep.unsigned_abs() as usize,
+            });
+            plan.config.last_success = last.map(|time| time.0.as_second());
+            if let Some(schedule) = &backup.schedule {
+                let since = last
+                    .or(meta.creation_timestamp.as_ref())
+                    .map_or(Timestamp::UNIX_EPOCH, |time| time.0);
+                (plan.is_scheduled, plan.config.due) = (true, next_after(schedule, since));
+                if plan.config.due.is_none() {
+                    errors.add(
+                        "spec.backup.schedule",
+                        "must be a cron expression that recurs, such as \"0 3 * * *\"",
+                    );
+                }
+            }
+        }
+        if let Some(RestoreFrom { name, s3, volume }) = restore
+            && let Some((location, mount)) =
+                locate("spec.restoreFrom", s3.as_ref(), volume.as_ref(), errors)
+        {
+            plan.source = Some(mount);
+            let field = "spec.restoreFrom.name";
+            match status.and_then(|status| status.restored_from.as_ref()) {
+                _ if !is_backup_name(name) => {
+                    errors.add(field, "must be a name from `quorate backup list`")
+                }
+                None => {
+                    plan.config.restore = Some(RestoreSource {
+                        location,
+                        name: name.clone(),
+                    })
+                }
+                Some(restored) if restored == name => {}
+                Some(restored) => {
+                    plan.restore_refusal = Some(format!(
+                        "{restored} is already restored: restore {name} into a new resource"
+                    ))
+                }
+            }
+        }
+        plan
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.destination.is_some() || self.source.is_some()
+    }
+}
+
+fn next_after(schedule: &str, time: Timestamp) -> Option<i64> {
+    // A seventh field is the year, which would end the schedule.
+    let schedule =
+        Some(schedule).filter(|it| it.is_ascii() && it.split_whitespace().count() <= 6)?;
+    let next = schedule
+        .parse::<Cron>()
+        .ok()?
+        .find_next_occurrence(&DateTime::from_timestamp(time.as_second(), 0)?, false);
+    Some(next.ok()?.timestamp())
+}
+
+fn locate(
+    path: &str,
+    s3: Option<&S3Location>,
+    volume: Option<&VolumeLocation>,
+    errors: &mut ValidationErrors,
+) -> Option<(BackupLocation, BackupMount)> {
+    let block = if s3.is_some() { "s3" } else { "volume" };
+    let mut require = |holds: bool, field: &str, what: &str| {
+        if !holds {
+            errors.add(format!("{path}.{block}.{field}"), format!("must be {what}"));
+        }
+    };
+    let (prefix, bucket, mount) = match s3.cloned() {
+        Some(S3Location {
+            bucket,
+            prefix,
+            endpoint,
+            region,
+            secret_name,
+        }) => {
+            require(
+                is_label_value(&bucket),
+                "bucket",
+                "a bucket's name, without s3:// or a path",
+            );
+            require(
+                is_label_value(&region),
+                "region",
+                "a region's name, such as eu-west-1",
+            );
+            require(
+                endpoint.as_deref().is_none_or(quorate_wire::is_s3_endpoint),
+                "endpoint",
+                "a URL without credentials, such as https://s3.example.com:9000",
+            );
+            require(
+                is_dns_subdomain(&secret_name),
+                "secretName",
+                "the name of a Secret",
+            );
+            (
+                prefix,
+                Some(S3Bucket {
+                    bucket,
+                    endpoint,
+                    region,
+                }),
+                BackupMount::Credentials(secret_name),
+            )
+        }
+        None => {
+            let VolumeLocation { claim_name, prefix } = volume?.clone();
+            require(
+                is_dns_subdomain(&claim_name),
+                "claimName",
+                "the name of a PersistentVolumeClaim",
+            );
+            (prefix, None, BackupMount::Claim(claim_name))
+        }
+    };
+    let prefix = prefix.trim_matches('/').to_owned();
+    require(
+        prefix.is_empty() || prefix.split('/').all(is_label_value),
+        "prefix",
+        "folder names of letters, digits, '-', '_' and '.', such as prod/store",
+    );
+    Some((BackupLocation { prefix, s3: bucket }, mount))
+}

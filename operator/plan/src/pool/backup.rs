@@ -1,0 +1,319 @@
+//! Starts scheduled and requested backup operations, one at a time, and follows them.
+//!
+//! An operation is recorded in the status before any member gets its request, so a restarted operator continues it.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::core::ObjectMeta;
+use quorate_api::{BackupEntry, BackupOperation, BackupStatus};
+use quorate_wire::{
+    BACKUP_REQUEST, BackupDestination, BackupPart, BackupRequest, BackupSummary, MemberRequest,
+    Role, is_backup_name,
+};
+
+use super::observed_members::{Member, ObservedMembers};
+use super::spec::Pool;
+use super::step::Step;
+use crate::{Action, Event, Observed};
+
+/// Annotation of a resource: `create ID` or `verify BACKUP ID`. Each new value starts one operation.
+pub const BACKUP: &str = "quorate.dev/backup";
+/// The pause after a scheduled backup failed.
+const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(60);
+/// How long a member that runs no operation may take to accept one.
+const ACCEPT_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
+
+/// The backups of one resource, as observed.
+pub(crate) struct Backups<'a> {
+    first: &'a Pool,
+    /// The pools that hold data, with their sizes.
+    pools: Vec<(i32, ObservedMembers<'a>)>,
+    /// Whether any one member has all data. Otherwise a whole pool has.
+    is_group: bool,
+    now: Timestamp,
+}
+
+impl<'a> Backups<'a> {
+    /// `None` if the spec has neither backups nor a restore.
+    pub fn of(
+        pools: &'a [Pool],
+        is_group: bool,
+        observed: &'a Observed,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let first = pools.first().filter(|pool| pool.backup.is_enabled())?;
+        let members = |pool: &Pool| {
+            ObservedMembers::of(
+                pool.set.clone(),
+                pool.owner.uid(),
+                pool.owner.cluster_id(),
+                observed,
+                now,
+            )
+        };
+        let pools = pools
+            .iter()
+            .filter(|pool| pool.backup.is_enabled())
+            .map(|pool| (pool.members, members(pool)));
+        Some(Self {
+            first,
+            pools: pools.collect(),
+            is_group,
+            now,
+        })
+    }
+
+    /// Updates the status, and returns the requests and events.
+    pub fn advance(
+        &self,
+        meta: &ObjectMeta,
+        has_been_ready: bool,
+        status: &mut BackupStatus,
+    ) -> Step {
+        let refusal = &self.first.backup.restore_refusal;
+        if std::mem::replace(&mut status.restore_refusal, refusal.clone()) != *refusal
+            && let Some(message) = refusal.clone()
+        {
+            return Step {
+                events: vec![Event {
+                    warning: true,
+                    reason: "RestoreRefused",
+                    message,
+                }],
+                ..Step::default()
+            };
+        }
+        let config = &self.first.backup.config;
+        if let Some(source) = &config.restore {
+            if has_been_ready {
+                let mut members = self.pools.iter().flat_map(|(_, pool)| pool.statuses());
+                let restored = members.find_map(|member| member.backup.as_ref()?.restored.clone());
+                status.restored_from = restored.or_else(|| Some(source.name.clone()));
+            }
+            return Step::default();
+        }
+        let Some(destination) = &config.destination else {
+            return Step::default();
+        };
+        let mut operations = status.requested.iter_mut().chain(&mut status.scheduled);
+        let Some(operation) = operations.find(|it| it.completion_time.is_none()) else {
+            self.start_next(meta, destination, status);
+            return Step::default();
+        };
+        let result = match self.poll(operation, destination) {
+            Ok(Progress::Running(actions)) => return Step::with_actions(actions),
+            Ok(Progress::Done(backups)) => Ok(backups),
+            Err(error) => Err(error),
+        };
+        (operation.completion_time, operation.error) = (Some(Time(self.now)), result.clone().err());
+        let events = vec![event(operation)];
+        if let Ok(backups) = result {
+            status.backups = backups.iter().map(entry).collect();
+            if !is_verification(operation) {
+                status.last_success_time = Some(operation.start_time.clone());
+            }
+        }
+        Step {
+            events,
+            ..Step::default()
+        }
+    }
+
+    fn start_next(
+        &self,
+        meta: &ObjectMeta,
+        destination: &BackupDestination,
+        status: &mut BackupStatus,
+    ) {
+        // Names have whole seconds.
+        if status
+            .requested
+            .iter()
+            .chain(&status.scheduled)
+            .any(|it| it.start_time.0.as_second() == self.now.as_second())
+        {
+            return;
+        }
+        let operation = |request: String| BackupOperation {
+            request,
+            name: format!(
+                "{}-{}{}",
+                self.first.owner.name(),
+                self.now.strftime("%Y%m%d-%H%M%S"),
+                destination.suffix
+            ),
+            members: self.sources().unwrap_or_default(),
+            start_time: Time(self.now),
+            completion_time: None,
+            error: None,
+        };
+        let request = meta
+            .annotations
+            .as_ref()
+            .and_then(|annotations| annotations.get(BACKUP));
+        if let Some(request) = request.filter(|request| {
+            status
+                .requested
+                .as_ref()
+                .is_none_or(|last| last.request != **request)
+        }) {
+            let mut operation = operation(request.clone());
+            match request.split_whitespace().collect::<Vec<_>>()[..] {
+                ["create", ..] => {}
+                ["verify", name, ..] if is_backup_name(name) => {
+                    operation.name = name.into();
+                    operation.members.truncate(1);
+                }
+                _ => {
+                    operation.error = Some(format!(
+                        "the annotation {BACKUP} must be `create ID` or `verify BACKUP ID`"
+                    ))
+                }
+            }
+            status.requested = Some(operation);
+            return;
+        }
+        let failed_at = status
+            .scheduled
+            .as_ref()
+            .filter(|last| last.error.is_some())
+            .and_then(|last| last.completion_time.as_ref());
+        let is_due = self
+            .first
+            .backup
+            .config
+            .due
+            .is_some_and(|due| due <= self.now.as_second());
+        if is_due
+            && failed_at.is_none_or(|at| self.now >= at.0 + RETRY_DELAY)
+            && self.sources().is_some()
+        {
+            status.scheduled = Some(operation("create".into()));
+        }
+    }
+
+    /// The pods to back up: a follower of a group if there is one, or the first pool whose members are all ready.
+    fn sources(&self) -> Option<Vec<String>> {
+        let is_ready = |member: &Member<'_>| {
+            member
+                .status
+                .is_some_and(|status| status.ready && status.backup.is_some())
+        };
+        let leads = |member: &&Member<'_>| {
+            member
+                .status
+                .is_some_and(|status| status.groups.iter().any(|group| group.role == Role::Leader))
+        };
+        self.pools.iter().find_map(|(size, pool)| {
+            let ready = pool.members.values().filter(|member| is_ready(member));
+            let name = |member: &Member<'_>| pool.pod_name(member.ordinal);
+            match self.is_group {
+                true => Some(vec![name(ready.min_by_key(leads)?)]),
+                false => (*size > 0 && (0..*size).all(|at| is_ready(&pool.member(at))))
+                    .then(|| ready.map(name).collect()),
+            }
+        })
+    }
+
+    fn poll(
+        &self,
+        operation: &BackupOperation,
+        destination: &BackupDestination,
+    ) -> Result<Progress<'a>, String> {
+        operation.error.clone().map_or(Ok(()), Err)?;
+        if operation.members.is_empty() {
+            return Err(
+                "too few members are ready to take it; wait until the resource is Ready".into(),
+            );
+        }
+        let id = format!("{}@{}", operation.name, operation.start_time.0.as_second());
+        let (mut actions, mut is_running, mut backups) = (Vec::new(), false, None);
+        for (index, pod) in operation.members.iter().enumerate() {
+            let member = self
+                .pools
+                .iter()
+                .find_map(|(_, pool)| Some(pool.member(pool.ordinal(pod)?)))
+                .unwrap_or_default();
+            match member.status.and_then(|status| status.backup.as_ref()) {
+                // One status poll can time out on a busy member.
+                None if member.status.is_none() && member.is_ready() => is_running = true,
+                None => return Err(format!("{pod} became unavailable")),
+                Some(progress) if progress.running => is_running = true,
+                Some(progress) if progress.request == id => {
+                    progress
+                        .error
+                        .as_ref()
+                        .map_or(Ok(()), |error| Err(format!("{pod}: {error}")))?;
+                    // Only the members that finish last see the backup complete.
+                    let is_listed = is_verification(operation)
+                        || progress
+                            .backups
+                            .iter()
+                            .any(|backup| backup.name == operation.name);
+                    backups = backups.or(is_listed.then_some(&progress.backups[..]));
+                }
+                Some(_) if self.now > operation.start_time.0 + ACCEPT_TIMEOUT => {
+                    return Err(format!("{pod} restarted, or did not accept the request"));
+                }
+                Some(_) => {
+                    let part = (!is_verification(operation)).then_some(BackupPart {
+                        index,
+                        count: operation.members.len(),
+                    });
+                    let body = BackupRequest {
+                        id: id.clone(),
+                        destination: destination.clone(),
+                        name: operation.name.clone(),
+                        part,
+                    };
+                    actions.extend(Action::admin_request(
+                        pod,
+                        &member,
+                        MemberRequest::new(BACKUP_REQUEST, "backup", &body),
+                    ));
+                    is_running = true;
+                }
+            }
+        }
+        match is_running {
+            true => Ok(Progress::Running(actions)),
+            false => backups.map(Progress::Done).ok_or_else(|| {
+                "the store does not list it as complete; partitions may have been moving".into()
+            }),
+        }
+    }
+}
+
+enum Progress<'a> {
+    Running(Vec<Action>),
+    Done(&'a [BackupSummary]),
+}
+
+fn is_verification(operation: &BackupOperation) -> bool {
+    operation.request.trim_start().starts_with("verify")
+}
+
+fn entry(backup: &BackupSummary) -> BackupEntry {
+    BackupEntry {
+        name: backup.name.clone(),
+        time: Time(Timestamp::from_second(backup.time).unwrap_or_default()),
+        bytes: backup.bytes.try_into().unwrap_or(i64::MAX),
+    }
+}
+
+fn event(operation: &BackupOperation) -> Event {
+    let (reason, outcome) = match (&operation.error, is_verification(operation)) {
+        (None, false) => ("BackupCompleted", "was written and verified".into()),
+        (None, true) => ("BackupVerified", "is intact".into()),
+        (Some(error), false) => ("BackupFailed", format!("failed: {error}")),
+        (Some(error), true) => (
+            "BackupVerificationFailed",
+            format!("failed verification: {error}"),
+        ),
+    };
+    Event {
+        warning: operation.error.is_some(),
+        reason,
+        message: format!("backup {} {outcome}", operation.name),
+    }
+}

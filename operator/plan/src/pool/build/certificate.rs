@@ -1,0 +1,121 @@
+//! The objects of a certificate that the operator or cert-manager issues.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use quorate_api::CertManager;
+use quorate_wire::CertificateRequest;
+use serde_json::{Value, json};
+
+use crate::common::hosts::{client_names, pod_patterns};
+use crate::common::tls;
+use crate::pool::Pool;
+use crate::{Env, Object, Owner};
+
+const COMPONENT: &str = "certificate";
+
+/// The certificate of a resource whose spec names no Secret.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ManagedCertificate {
+    /// The name of its Secret, and of its cert-manager Certificate.
+    pub name: String,
+    /// Its names and lifetimes.
+    pub request: CertificateRequest,
+    owner: Owner,
+    cert_manager: Option<CertManager>,
+}
+
+impl ManagedCertificate {
+    /// One certificate covers all pools that serve.
+    pub(crate) fn of(pools: &[Pool], env: &Env) -> Option<Self> {
+        let first = pools.first()?;
+        let (owner, spec) = (
+            &first.owner,
+            first.tls.as_ref().filter(|tls| tls.secret_name.is_none())?,
+        );
+        let serving = pools.iter().filter(|pool| !pool.credentials.runs_user_code);
+        // A wildcard needs at least two labels after it.
+        let names = serving.flat_map(|pool| {
+            pod_patterns(owner, pool.name, env)
+                .into_iter()
+                .skip(1)
+                .chain(client_names(owner, pool.name, env))
+        });
+        // `localhost` is for `kubectl port-forward`.
+        let names = names
+            .chain(["localhost".into()])
+            .chain(spec.alt_names.iter().cloned())
+            .collect();
+        let (lifetime_seconds, ca_lifetime_seconds) = tls::lifetimes(spec);
+        Some(Self {
+            name: first.tls_secret_name()?,
+            request: CertificateRequest {
+                common_name: owner.base_name(),
+                names,
+                lifetime_seconds,
+                ca_lifetime_seconds,
+            },
+            owner: owner.clone(),
+            cert_manager: spec.cert_manager.clone(),
+        })
+    }
+
+    /// The Secret with this data, for the operator's own issuer.
+    pub fn secret(&self, data: BTreeMap<String, Vec<u8>>) -> Secret {
+        Secret {
+            metadata: self.owner.meta(self.name.clone(), COMPONENT),
+            data: Some(
+                data.into_iter()
+                    .map(|(key, bytes)| (key, ByteString(bytes)))
+                    .collect(),
+            ),
+            ..Secret::default()
+        }
+    }
+
+    /// Whether the resource owns this Secret.
+    pub fn owns(&self, secret: &Secret) -> bool {
+        secret
+            .metadata
+            .owner_references
+            .iter()
+            .flatten()
+            .any(|owner| owner.uid == self.owner.uid())
+    }
+
+    /// The cert-manager Certificate. `None` if the operator is the issuer.
+    pub fn cert_manager_certificate(&self) -> Option<Value> {
+        let (addresses, names): (Vec<_>, Vec<_>) = self
+            .request
+            .names
+            .iter()
+            .partition(|name| name.parse::<IpAddr>().is_ok());
+        Some(json!({
+            "apiVersion": "cert-manager.io/v1",
+            "kind": "Certificate",
+            "metadata": self.owner.meta(self.name.clone(), COMPONENT),
+            "spec": {
+                "secretName": self.name,
+                "issuerRef": self.cert_manager.as_ref()?.issuer_ref,
+                "commonName": self.request.common_name,
+                "dnsNames": names,
+                "ipAddresses": addresses,
+                "duration": format!("{}s", self.request.lifetime_seconds),
+                "usages": ["digital signature", "server auth", "client auth"],
+                "privateKey": { "algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always" },
+            },
+        }))
+    }
+
+    /// The ConfigMap from which clients read the CA. `None` if the Secret has no CA yet.
+    pub fn config_map(&self, secret: &Secret) -> Option<Object> {
+        let authority = String::from_utf8(secret.data.as_ref()?.get("ca.crt")?.0.clone()).ok()?;
+        Some(Object::ConfigMap(ConfigMap {
+            metadata: self.owner.meta(self.owner.base_name() + "-ca", COMPONENT),
+            data: Some([("ca.crt".into(), authority)].into()),
+            ..ConfigMap::default()
+        }))
+    }
+}

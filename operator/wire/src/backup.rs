@@ -1,0 +1,131 @@
+//! Backup settings, requests and results that the operator and the members exchange.
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the request `POST /admin/backup`.
+pub const BACKUP_REQUEST: &str = "Backup";
+/// The [`crate::MemberProblem::code`] of a member that could not restore its backup.
+pub const RESTORE_FAILED: &str = "RestoreFailed";
+
+/// Where backups are stored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupLocation {
+    /// The folder within the bucket or the volume.
+    pub prefix: String,
+    /// The bucket. Without it, the location is a mounted volume.
+    pub s3: Option<S3Bucket>,
+}
+
+/// A bucket of an S3-compatible store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct S3Bucket {
+    /// Its name.
+    pub bucket: String,
+    /// The store's URL; `None` for AWS.
+    pub endpoint: Option<String>,
+    /// The region that requests are signed for.
+    pub region: String,
+}
+
+/// The members' backup file, which they reload at run time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BackupConfig {
+    /// Where new backups go.
+    pub destination: Option<BackupDestination>,
+    /// When the last good backup started, in Unix seconds.
+    pub last_success: Option<i64>,
+    /// When the next scheduled backup is due, in Unix seconds.
+    pub due: Option<i64>,
+    /// The backup to start from. It is absent once the resource has been Ready.
+    pub restore: Option<RestoreSource>,
+}
+
+/// A location with its retention rule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupDestination {
+    /// The location.
+    pub location: BackupLocation,
+    /// The end of the names of this resource's backups. Retention deletes no others.
+    pub suffix: String,
+    /// How many complete backups are kept.
+    pub keep: usize,
+}
+
+/// One backup to restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreSource {
+    /// Where it is.
+    pub location: BackupLocation,
+    /// Its name.
+    pub name: String,
+}
+
+/// `POST /admin/backup`: starts an operation, whose result appears in [`BackupProgress`]. A repeated ID has no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupRequest {
+    /// Identifies the operation.
+    pub id: String,
+    /// The member waits until its own file has this destination. It never uses another.
+    pub destination: BackupDestination,
+    /// The backup's name.
+    pub name: String,
+    /// The part to write. Without it, the backup is only verified.
+    pub part: Option<BackupPart>,
+}
+
+/// One member's share of a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupPart {
+    /// From 0.
+    pub index: usize,
+    /// The number of parts.
+    pub count: usize,
+}
+
+/// A member's latest backup operation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BackupProgress {
+    /// The ID of the last request; empty before the first.
+    pub request: String,
+    /// Whether that request, or a restore, is in progress.
+    pub running: bool,
+    /// Why the request failed.
+    pub error: Option<String>,
+    /// The resource's complete backups after the request, oldest first.
+    pub backups: Vec<BackupSummary>,
+    /// The backup that this process has restored.
+    pub restored: Option<String>,
+}
+
+/// A complete backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSummary {
+    /// Its name.
+    pub name: String,
+    /// When it started, in Unix seconds.
+    pub time: i64,
+    /// Its stored size.
+    pub bytes: u64,
+}
+
+/// Whether the text can be a backup's name, which is one segment of a path.
+pub fn is_backup_name(name: &str) -> bool {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    (1..=100).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+/// Whether the text is an HTTP or HTTPS URL of a host name or an IPv4 address, without credentials or a query.
+pub fn is_s3_endpoint(url: &str) -> bool {
+    let Some(("http" | "https", rest)) = url.split_once("://") else {
+        return false;
+    };
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let (host, port) = authority.split_once(':').unwrap_or((authority, "1"));
+    let is_plain = |text: &str| {
+        text.bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-._/".contains(&byte))
+    };
+    !host.is_empty() && is_plain(host) && is_plain(path) && port.parse::<u16>().is_ok()
+}

@@ -1,0 +1,11 @@
+//! A member's part in backup and restore. The operator decides when and where; the member moves the data.
+
+mod group;
+mod metrics;
+mod service;
+mod settings;
+
+pub use group::group_routes;
+pub use quorate_backup::{Backup, Sink};
+pub use service::{Backups, Snapshot};
+pub use settings::BackupSettings;

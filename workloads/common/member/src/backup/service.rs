@@ -1,0 +1,275 @@
+//! Runs one backup or restore operation at a time, and reports it in the member's status.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use axum::extract::Request;
+use axum::routing::post;
+use axum::{Json, Router};
+use quorate_backup::{Backup, Contents, Sink};
+use quorate_node::health::StatusSource;
+use quorate_node::http::body;
+use quorate_node::http::problem::{ApiError, busy};
+use quorate_wire::{
+    BackupProgress, BackupRequest, BackupSummary, MemberProblem, MemberStatus, RESTORE_FAILED,
+    RestoreSource,
+};
+use serde::de::DeserializeOwned;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use super::metrics::{self, unix_seconds};
+use super::settings::BackupSettings;
+use crate::lifecycle::Member;
+
+/// Longer than the kubelet takes to update a mounted ConfigMap.
+const CONFIG_TIMEOUT: Duration = Duration::from_secs(180);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// A failed restore waits for ten times its own duration, within these bounds, unless its source changes.
+const RESTORE_RETRY_DELAY: (Duration, Duration) =
+    (Duration::from_secs(2), Duration::from_secs(300));
+/// An S3 error includes the response, and ends up in the resource's status.
+const MAX_ERROR_CHARS: usize = 800;
+
+/// A consistent view of a member's data.
+pub trait Snapshot {
+    /// The partitions that it has in full, and the number of all partitions.
+    fn partitions(&self) -> (Vec<u16>, u16) {
+        (vec![0], 1)
+    }
+
+    /// Produces its records.
+    fn export(self, sink: Sink<'_>) -> Result<()>;
+}
+
+/// The backup service of a member; clones share it.
+#[derive(Clone)]
+pub struct Backups {
+    kind: &'static str,
+    settings: BackupSettings,
+    stop: CancellationToken,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    progress: BackupProgress,
+    restore_error: Option<String>,
+}
+
+impl Backups {
+    /// Creates the service. Without a backup file it reports nothing.
+    pub fn new(member: &Member, settings: &BackupSettings) -> Result<Self> {
+        if settings.backup_file.is_some() {
+            metrics::spawn(settings.clone(), &member.registry)?;
+        }
+        Ok(Self {
+            kind: member.info.kind,
+            settings: settings.clone(),
+            stop: member.stop.clone(),
+            state: Arc::default(),
+        })
+    }
+
+    /// Adds the progress and a failed restore to a member's status.
+    pub fn report_in<S: StatusSource>(&self, source: S) -> impl StatusSource + use<S> {
+        WithBackups(source, self.clone())
+    }
+
+    /// `POST /admin/backup`. `snapshot` may block.
+    pub fn routes<S: Snapshot>(
+        &self,
+        snapshot: impl Fn() -> Result<S> + Clone + Send + Sync + 'static,
+    ) -> Router {
+        let backups = self.clone();
+        let handler = move |request| async move {
+            backups.start(json_body(request).await?, snapshot).map(Json)
+        };
+        Router::new().route("/admin/backup", post(handler))
+    }
+
+    fn start<S: Snapshot>(
+        &self,
+        request: BackupRequest,
+        snapshot: impl Fn() -> Result<S> + Send + 'static,
+    ) -> Result<(), ApiError> {
+        let progress = &mut self.state().progress;
+        if progress.request == request.id {
+            return Ok(());
+        }
+        if progress.running {
+            return Err(busy("another backup operation is in progress"));
+        }
+        (progress.request, progress.running) = (request.id.clone(), true);
+        let backups = self.clone();
+        tokio::spawn(async move {
+            let (worker, name, started) = (backups.clone(), request.name.clone(), Instant::now());
+            let result = spawn_blocking(move || worker.run(&request, snapshot))
+                .await
+                .map_err(Into::into)
+                .flatten();
+            let error = result.as_ref().err().map(describe);
+            tracing::info!(
+                name,
+                error,
+                seconds = started.elapsed().as_secs_f64(),
+                "a backup operation ended"
+            );
+            let progress = &mut backups.state().progress;
+            (progress.running, progress.error, progress.backups) =
+                (false, error, result.unwrap_or_default());
+        });
+        Ok(())
+    }
+
+    fn run<S: Snapshot>(
+        &self,
+        request: &BackupRequest,
+        snapshot: impl Fn() -> Result<S>,
+    ) -> Result<Vec<BackupSummary>> {
+        let BackupRequest {
+            destination, name, ..
+        } = request;
+        let started = Instant::now();
+        while self.settings.config()?.destination.as_ref() != Some(destination) {
+            ensure!(
+                started.elapsed() < CONFIG_TIMEOUT && !self.stop.is_cancelled(),
+                "the member has not received the current spec.backup"
+            );
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let store = self
+            .settings
+            .backup_store(&destination.location)?
+            .until(self.stop.clone());
+        let Some(part) = request.part else {
+            store.open(name)?.verify()?;
+            return store.summaries(&destination.suffix);
+        };
+        // A store that denies deletions must not make good backups count as failed.
+        let prune = || {
+            if let Err(error) = store.prune(&destination.suffix, destination.keep, name) {
+                tracing::warn!(
+                    error = describe(&error),
+                    "the retention rule could not be applied"
+                );
+            }
+        };
+        let (time, snapshot) = (unix_seconds(), snapshot()?);
+        let (partitions, partition_count) = snapshot.partitions();
+        let contents = Contents {
+            kind: self.kind.into(),
+            time,
+            partitions,
+            partition_count,
+        };
+        let written = store.write_part(name, part, contents, |sink| snapshot.export(sink));
+        // Also after a failure, which the remains of earlier attempts may have caused.
+        prune();
+        written.and_then(|()| store.summaries(&destination.suffix))
+    }
+
+    /// Whether the backup file names a backup to restore.
+    pub fn is_restore_pending(&self) -> Result<bool> {
+        Ok(self.settings.config()?.restore.is_some())
+    }
+
+    /// Marks the service as busy. False if it was, or if it has restored a backup.
+    pub(super) fn claim(&self) -> bool {
+        let progress = &mut self.state().progress;
+        progress.restored.is_none() && !std::mem::replace(&mut progress.running, true)
+    }
+
+    /// Calls `load` with the backup that the file names, until that succeeds, the file names none, or the member stops.
+    /// `load` may block, and must leave nothing behind when it fails.
+    pub async fn restore(&self, load: impl Fn(&Backup) -> Result<()> + Clone + Send + 'static) {
+        let current = || self.settings.config().map(|config| config.restore).ok();
+        while !self.stop.is_cancelled() {
+            let (started, before) = (Instant::now(), current());
+            let result = match before.clone() {
+                Some(None) => break,
+                Some(Some(source)) => self.restore_once(source, load.clone()).await,
+                None => Err(anyhow::anyhow!("backup-file cannot be read")),
+            };
+            let Err(error) = result else { break };
+            tracing::error!(error = describe(&error), "the restore failed");
+            self.state().restore_error = Some(describe(&error));
+            let retry_at = Instant::now()
+                + (started.elapsed() * 10).clamp(RESTORE_RETRY_DELAY.0, RESTORE_RETRY_DELAY.1);
+            while Instant::now() < retry_at && current() == before && !self.stop.is_cancelled() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        let mut state = self.state();
+        (state.restore_error, state.progress.running) = (None, false);
+    }
+
+    async fn restore_once(
+        &self,
+        source: RestoreSource,
+        load: impl Fn(&Backup) -> Result<()> + Send + 'static,
+    ) -> Result<()> {
+        let (backups, name, started) = (self.clone(), source.name.clone(), Instant::now());
+        let loaded = spawn_blocking(move || {
+            let backup = backups
+                .settings
+                .restore_store(&source.location)?
+                .until(backups.stop)
+                .open(&source.name)?;
+            ensure!(
+                backup.kind() == backups.kind,
+                "it is the backup of a {}",
+                backup.kind()
+            );
+            load(&backup)
+        });
+        loaded
+            .await?
+            .with_context(|| format!("backup {name} was not restored"))?;
+        tracing::info!(
+            name,
+            seconds = started.elapsed().as_secs_f64(),
+            "restored a backup"
+        );
+        self.state().progress.restored = Some(name);
+        Ok(())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) async fn json_body<T: DeserializeOwned>(request: Request) -> Result<T, ApiError> {
+    body::json(request, Duration::from_secs(10), 64 << 10, "this route").await
+}
+
+fn describe(error: &anyhow::Error) -> String {
+    format!("{error:#}").chars().take(MAX_ERROR_CHARS).collect()
+}
+
+struct WithBackups<S>(S, Backups);
+
+impl<S: StatusSource> StatusSource for WithBackups<S> {
+    fn status(&self) -> MemberStatus {
+        let (mut status, state) = (self.0.status(), self.1.state());
+        status.backup = self
+            .1
+            .settings
+            .backup_file
+            .as_ref()
+            .map(|_| state.progress.clone());
+        status
+            .problems
+            .extend(state.restore_error.clone().map(|message| MemberProblem {
+                code: RESTORE_FAILED.into(),
+                message,
+            }));
+        status
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        self.0.readiness()
+    }
+}

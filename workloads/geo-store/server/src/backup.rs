@@ -1,0 +1,87 @@
+//! Backup and restore of a GeoStore member's replica.
+
+use std::fs;
+
+use anyhow::{Context, Result};
+use quorate_geo_store_core::causal::Partition;
+use quorate_geo_store_core::node::backup::{export, import};
+use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
+use quorate_member::backup::{Backup, Backups, Sink, Snapshot};
+use quorate_store::Read;
+
+use crate::data_dir::{self, STATE};
+use crate::driver::Clock;
+use crate::runtime::node_config;
+use crate::settings::MemberSettings;
+use crate::shared::Shared;
+use crate::store::SharedStore;
+
+/// The folder of the store until a restore is complete.
+const RESTORING: &str = "restoring";
+
+/// A consistent view of a replica.
+pub struct ReplicaSnapshot {
+    recovered: Vec<Partition>,
+    view: Box<dyn Read>,
+    config: ReplicaConfig,
+}
+
+impl ReplicaSnapshot {
+    /// Takes the snapshot.
+    pub fn take(settings: &MemberSettings, shared: &Shared, store: &SharedStore) -> Result<Self> {
+        Ok(Self {
+            recovered: shared.status().recovered.clone(),
+            view: store.view()?,
+            config: node_config(settings)?.replica,
+        })
+    }
+}
+
+impl Snapshot for ReplicaSnapshot {
+    fn partitions(&self) -> (Vec<Partition>, Partition) {
+        (self.recovered.clone(), self.config.layout.partitions())
+    }
+
+    fn export(self, sink: Sink<'_>) -> Result<()> {
+        export(
+            &mut Replica::open(self.view, self.config)?,
+            self.config.layout,
+            sink,
+        )
+    }
+}
+
+/// Restores the pending backup if the member has no store yet. It loads every partition, because the ring may still change,
+/// and later hands off those that it does not own.
+pub async fn restore(backups: &Backups, settings: &MemberSettings) -> Result<()> {
+    if backups.is_restore_pending()? && !settings.data_dir.join(STATE).try_exists()? {
+        let settings = settings.clone();
+        backups.restore(move |backup| load(&settings, backup)).await;
+    }
+    Ok(())
+}
+
+fn load(settings: &MemberSettings, backup: &Backup) -> Result<()> {
+    let (dir, staging) = (&settings.data_dir, settings.data_dir.join(RESTORING));
+    if staging.try_exists()? {
+        fs::remove_dir_all(&staging)?;
+    }
+    merge(settings, backup).inspect_err(|_| _ = fs::remove_dir_all(&staging))?;
+    fs::rename(&staging, dir.join(STATE))?;
+    Ok(fs::File::open(dir)?.sync_all()?)
+}
+
+fn merge(settings: &MemberSettings, backup: &Backup) -> Result<()> {
+    let store = data_dir::open_at(settings, RESTORING)?.store;
+    let (mut replica, clock) = (
+        Replica::open(store.clone(), node_config(settings)?.replica)?,
+        Clock::start(),
+    );
+    backup.read(|records| {
+        for (key, value) in records {
+            import(&mut replica, &key, value, clock.now().unix_ms)
+                .context("a page cannot be merged; it may have a newer format")?;
+        }
+        Ok(store.commit(replica.take_batch())?)
+    })
+}

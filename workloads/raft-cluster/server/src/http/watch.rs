@@ -1,0 +1,203 @@
+//! RaftCluster's `GET /kv?watch`: streams the changes of a key or a prefix, one JSON line per revision.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use http::{StatusCode, Uri};
+use quorate_group::GroupAccess;
+use quorate_group::problems::refused;
+use quorate_group_core::Refused;
+use quorate_node::http::admission::ConnectionUsage;
+use quorate_node::http::base64::Base64;
+use quorate_node::http::keys::{check_key, key_parameter};
+use quorate_node::http::parameters::Parameters;
+use quorate_node::http::problem::{ApiError, bad_request, busy, internal};
+use quorate_raft_cluster_core::{Change, Compacted};
+use serde_json::{Value, json};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::read::Consistency;
+use super::{Api, REVISION};
+use crate::watches::MAX_WATCHES;
+
+const WATCH: &str = "watch";
+/// An idle watch confirms the leader and reports its revision this often.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// A woken watch lets changes accumulate for this long, so that its cost does not grow with the write rate.
+const BATCH_DELAY: Duration = Duration::from_millis(5);
+
+/// Whether a request to `/kv` is a watch.
+pub fn is_requested(uri: &Uri) -> bool {
+    uri.query()
+        .unwrap_or_default()
+        .split('&')
+        .any(|pair| pair.split('=').next() == Some(WATCH))
+}
+
+/// `GET /kv?watch&key=&prefix=&from=`
+pub async fn watch<G: GroupAccess>(
+    api: Arc<Api<G>>,
+    uri: &Uri,
+    usage: ConnectionUsage,
+) -> Result<Response, ApiError> {
+    let parameters = Parameters::of(uri, &[WATCH, "key", "prefix", "from"])?;
+    if !matches!(parameters.value(WATCH), Some(b"" | b"true" | b"1")) {
+        return Err(bad_request(
+            WATCH,
+            "It takes no value, or `true`. Leave it out to list keys.",
+        ));
+    }
+    let key = parameters.bytes("key");
+    if let Some(key) = &key {
+        check_key(key, "key", api.settings.max_key_bytes)?;
+        if parameters.value("prefix").is_some() {
+            return Err(bad_request("prefix", "Give either a key or a prefix."));
+        }
+    }
+    let prefix = key_parameter(&parameters, "prefix", api.settings.max_key_bytes)?;
+    let from = parameters.number("from")?;
+    let permit = Arc::clone(&api.watches.permits).try_acquire_owned();
+    let permit = permit.map_err(|_| busy(&format!("{MAX_WATCHES} watches are open")))?;
+
+    let current = current_revision(&api).await?;
+    let after = from.map_or(current, |from| (from as u64).saturating_sub(1));
+    if after > current {
+        return Err(bad_request(
+            "from",
+            format!(
+                "The store is at revision {current}, so it must be at most {}.",
+                current + 1
+            ),
+        ));
+    }
+    api.watches.feed.read(after, |_| false).map_err(compacted)?;
+    let watch = Watch {
+        api,
+        usage,
+        key,
+        prefix,
+        after,
+        _permit: permit,
+    };
+    let chunks = futures::stream::unfold(Some(watch), async |watch| {
+        let mut watch = watch?;
+        Some(match watch.next().await {
+            Ok(body) => (body, Some(watch)),
+            Err(error) => (
+                format!("{}\n", json!({ "error": error.problem })).into(),
+                None,
+            ),
+        })
+    });
+    let headers = [
+        (REVISION, current.to_string()),
+        (CACHE_CONTROL, "no-store".into()),
+        (CONTENT_TYPE, "application/x-ndjson".into()),
+    ];
+    let body = Body::from_stream(futures::StreamExt::flat_map(chunks, Body::into_data_stream));
+    Ok((headers, body).into_response())
+}
+
+/// A linearizable read of the revision. It fails on a member that is cut off, whose watches would otherwise stay silent.
+async fn current_revision<G: GroupAccess>(api: &Api<G>) -> Result<u64, ApiError> {
+    api.read_barrier(Consistency::Linearizable).await?;
+    let revision = api.read_local(|view| view.revision())?;
+    api.watches.feed.observe(revision);
+    Ok(revision)
+}
+
+struct Watch<G> {
+    api: Arc<Api<G>>,
+    usage: ConnectionUsage,
+    key: Option<Bytes>,
+    prefix: Bytes,
+    /// Every matching change up to this revision was sent.
+    after: u64,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl<G: GroupAccess> Watch<G> {
+    /// The next lines. An error ends the watch.
+    async fn next(&mut self) -> Result<Body, ApiError> {
+        let (watches, deadline) = (&self.api.watches, Instant::now() + PROGRESS_INTERVAL);
+        let matches = |key: &[u8]| {
+            self.key
+                .as_ref()
+                .map_or(key.starts_with(&self.prefix), |wanted| wanted == key)
+        };
+        while Instant::now() < deadline {
+            if watches.stop.is_cancelled() {
+                return Err(refused(
+                    Refused::OutOfService(
+                        "This member is stopping. Resume the watch on another.".into(),
+                    ),
+                    None,
+                ));
+            }
+            let changed = watches.changed.notified();
+            let (changes, reached) = watches.feed.read(self.after, matches).map_err(compacted)?;
+            let has_advanced = std::mem::replace(&mut self.after, reached) < reached;
+            if !changes.is_empty() {
+                return self
+                    .api
+                    .admission
+                    .response_body(&self.usage, lines(&changes)?.into());
+            }
+            if has_advanced {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            tokio::select! {
+                () = changed => sleep(BATCH_DELAY).await,
+                () = sleep_until(deadline) => {}
+                () = watches.stop.cancelled() => {}
+            }
+        }
+        current_revision(&self.api).await?;
+        Ok(line(self.after, &[]).into())
+    }
+}
+
+fn lines(changes: &[Change]) -> Result<String, ApiError> {
+    let revisions = changes.chunk_by(|a, b| a.revision == b.revision);
+    revisions
+        .map(|changes| {
+            Ok(line(
+                changes[0].revision,
+                &changes.iter().map(event).collect::<Result<Vec<_>, _>>()?,
+            ))
+        })
+        .collect()
+}
+
+fn line(revision: u64, events: &[Value]) -> String {
+    format!("{}\n", json!({ "revision": revision, "events": events }))
+}
+
+fn event(change: &Change) -> Result<Value, ApiError> {
+    let key = Base64(change.key.clone());
+    Ok(
+        match change
+            .record()
+            .map_err(|error| internal(error.to_string()))?
+        {
+            None => json!({ "type": "delete", "key": key }),
+            Some(record) => json!({
+                "type": "put", "key": key, "value": Base64(record.value),
+                "createRevision": record.create_revision, "version": record.version,
+            }),
+        },
+    )
+}
+
+fn compacted(Compacted(revision): Compacted) -> ApiError {
+    let detail = format!(
+        "This member's history is compacted up to revision {revision}. List the keys again, and watch from the list's revision plus one."
+    );
+    ApiError::new(StatusCode::GONE, "compacted", "Revision compacted", detail)
+}
