@@ -1,24 +1,27 @@
 //! The RaftCluster benchmark's client, which reads or writes keys over HTTP.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use fastrand::Rng;
-use http::{Method, Request, StatusCode, header};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use http::{Method, StatusCode};
+use quorate_testkit::HttpConnection;
 
 use crate::bench::load::Client;
 
-const KEYS: u64 = 10_000;
+/// The usual number of keys.
+pub const KEYS: u64 = 10_000;
+
+pub fn random_key(rng: &mut Rng, keys: u64) -> String {
+    format!("k{:07}", rng.u64(..keys))
+}
 
 /// Reads keys, or writes values to them.
 pub struct KvClient {
     host: String,
-    connection: SendRequest<Full<Bytes>>,
+    connection: HttpConnection,
     /// The value to write; `None` to read.
     value: Option<Bytes>,
+    keys: u64,
 }
 
 impl KvClient {
@@ -28,18 +31,38 @@ impl KvClient {
             .strip_prefix("http://")
             .context("the benchmark needs plain HTTP")?
             .to_owned();
-        let stream = TcpStream::connect(&host)
-            .await
-            .with_context(|| format!("cannot connect to {host}"))?;
-        stream.set_nodelay(true)?;
-        let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        ensure!(!sender.is_closed(), "{host} closed the connection at once");
+        let connection = HttpConnection::open(&host, false).await?;
         Ok(Self {
             host,
-            connection: sender,
+            connection,
             value,
+            keys: KEYS,
         })
+    }
+
+    /// Connects `count` clients, spread over the members, that use this many keys.
+    pub async fn many(
+        endpoints: &[String],
+        count: usize,
+        value: Option<Bytes>,
+        keys: u64,
+    ) -> Result<Vec<Self>> {
+        let mut clients = Vec::new();
+        for endpoint in endpoints.iter().cycle().take(count) {
+            clients.push(Self {
+                keys,
+                ..Self::connect(endpoint, value.clone()).await?
+            });
+        }
+        Ok(clients)
+    }
+
+    pub async fn send(&mut self, method: Method, path: String, body: Bytes) -> Result<StatusCode> {
+        let (status, _) = self
+            .connection
+            .send(method, &path, &[("host", &self.host)], body)
+            .await?;
+        Ok(status)
     }
 }
 
@@ -49,15 +72,9 @@ impl Client for KvClient {
             Some(value) => (Method::PUT, value.clone()),
             None => (Method::GET, Bytes::new()),
         };
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("/kv/k{:07}", rng.u64(..KEYS)))
-            .header(header::HOST, &self.host)
-            .body(Full::new(body))?;
-        self.connection.ready().await?;
-        let response = self.connection.send_request(request).await?;
-        let status = response.status();
-        response.into_body().collect().await?;
+        let status = self
+            .send(method, format!("/kv/{}", random_key(rng, self.keys)), body)
+            .await?;
         // A 404 for a key that was not written yet counts as success.
         let is_unwritten = self.value.is_none() && status == StatusCode::NOT_FOUND;
         Ok(status.is_success() || is_unwritten)

@@ -1,6 +1,9 @@
 //! Benchmarks a three-member RaftCluster.
 
 mod client;
+mod cluster;
+mod etcd;
+mod large;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,21 +21,44 @@ use super::load::{Load, Pace, Report};
 use super::output::Output;
 use super::probe;
 use crate::shipped::Profile;
-use client::KvClient;
+use client::{KEYS, KvClient};
+use cluster::{DEADLINE, NAME};
 
-const NAME: &str = "demo";
 /// Rates of the open loops, as shares of what the closed one reached.
 const OPEN_LOOP_SHARES: [f64; 2] = [0.5, 0.8];
 /// Longer than any election takes.
 const AFTER_A_KILL: Duration = Duration::from_secs(8);
-const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Measures a three-member RaftCluster: closed-loop and open-loop load, and failover time.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Scenario {
+    /// Writes by 100 and 500 clients, alternating with etcd 3.6, which is built with Go.
+    Etcd,
+    /// Closed-loop and open-loop load, and failover time.
+    Load,
+    /// Memory and writes with many keys.
+    Memory,
+    /// Backup and restore of 1 GB.
+    Backup,
+}
+
+/// Measures a three-member RaftCluster.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Example:\n  cargo xtask bench raft-cluster --seconds 10 --clients 1,100 --failovers 5"
 )]
 pub struct Bench {
+    /// What to measure.
+    #[arg(value_enum, default_values = ["etcd", "load", "memory", "backup"], conflicts_with = "endpoints")]
+    scenarios: Vec<Scenario>,
+    /// How often the comparison with etcd is repeated.
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// The number of keys for `memory`.
+    #[arg(long, default_value_t = 10_000_000)]
+    keys: u64,
+    /// A folder with `quorate` and `quorate-raft-cluster`, to use instead of building them.
+    #[arg(long, conflicts_with_all = ["profile", "endpoints"])]
+    bin_dir: Option<PathBuf>,
     /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
@@ -68,7 +94,11 @@ impl Bench {
             .prefix("bench-")
             .tempdir_in(crate::target_folder()?)?;
         // Before the first probe of the disk, which a build would disturb.
-        let build = || self.profile.build(&crate::workspace()?);
+        let build = || {
+            self.bin_dir
+                .clone()
+                .map_or_else(|| self.profile.build(&crate::workspace()?), Ok)
+        };
         let built = self.endpoints.is_empty().then(build).transpose()?;
         let mut out = Output::default();
         out.line(&format!(
@@ -78,23 +108,102 @@ impl Bench {
         ))?;
         out.line(&probe::fsync(folder.path(), "before")?)?;
         if let Some(built) = built {
-            let resource = root.join("examples/raft-cluster.yaml");
-            let up = Up::start(
-                &built.join("quorate"),
-                &folder.path().join("s"),
-                &["-f", resource.to_str().context("non-UTF-8 path")?],
-            )?;
-            up.wait_ready(KIND, NAME, DEADLINE)?;
-            let endpoints = up.endpoints(KIND, NAME)?;
-            let pids: Vec<i32> = up.members()?.iter().map(|m| m.pid).collect();
-            self.loops(&endpoints, &pids, &runtime, &mut out)?;
-            out.line(&commits(&up)?)?;
-            self.failovers(&up, &runtime, &mut out)?;
+            for scenario in &self.scenarios {
+                let own = tempfile::tempdir_in(folder.path())?;
+                let start = || cluster::start(&built, own.path(), &serde_json::json!({}));
+                match scenario {
+                    Scenario::Etcd => self.compare(
+                        &crate::cluster::build::binary(root, "etcd")?,
+                        own.path(),
+                        &start()?,
+                        &runtime,
+                        &mut out,
+                    )?,
+                    Scenario::Load => {
+                        let up = start()?;
+                        self.loops(
+                            &up.endpoints(KIND, NAME)?,
+                            &cluster::pids(&up)?,
+                            &runtime,
+                            &mut out,
+                        )?;
+                        out.line(&commits(&up)?)?;
+                        self.failovers(&up, &runtime, &mut out)?;
+                    }
+                    Scenario::Memory => self.memory(&start()?, &runtime, &mut out)?,
+                    Scenario::Backup => out.line(&large::backup(&built, own.path(), &runtime)?)?,
+                }
+            }
         } else {
             self.loops(&self.endpoints, &[], &runtime, &mut out)?;
         }
         out.line(&probe::fsync(folder.path(), "after")?)?;
         out.save(self.output.as_deref())
+    }
+
+    fn value(&self) -> Bytes {
+        vec![b'v'; self.value_bytes].into()
+    }
+
+    fn closed_loop(&self, what: &'static str) -> Load {
+        Load {
+            what,
+            pace: Pace::Closed,
+            time: Duration::from_secs(self.seconds),
+        }
+    }
+
+    async fn writes(&self, up: &Up, count: usize, keys: u64) -> Result<Report> {
+        let clients =
+            KvClient::many(&up.endpoints(KIND, NAME)?, count, Some(self.value()), keys).await?;
+        self.closed_loop("ours")
+            .run(clients, &cluster::pids(up)?)
+            .await
+    }
+
+    fn compare(
+        &self,
+        binary: &Path,
+        folder: &Path,
+        up: &Up,
+        runtime: &Runtime,
+        out: &mut Output,
+    ) -> Result<()> {
+        let members = etcd::start(binary, folder)?;
+        let pids = members
+            .iter()
+            .map(|member| member.pid())
+            .collect::<Result<Vec<_>>>()?;
+        out.line(&Report::header())?;
+        for count in [100, 500].repeat(self.rounds) {
+            let clients = runtime.block_on(etcd::clients(count, &self.value()))?;
+            let theirs = runtime.block_on(self.closed_loop("etcd").run(clients, &pids))?;
+            let ours = runtime.block_on(self.writes(up, count, KEYS))?;
+            let ratio = |of: fn(&Report) -> f64| of(&ours) / of(&theirs);
+            let (rate, cpu, p99) = (
+                ratio(Report::per_second),
+                ratio(|it| it.cpu_us().unwrap_or_default()),
+                ratio(|it| it.latency_ms(0.99)),
+            );
+            out.line(&format!(
+                "{}\n{}\nours / etcd: writes {rate:.2}, CPU per write {cpu:.2}, p99 {p99:.2}",
+                theirs.line(),
+                ours.line()
+            ))?;
+        }
+        Ok(())
+    }
+
+    fn memory(&self, up: &Up, runtime: &Runtime, out: &mut Output) -> Result<()> {
+        large::fill(up, runtime, self.keys, self.value_bytes)?;
+        out.line(&Report::header())?;
+        out.line(&runtime.block_on(self.writes(up, 100, self.keys))?.line())?;
+        let setting = up.get(KIND, NAME)?["spec"]["resources"]["requests"]["memory"].take();
+        out.line(&format!(
+            "{} keys: peak RSS {} MiB, with a memory request of {setting}",
+            self.keys,
+            large::peak_memory(up)?
+        ))
     }
 
     /// Writes, then reads, by each number of clients.
@@ -105,7 +214,7 @@ impl Bench {
         runtime: &Runtime,
         out: &mut Output,
     ) -> Result<()> {
-        let value = Bytes::from(vec![b'v'; self.value_bytes]);
+        let value = self.value();
         out.line(&Report::header())?;
         for (what, value) in [("write", Some(value)), ("read", None)] {
             for count in &self.clients {
@@ -116,10 +225,8 @@ impl Bench {
                         time: Duration::from_secs(self.seconds),
                     };
                     let report = runtime.block_on(async {
-                        let mut clients = Vec::new();
-                        for endpoint in endpoints.iter().cycle().take(*count) {
-                            clients.push(KvClient::connect(endpoint, value.clone()).await?);
-                        }
+                        let clients =
+                            KvClient::many(endpoints, *count, value.clone(), KEYS).await?;
                         load.run(clients, pids).await
                     })?;
                     out.line(&report.line())?;
