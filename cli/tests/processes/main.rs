@@ -4,13 +4,16 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod adoption;
+mod backup;
 mod cache;
 mod commit_log;
 mod demonstrations;
 mod geo_store;
 mod install;
+mod issued_certificates;
 mod job_queue;
 mod known_failures;
+mod local_host;
 mod observed;
 mod quick_starts;
 mod raft_cluster;

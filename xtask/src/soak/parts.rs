@@ -263,6 +263,14 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "recovery",
+        about: "issued certificates, a restore and a rebuild after a quorum loss, on Kubernetes",
+        steps: &[
+            BINARIES,
+            Cargo(KUBERNETES, &["--ignored", "--nocapture", "recovery::"]),
+        ],
+    },
+    Part {
         name: "clients",
         about: "the tests of Kafka's clients, on a broker of ours and on Kafka itself",
         steps: &[

@@ -13,7 +13,14 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 21] = [
+const KINDS: [(&str, &str, &str, bool); 23] = [
+    (
+        "certificate",
+        "certificates",
+        "apis/cert-manager.io/v1",
+        true,
+    ),
+    ("secret", "secrets", "api/v1", true),
     ("node", "nodes", "api/v1", false),
     ("persistentvolume", "persistentvolumes", "api/v1", false),
     ("pod", "pods", "api/v1", true),

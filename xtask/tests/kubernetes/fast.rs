@@ -19,6 +19,7 @@ use crate::monitoring::{check_alert_fires_and_resolves, install_prometheus_crds}
 use crate::node_faults::{FaultTarget, run_node_faults};
 use crate::raft_cluster::{self, RaftCluster};
 use crate::rate_limiter;
+use crate::recovery;
 use crate::stages::{Scenario, in_parallel, stage};
 use crate::validation::check_validation_cases;
 use crate::web::Web;
@@ -89,6 +90,9 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         ("verified and deleted", Box::new(run) as _)
     });
     in_parallel(remaining.collect())?;
+    stage("certificates are issued, and a backup is restored", || {
+        recovery::check(&cluster)
+    })?;
     // Last, because its Pods need the CPU that the other kinds request.
     stage("a JobQueue runs jobs and Pods", || {
         job_queue::check(&cluster)
@@ -107,6 +111,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         commit_log::NAMESPACE,
         geo_store::NAMESPACE,
         job_queue::NAMESPACE,
+        recovery::NAMESPACE,
         "mistakes",
     ];
     uninstall_all(&cluster, &namespaces)?;

@@ -36,6 +36,7 @@ mod pods;
 mod raft_cluster;
 mod raft_fixture;
 mod rate_limiter;
+mod recovery;
 mod releases;
 mod resource;
 mod simulated;

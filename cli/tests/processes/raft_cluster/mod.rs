@@ -9,9 +9,11 @@ mod gray_failure;
 mod http2;
 mod kills;
 mod power_loss;
+mod rebuild;
 mod scale;
 mod supervision;
 mod tls;
 mod upgrade;
+mod watch;
 
 pub use cluster::variant;

@@ -1,0 +1,179 @@
+//! Kubernetes tests of issued certificates, backup and restore, and the rebuild after a quorum loss.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::Authority;
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, RunningCluster, go_module, lock_machine, run, wait};
+use crate::install::{install_crds, install_operator_chart};
+use crate::resource::Resource;
+
+pub const NAMESPACE: &str = "recovery";
+const CERT_MANAGER: &str = "github.com/cert-manager/cert-manager@v1.21.2";
+
+#[test]
+#[ignore = "the fast tier has all but the rebuild: make soak PART=recovery"]
+fn certificates_restore_and_rebuild() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
+    check(&cluster)?;
+    check_rebuild(&cluster.within(NAMESPACE))
+}
+
+pub fn check(cluster: &Cluster) -> Result<()> {
+    let cluster = cluster.create_namespace(NAMESPACE)?;
+    check_restore(&cluster)?;
+    check_cert_manager(&cluster)
+}
+
+fn apply(cluster: &Cluster, name: &'static str, mut spec: Value) -> Result<Resource> {
+    spec["resources"] = json!({ "requests": { "cpu": "10m" } });
+    cluster.apply(&json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": name }, "spec": spec }))?;
+    Ok(Resource {
+        cluster: cluster.clone(),
+        kind: "raftcluster",
+        name,
+    })
+}
+
+/// Runs the CLI with kubectl's environment.
+fn quorate(cluster: &Cluster, arguments: &str) -> Result<String> {
+    let (kubectl, mut command) = (cluster.command(&[]), Command::new("timeout"));
+    command
+        .arg("240")
+        .arg(Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("quorate"));
+    command
+        .envs(
+            kubectl
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        )
+        .args(arguments.split(' '));
+    Ok(run(command)?.trim().into())
+}
+
+fn authority(resource: &Resource) -> Result<String> {
+    let map = resource
+        .cluster
+        .get(&["configmap", &format!("{}-rcl-ca", resource.name)])?;
+    Ok(map["data"]["ca.crt"].as_str().context("no CA")?.into())
+}
+
+/// Runs `quorate kv` with the CA from the ConfigMap, once the resource is Ready.
+fn kv(resource: &Resource, arguments: &str) -> Result<String> {
+    resource.wait_ready()?;
+    let (file, urls) = (
+        tempfile::NamedTempFile::new()?,
+        resource.endpoints()?.join(","),
+    );
+    std::fs::write(&file, authority(resource)?)?;
+    quorate(
+        &resource.cluster,
+        &format!(
+            "kv {arguments} --at {urls} --ca {} --server-name localhost",
+            file.path().display()
+        ),
+    )
+}
+
+fn check_restore(cluster: &Cluster) -> Result<()> {
+    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
+    cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }))?;
+    let (tls, volume) = (
+        json!({ "issuer": "Operator" }),
+        json!({ "claimName": "backups" }),
+    );
+    let source = apply(
+        cluster,
+        "source",
+        json!({ "members": 1, "tls": tls, "backup": { "volume": volume } }),
+    )?;
+    kv(&source, "put key value")?;
+    let backup = |verb: &str| {
+        quorate(
+            cluster,
+            &format!("backup {verb} raftcluster/source --kubernetes -n {NAMESPACE}"),
+        )
+    };
+    let name = backup("create")?;
+    ensure!(backup("list")?.contains(&name) && backup("verify")?.contains(&name));
+
+    let secret = || anyhow::Ok(cluster.get(&["secret", "source-rcl-tls"])?["data"].take());
+    let before = secret()?;
+    source.patch(&json!({ "tls": { "altNames": ["store.example.com"] } }))?;
+    wait("the certificate is issued again", || {
+        Ok((secret()?["tls.crt"] != before["tls.crt"]).then_some(()))
+    })?;
+    ensure!(secret()?["ca.crt"] == before["ca.crt"]);
+    source.delete()?;
+
+    let spec = json!({ "members": 1, "tls": tls, "backup": { "volume": volume }, "restoreFrom": { "name": name, "volume": volume } });
+    let copy = apply(cluster, "copy", spec)?;
+    ensure!(kv(&copy, "get key")? == "value");
+    copy.delete()
+}
+
+/// The API server validates the Certificate against cert-manager's CRD. The test issues it, in place of the controller.
+fn check_cert_manager(cluster: &Cluster) -> Result<()> {
+    let definition = format!(
+        "{}/deploy/crds/cert-manager.io_certificates.yaml",
+        go_module(CERT_MANAGER)?
+    );
+    cluster.kubectl(&["apply", "--server-side", "-f", &definition])?;
+    let resource = apply(
+        cluster,
+        "managed",
+        json!({ "members": 1, "tls": { "certManager": { "issuerRef": { "name": "internal" } } } }),
+    )?;
+    let spec = wait("the Certificate exists", || {
+        Ok(Some(
+            cluster.get(&["certificate", "managed-rcl-tls"])?["spec"].take(),
+        ))
+    })?;
+    ensure!(spec["issuerRef"]["name"] == "internal", "{spec}");
+    let (issuer, names) = (
+        Authority::new("internal")?,
+        serde_json::from_value(spec["dnsNames"].clone())?,
+    );
+    let mut secret = issuer.secret_with_names(
+        spec["secretName"].as_str().context("no Secret")?,
+        names,
+        &[&issuer],
+    )?;
+    secret["metadata"]["namespace"] = json!(NAMESPACE);
+    cluster.apply(&secret)?;
+    kv(&resource, "put key value")?;
+    resource.delete()
+}
+
+fn check_rebuild(cluster: &Cluster) -> Result<()> {
+    let resource = apply(cluster, "lost", json!({ "tls": { "issuer": "Operator" } }))?;
+    kv(&resource, "put key value")?;
+    cluster.kubectl(&[
+        "delete",
+        "--wait=false",
+        "pvc/data-lost-rcl-0",
+        "pvc/data-lost-rcl-2",
+        "pod/lost-rcl-0",
+        "pod/lost-rcl-2",
+    ])?;
+    wait("the quorum is lost", || {
+        Ok(resource.resource()?["status"]["conditions"]
+            .to_string()
+            .contains("NoLeader")
+            .then_some(()))
+    })?;
+    quorate(
+        cluster,
+        &format!(
+            "rebuild raftcluster/lost --from lost-rcl-1 --accept-data-loss --kubernetes -n {NAMESPACE}"
+        ),
+    )?;
+    ensure!(kv(&resource, "get key")? == "value");
+    resource.served_by(3).map(drop)
+}
