@@ -34,7 +34,8 @@ pub(crate) fn apply(
 ) -> Result<Applied, StateError> {
     let mut meta = Meta::read(store, group)?;
     let mut overlay = Overlay::new(store);
-    let mut outcomes = Vec::new();
+    let mut outcomes = Vec::with_capacity(entries.len());
+    let mut swept_at_ms = None;
     for entry in entries {
         if entry.index <= meta.applied.index {
             continue;
@@ -56,6 +57,7 @@ pub(crate) fn apply(
             feature_level,
             meta: &mut meta,
             overlay: &mut overlay,
+            swept_at_ms: &mut swept_at_ms,
         };
         let outcome = applier.apply(entry).map_err(|error| match error {
             StateError::Unsupported(why) => StateError::Unsupported(format!(
@@ -110,6 +112,8 @@ struct EntryApplier<'t, 'b> {
     feature_level: u32,
     meta: &'t mut Meta,
     overlay: &'t mut Overlay<'b>,
+    /// See [`Sessions::advance`].
+    swept_at_ms: &'t mut Option<u64>,
 }
 
 impl EntryApplier<'_, '_> {
@@ -158,7 +162,7 @@ impl EntryApplier<'_, '_> {
             meta: self.meta,
             overlay: self.overlay,
         };
-        sessions.advance(command.leader_time_ms)?;
+        sessions.advance(command.leader_time_ms, self.swept_at_ms)?;
         match command.body {
             Body::Open {
                 lifetime_ms,

@@ -58,9 +58,18 @@ impl Sessions<'_, '_> {
     /// Advances the session clock to a command's time and removes expired sessions, oldest deadline first. The time is
     /// relative to the clock at the start of the leader's term. Every entry of an earlier term was created before that
     /// leader was elected, so the clock never runs ahead of real time.
-    pub(crate) fn advance(&mut self, leader_time_ms: u64) -> Result<(), StateError> {
+    ///
+    /// `swept_at_ms` is the clock at which this task last removed every expired session. It only saves range scans.
+    pub(crate) fn advance(
+        &mut self,
+        leader_time_ms: u64,
+        swept_at_ms: &mut Option<u64>,
+    ) -> Result<(), StateError> {
         let time = self.meta.term_began_ms.saturating_add(leader_time_ms);
         self.meta.clock_ms = self.meta.clock_ms.max(time);
+        if self.meta.sessions == 0 || *swept_at_ms == Some(self.meta.clock_ms) {
+            return Ok(());
+        }
         let start = keys::prefix(self.group, Space::Deadline);
         // Deadlines before the clock have passed.
         let end = keys::number(self.group, Space::Deadline, self.meta.clock_ms);
@@ -69,6 +78,9 @@ impl Sessions<'_, '_> {
             expired.push(Bytes::copy_from_slice(key));
             expired.len() < MAX_EXPIRED
         })?;
+        if expired.len() < MAX_EXPIRED {
+            *swept_at_ms = Some(self.meta.clock_ms);
+        }
         for key in expired {
             let id = key.last_chunk::<8>().filter(|_| key.len() == 25);
             let id =
@@ -214,7 +226,7 @@ mod tests {
                 meta: &mut self.meta,
                 overlay: &mut overlay,
             };
-            sessions.advance(at_ms).unwrap();
+            sessions.advance(at_ms, &mut None).unwrap();
             let result = act(&mut sessions);
             self.store.write(overlay.into_batch()).unwrap();
             result

@@ -70,10 +70,10 @@ impl RocksOptions {
             DELETION_TRIGGER,
             DELETION_RATIO,
         );
+        // Searching the memtable in vain is a large part of a lookup.
+        options.set_memtable_whole_key_filtering(true);
+        options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
         if self.write_ahead_log {
-            // The memtable is flushed only when it is full, so searching it in vain is the largest cost of a lookup.
-            options.set_memtable_whole_key_filtering(true);
-            options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
             // Every L0 compaction rewrites this level, so its size must follow the memtable's.
             options.set_max_bytes_for_level_base(
                 BASE_LEVEL_MEMTABLES * self.write_buffer_bytes as u64,
