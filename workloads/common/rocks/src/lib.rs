@@ -6,6 +6,7 @@
 //! replays the WAL up to its first damaged record, which also keeps a prefix.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod cached;
 mod error;
 mod options;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use quorate_store::{Batch, BatchWrite, Read, StateError, StateStore};
 use rocksdb::{DB, DBRawIterator, FlushOptions, ReadOptions, Snapshot, WriteBatch, WriteOptions};
 
+pub use cached::CachedStore;
 use error::state_error;
 pub use options::RocksOptions;
 

@@ -7,14 +7,15 @@ use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::node::backup::{export, import};
 use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
 use quorate_member::backup::{Backup, Backups, Sink, Snapshot};
+use quorate_rocks::CachedStore;
 use quorate_store::Read;
+use quorate_store::StateStore as _;
 
 use crate::data_dir::{self, STATE};
 use crate::driver::Clock;
 use crate::runtime::node_config;
 use crate::settings::MemberSettings;
 use crate::shared::Shared;
-use crate::store::SharedStore;
 
 /// The folder of the store until a restore is complete.
 const RESTORING: &str = "restoring";
@@ -28,7 +29,7 @@ pub struct ReplicaSnapshot {
 
 impl ReplicaSnapshot {
     /// Takes the snapshot.
-    pub fn take(settings: &MemberSettings, shared: &Shared, store: &SharedStore) -> Result<Self> {
+    pub fn take(settings: &MemberSettings, shared: &Shared, store: &CachedStore) -> Result<Self> {
         Ok(Self {
             recovered: shared.status().recovered.clone(),
             view: store.view()?,
@@ -82,6 +83,7 @@ fn merge(settings: &MemberSettings, backup: &Backup) -> Result<()> {
             import(&mut replica, &key, value, clock.now().unix_ms)
                 .context("a page cannot be merged; it may have a newer format")?;
         }
-        Ok(store.commit(replica.take_batch())?)
+        store.write(replica.take_batch())?;
+        Ok(store.flush()?)
     })
 }

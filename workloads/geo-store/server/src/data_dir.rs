@@ -5,12 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use quorate_rocks::{RocksOptions, RocksStore};
+use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
 use quorate_store::{Disk, RealFs, StateError, atomic_file};
 use serde::{Deserialize, Serialize};
 
 use crate::settings::MemberSettings;
-use crate::store::SharedStore;
 
 /// The version of the directory's layout. The store has its own version for its rows.
 const FORMAT_VERSION: u32 = 1;
@@ -32,7 +31,7 @@ pub struct DataDir {
     /// A random number, drawn when the directory was first opened.
     pub incarnation: u64,
     /// The replica's store.
-    pub store: SharedStore,
+    pub store: CachedStore,
 }
 
 /// The content of the identity file. It omits the member's name, because a copy of a replica is a valid replica.
@@ -69,7 +68,7 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
     Ok(DataDir {
         disk,
         incarnation,
-        store: SharedStore::new(store, cache_bytes),
+        store: CachedStore::new(store, cache_bytes),
     })
 }
 

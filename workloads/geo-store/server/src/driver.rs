@@ -10,14 +10,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
 use quorate_node::health::Heartbeat;
+use quorate_rocks::CachedStore;
 use quorate_store::StateError;
+use quorate_store::StateStore as _;
 use tokio_util::sync::CancellationToken;
 
 use crate::inbox::{Event, Receivers, Submission};
 use crate::node_metrics::NodeMetrics;
 use crate::pending::Pending;
 use crate::shared::{Shared, Snapshot};
-use crate::store::SharedStore;
 use crate::transport::Transport;
 
 /// The most inputs that a round takes from one queue.
@@ -30,9 +31,9 @@ const MAX_SHARE_TIME: Duration = Duration::from_millis(20);
 /// The state machine with everything that its effects need.
 pub struct Driver {
     /// The state machine.
-    pub node: Node<SharedStore>,
+    pub node: Node<CachedStore>,
     /// The store that the state machine reads.
-    pub store: SharedStore,
+    pub store: CachedStore,
     /// The state machine's clock.
     pub clock: Clock,
     /// The input queues.
@@ -143,7 +144,8 @@ impl Driver {
     fn commit(&mut self) -> Result<(), StateError> {
         let ready = self.node.ready(self.clock.now())?;
         if !ready.batch.writes.is_empty() {
-            self.store.commit(ready.batch)?;
+            self.store.write(ready.batch)?;
+            self.store.flush()?;
         }
         for effect in ready.effects {
             match effect {

@@ -24,7 +24,6 @@ mod service;
 mod settings;
 mod shared;
 mod status;
-mod store;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

@@ -10,6 +10,7 @@ use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
 use quorate_member::peer::PeerConfig;
 use quorate_node::health::Heartbeat;
+use quorate_rocks::CachedStore;
 use quorate_store::StateError;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -24,7 +25,6 @@ use crate::node_metrics::NodeMetrics;
 use crate::pending::Pending;
 use crate::settings::MemberSettings;
 use crate::shared::{Shared, Snapshot};
-use crate::store::SharedStore;
 use crate::transport::Transport;
 use crate::{data_dir, topology_file};
 
@@ -54,7 +54,7 @@ pub struct Runtime {
     /// The handle for the client protocols.
     pub handle: Handle,
     /// The store, for backups.
-    pub store: SharedStore,
+    pub store: CachedStore,
     driver: JoinHandle<Result<(), StateError>>,
     stop: DropGuard,
     _tasks: JoinSet<()>,

@@ -11,13 +11,16 @@ use quorate_member::Member;
 use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
 use quorate_node::http_listeners::ADMIN_MAX_FDS;
 use quorate_raft::MemberAddress;
-use quorate_rocks::{RocksOptions, RocksStore};
+use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 
 use crate::GROUP;
 use crate::build_variant::Build;
 use crate::settings::MemberSettings;
 use crate::watches::Watches;
+
+/// A write reads the record that it replaces. This cache saves that lookup for frequently written keys.
+const ROW_CACHE_BYTES: usize = 8 << 20;
 
 /// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
 const RESERVED_REQUESTS: usize = 64;
@@ -100,7 +103,8 @@ fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> an
         quorate_group::retire_survivor(&settings.data_dir, cluster, survivor)?;
     }
     data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
-        Ok(Arc::new(RocksStore::open(dir, &options)?))
+        let store = RocksStore::open(dir, &options)?;
+        Ok(Arc::new(CachedStore::new(store, ROW_CACHE_BYTES)))
     })
 }
 

@@ -1,12 +1,14 @@
-//! The replica's store: RocksDB behind a write-through cache of recently read rows.
+//! A write-through cache of recently read rows, in front of RocksDB.
 //!
-//! Every CRDT update reads its row first, and that lookup is RocksDB's largest cost. RocksDB's own row cache does not help,
+//! Every update reads its row first, and that lookup is RocksDB's largest cost. RocksDB's own row cache does not help,
 //! because it lies below the memtables.
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::BuildHasher;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use foldhash::quality::FixedState;
 use quorate_store::{Batch, BatchWrite, Read, StateError, StateStore};
 
 /// Larger rows are left to the block cache.
@@ -14,14 +16,14 @@ const MAX_ROW_BYTES: usize = 1024;
 /// The memory of a cached row besides its key and value.
 const ROW_OVERHEAD_BYTES: usize = 64;
 
-/// The store, which the state machine reads and the driver writes.
+/// A store with a row cache. Clones share both. Scans and views bypass the cache.
 #[derive(Clone)]
-pub struct SharedStore {
+pub struct CachedStore {
     store: Arc<dyn StateStore>,
     cache: Arc<Mutex<RowCache>>,
 }
 
-impl SharedStore {
+impl CachedStore {
     /// Puts a row cache of this size in front of a store.
     pub fn new(store: impl StateStore + 'static, max_bytes: usize) -> Self {
         Self {
@@ -33,8 +35,13 @@ impl SharedStore {
         }
     }
 
-    /// Writes a batch and fsyncs it. After an error the store must not be used.
-    pub fn commit(&self, batch: Batch) -> Result<(), StateError> {
+    fn cache(&self) -> MutexGuard<'_, RowCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl StateStore for CachedStore {
+    fn write(&self, batch: Batch) -> Result<(), StateError> {
         let mut cache = self.cache();
         for write in &batch.writes {
             match write {
@@ -43,21 +50,19 @@ impl SharedStore {
                 BatchWrite::DeleteRange(..) => cache.clear(),
             }
         }
-        self.store.write(batch)?;
+        self.store.write(batch).inspect_err(|_| cache.clear())
+    }
+
+    fn flush(&self) -> Result<(), StateError> {
         self.store.flush()
     }
 
-    /// A view that later writes do not change.
-    pub fn view(&self) -> Result<Box<dyn Read>, StateError> {
+    fn view(&self) -> Result<Box<dyn Read>, StateError> {
         self.store.view()
-    }
-
-    fn cache(&self) -> MutexGuard<'_, RowCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Read for SharedStore {
+impl Read for CachedStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         let mut cache = self.cache();
         if let Some(value) = cache.get(key) {
@@ -92,10 +97,7 @@ struct RowCache {
 
 impl RowCache {
     fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let (length, rest) = self
-            .slots
-            .get(&quorate_ring::hash(key))?
-            .split_first_chunk()?;
+        let (length, rest) = self.slots.get(&hash(key))?.split_first_chunk()?;
         let (found, value) = rest.split_at(u16::from_le_bytes(*length).into());
         (found == key).then_some(value)
     }
@@ -104,7 +106,7 @@ impl RowCache {
         let Some(row) = encode(key, value) else {
             return;
         };
-        let hash = quorate_ring::hash(key);
+        let hash = hash(key);
         self.bytes += row.len();
         match self.slots.insert(hash, row) {
             Some(old) => self.bytes -= old.len(),
@@ -115,7 +117,7 @@ impl RowCache {
 
     /// Replaces or invalidates a row, if it has a slot.
     fn update(&mut self, key: &[u8], value: Option<&[u8]>) {
-        if let Some(slot) = self.slots.get_mut(&quorate_ring::hash(key)) {
+        if let Some(slot) = self.slots.get_mut(&hash(key)) {
             let row = value
                 .and_then(|value| encode(key, value))
                 .unwrap_or_default();
@@ -140,6 +142,10 @@ impl RowCache {
     }
 }
 
+fn hash(key: &[u8]) -> u64 {
+    FixedState::default().hash_one(key)
+}
+
 fn encode(key: &[u8], value: &[u8]) -> Option<Box<[u8]>> {
     let fits = key.len() + value.len() <= MAX_ROW_BYTES;
     fits.then(|| {
@@ -159,7 +165,7 @@ mod tests {
     fn cached_reads_match_the_store_and_stay_within_the_limit() {
         const MAX_BYTES: usize = 4096;
         let (mut rng, plain, mut hits) = (fastrand::Rng::with_seed(1), MapStore::default(), 0);
-        let cached = SharedStore::new(plain.clone(), MAX_BYTES);
+        let cached = CachedStore::new(plain.clone(), MAX_BYTES);
         for _ in 0..5000 {
             let [key, other] = [(); 2].map(|()| Bytes::from(rng.u8(..20).to_string()));
             let write = match rng.u8(..50) {
@@ -168,7 +174,7 @@ mod tests {
                 _ => BatchWrite::Put(key, vec![rng.u8(..); rng.usize(..1200)].into()),
             };
             cached
-                .commit(Batch {
+                .write(Batch {
                     writes: vec![write],
                 })
                 .unwrap();
