@@ -131,6 +131,8 @@ impl Driver {
             _ = inbox.calls.recv_many(&mut inputs.calls, MAX_ROUND) => {}
             () = &mut self.timer => {}
         }
+        // tokio runs a woken task right after its waker, so each request would otherwise get a round of its own.
+        tokio::task::yield_now().await;
         fill(&mut inputs.events, MAX_ROUND, || {
             inbox.events.try_recv().ok()
         });
