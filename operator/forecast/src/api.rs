@@ -142,20 +142,18 @@ impl FakeApi {
     /// # Errors
     /// If the StatefulSet uses a feature that the model does not support.
     pub fn run_controller(&mut self, name: &str, now: Timestamp) -> Result<Vec<String>, String> {
-        let Some(set) = self.sets.get(name).cloned() else {
+        let Some(set) = self.sets.get(name) else {
             return Ok(Vec::new());
         };
         for pod in self.pods.values_mut() {
-            adopt(&set, pod);
+            adopt(set, pod);
         }
-        let own = |pod: &str| ordinal(name, pod).is_some();
-        let pods = self.pods.iter().filter(|(pod, _)| own(pod));
-        let pods = pods
-            .map(|(pod, object)| (pod.clone(), object.clone()))
-            .collect();
+        let is_own = |pod: &String, _: &mut Pod| ordinal(name, pod).is_some();
+        let mut pods = self.pods.extract_if(.., is_own).collect();
         let revisions = self.revisions.entry(name.to_owned()).or_default();
-        let outcome = sync(self.rules, &set, revisions, &pods, &self.claims, now)
-            .map_err(|error| error.to_string())?;
+        let outcome = sync(self.rules, set, revisions, &pods, &self.claims, now);
+        self.pods.append(&mut pods);
+        let outcome = outcome.map_err(|error| error.to_string())?;
         *revisions = outcome.revisions;
         let version = self.serial();
         if let Some(live) = self.sets.get_mut(name)

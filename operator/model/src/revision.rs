@@ -12,6 +12,13 @@ use crate::pod;
 /// Makes sure that the set's template is the newest revision, and returns its name. A template that was used before
 /// gets its old name back: that is how a revert finds pods that already run it.
 pub(crate) fn update(set: &StatefulSet, revisions: &mut Vec<ControllerRevision>) -> String {
+    // Serializing the template is the largest cost of a sync, and it changes only with the generation.
+    if set.metadata.generation.is_some()
+        && let Some(seen) = seen_revision(set)
+        && revisions.last().is_some_and(|last| name(last) == seen)
+    {
+        return seen;
+    }
     let data = json!({ "spec": { "template": set.spec.as_ref().map(|spec| &spec.template) } });
     let newest = revisions
         .iter()
@@ -56,9 +63,15 @@ fn update_revision(set: &StatefulSet, revisions: &[ControllerRevision]) -> Strin
 
 /// The newest revision of a StatefulSet, whether its controller has seen the latest spec or not.
 pub fn newest_revision(set: &StatefulSet, revisions: &[ControllerRevision]) -> String {
-    let seen = set.status.as_ref().filter(|_| is_synced(set));
-    let seen = seen.and_then(|status| status.update_revision.clone());
-    seen.unwrap_or_else(|| update_revision(set, revisions))
+    seen_revision(set).unwrap_or_else(|| update_revision(set, revisions))
+}
+
+fn seen_revision(set: &StatefulSet) -> Option<String> {
+    set.status
+        .as_ref()
+        .filter(|_| is_synced(set))?
+        .update_revision
+        .clone()
 }
 
 /// Whether a StatefulSet's controller has seen the latest spec.

@@ -342,7 +342,7 @@ mod tests {
     fn an_update_begins_at_the_top_and_waits_for_each_pod() {
         for rules in [OLD, NEW] {
             let mut world = World::running(rules, set(3, "a"));
-            world.objects.set.spec = set(3, "b").spec;
+            world.edit_set().spec = set(3, "b").spec;
             world.round();
             assert_eq!(world.images(), ["a", "a", "-"]);
             world.round();
@@ -362,7 +362,7 @@ mod tests {
         let mut wanted = set(2, "a");
         wanted.spec.as_mut().unwrap().min_ready_seconds = Some(10);
         let mut world = World::running(OLD, wanted);
-        world.objects.set.spec.as_mut().unwrap().template = set(2, "b").spec.unwrap().template;
+        world.edit_set().spec.as_mut().unwrap().template = set(2, "b").spec.unwrap().template;
         world.round();
         world.round();
         world.make_ready();
@@ -377,7 +377,7 @@ mod tests {
     #[test]
     fn an_ordinal_below_the_partition_comes_back_at_the_stable_revision() {
         let mut world = World::running(OLD, set(3, "a"));
-        world.objects.set.spec = partition(set(3, "b"), 2).spec;
+        world.edit_set().spec = partition(set(3, "b"), 2).spec;
         world.settle();
         assert_eq!(world.images(), ["a", "a", "b"]);
         for pod in ["web-0", "web-2"] {
@@ -390,10 +390,10 @@ mod tests {
     #[test]
     fn a_raised_partition_leaves_a_broken_pod_alone_until_it_is_deleted() {
         let mut world = World::running(OLD, set(3, "a"));
-        world.objects.set.spec = partition(set(3, "b"), 2).spec;
+        world.edit_set().spec = partition(set(3, "b"), 2).spec;
         world.round();
         world.round();
-        world.objects.set.spec = partition(set(3, "a"), 3).spec;
+        world.edit_set().spec = partition(set(3, "a"), 3).spec;
         world.round();
         assert_eq!(world.images(), ["a", "a", "b"]);
         world.remove_pod("web-2");
@@ -406,7 +406,7 @@ mod tests {
         for (rules, expected) in [(OLD, ["a", "a", "b"]), (NEW, ["a", "a", "a"])] {
             let mut world = World::running(rules, set(3, "a"));
             world.make_unready("web-2");
-            world.objects.set.spec = set(3, "b").spec;
+            world.edit_set().spec = set(3, "b").spec;
             world.round();
             world.round();
             assert_eq!(world.images(), expected);
@@ -416,7 +416,7 @@ mod tests {
     #[test]
     fn scaling_in_removes_the_top_at_once_and_keeps_the_claims() {
         let mut world = World::running(OLD, set(5, "a"));
-        world.objects.set.spec.as_mut().unwrap().replicas = Some(3);
+        world.edit_set().spec.as_mut().unwrap().replicas = Some(3);
         world.round();
         assert_eq!(world.objects.pods.len(), 3);
         assert_eq!(world.objects.claims.len(), 5);
@@ -432,7 +432,7 @@ mod tests {
             .persistent_volume_claim_retention_policy =
             serde_json::from_value(serde_json::json!({ "whenScaled": "Delete" })).unwrap();
         let mut world = World::running(OLD, wanted);
-        world.objects.set.spec.as_mut().unwrap().replicas = Some(1);
+        world.edit_set().spec.as_mut().unwrap().replicas = Some(1);
         world.round();
         let owners = world.objects.claims["data-web-1"]
             .metadata

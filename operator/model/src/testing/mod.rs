@@ -164,6 +164,12 @@ impl World {
         self.objects.pods.remove(pod).unwrap();
     }
 
+    /// The StatefulSet at its next generation, for a change of its spec.
+    pub(crate) fn edit_set(&mut self) -> &mut StatefulSet {
+        *self.objects.set.metadata.generation.get_or_insert(1) += 1;
+        &mut self.objects.set
+    }
+
     pub(crate) fn pod_uid(&self, pod: &str) -> String {
         self.objects.pods[pod].metadata.uid.clone().unwrap()
     }
