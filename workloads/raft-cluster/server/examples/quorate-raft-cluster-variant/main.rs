@@ -12,6 +12,10 @@ use quorate_raft_cluster::{Build, start};
 
 const BROKEN: &str = "this build is broken on purpose";
 
+/// The server's allocator, because canary analysis compares the memory of the two.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let next = Build {
         version: "0.2.0",
