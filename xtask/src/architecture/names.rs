@@ -15,13 +15,14 @@ const SHARED: [&str; 5] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 7] = [
+const REGISTRIES: [&str; 8] = [
     "lab/sim/src/main.rs",
     "lab/testkit/src/release/cases.rs",
     "operator/api/src/lib.rs",
     "cli/src/demo/mod.rs",
     "operator/plan/src/registry.rs",
     "xtask/src/bench/mod.rs",
+    "xtask/src/mutants/targets.rs",
     "xtask/src/soak/parts.rs",
 ];
 

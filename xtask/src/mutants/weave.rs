@@ -1,4 +1,4 @@
-//! Rewrites source for mutation testing so that all mutants are compiled into one build (mutant schemata). An environment
+//! Rewrites source for mutation testing so that many mutants are compiled into one build (mutant schemata). An environment
 //! variable selects the active one.
 
 use std::collections::BTreeMap;
@@ -22,9 +22,8 @@ mod mutant {
 }
 "#;
 
-/// The source with its changes, which are numbered from `first` on.
-pub fn weave(source: &str, sites: &[Site], first: usize) -> String {
-    let mut order: Vec<(usize, &Site)> = (first..).zip(sites).collect();
+/// The source with the numbered mutations.
+pub fn weave(source: &str, mut order: Vec<(usize, &Site)>) -> String {
     // An enclosing site opens before the sites inside it, and closes after them.
     order.sort_by_key(|(number, site)| {
         (site.range.start, std::cmp::Reverse(site.range.end), *number)
@@ -63,7 +62,7 @@ mod tests {
     #[test]
     fn mutations_at_one_site_are_nested() {
         let source = "fn f(a: u8) { if a < 1 { g(); } }";
-        let woven = weave(source, &sites(source).unwrap(), 7);
+        let woven = weave(source, (7..).zip(&sites(source).unwrap()).collect());
         let is = |number| format!("if crate::mutant::is({number})");
         let (if_true, if_false, boundary) = (is(7), is(8), is(9));
         assert_eq!(
