@@ -21,11 +21,11 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
         "fieldsType": "FieldsV1", "fieldsV1": owned_fields(document),
     }]);
     let mut object = live.cloned().unwrap_or_else(|| json!({}));
-    merge(
-        &mut object,
-        &wanted,
-        live.map_or(&Value::Null, last_owned_fields),
-    );
+    let before = live.map_or(&Value::Null, last_owned_fields);
+    if let Some(spec) = object.get_mut("spec") {
+        remove_dropped_sections(spec, &wanted["spec"], &before["f:spec"]);
+    }
+    merge(&mut object, &wanted, before);
     if let Some(live) = live {
         keep_storage(&mut object, document, live);
     }
@@ -33,6 +33,18 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
         metadata.insert("managedFields".to_owned(), stated);
     }
     object
+}
+
+/// Removes each section of the spec that the manifest dropped, as a whole. Its defaults would otherwise keep it enabled.
+fn remove_dropped_sections(live: &mut Value, wanted: &Value, before: &Value) {
+    let Some(fields) = live.as_object_mut() else {
+        return;
+    };
+    fields.retain(|name, field| {
+        let (wanted, before) = (&wanted[name], &before[format!("f:{name}")]);
+        remove_dropped_sections(field, wanted, before);
+        before.is_null() || !wanted.is_null()
+    });
 }
 
 /// Keeps the live `spec.storage`, or its size, if the manifest omits it. A default could grow the volumes irreversibly or drop
@@ -191,15 +203,24 @@ mod tests {
             );
         }
         let beside = |spec: &mut Value| spec["limits"]["b"] = json!(2);
-        for second in [json!({}), json!({ "limits": {} })] {
+        for (second, expected) in [
+            (json!({}), json!({})),
+            (json!({ "limits": {} }), json!({ "limits": { "b": 2 } })),
+        ] {
             assert_eq!(
                 after(json!({ "limits": { "a": 1 } }), beside, second),
-                json!({ "limits": { "b": 2 } })
+                expected
             );
         }
+        let default = |spec: &mut Value| spec["backup"]["s3"]["region"] = json!("us-east-1");
+        let volume = json!({ "backup": { "volume": { "claimName": "c" } } });
         assert_eq!(
-            after(json!({ "limits": { "a": 1 } }), no_edit, json!({})),
-            json!({})
+            after(
+                json!({ "backup": { "s3": { "bucket": "b" } } }),
+                default,
+                volume.clone()
+            ),
+            volume
         );
         let list = |spec: &mut Value| spec["list"] = json!([1, 2]);
         assert_eq!(after(json!({ "list": [1] }), list, json!({})), json!({}));
