@@ -49,4 +49,8 @@ quorate_planted::bugs! {
     UnverifiedBatchAppended,
     /// A new coordinator aborts the transactions that were being committed.
     FailoverAbortsCommit,
+    /// An empty follower rejects the batch that contains the log start offset, and fetches it forever.
+    RejectsPartlyDeletedBatch,
+    /// DeleteRecords does not wait for the leader candidates outside the ISR.
+    DeletesRecordsOnlyInIsr,
 }

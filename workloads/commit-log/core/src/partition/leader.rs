@@ -35,6 +35,8 @@ pub struct LeaderState {
     /// The log end offset when the epoch began. All records acknowledged earlier are below it.
     epoch_start_offset: Offset,
     isr: BTreeSet<i32>,
+    /// The ISR, the ELR and the unverified replicas.
+    candidates: BTreeSet<i32>,
     /// Followers about to join the ISR. They already hold back the high watermark, so that they are complete when they join.
     joining: BTreeSet<i32>,
     /// Followers in a proposed ISR expansion, which may commit at any time.
@@ -56,6 +58,7 @@ impl LeaderState {
             has_candidates_outside_isr: partition_state.has_candidates_outside_isr(min_isr),
             epoch_start_offset: first,
             isr: partition_state.isr.clone(),
+            candidates: leader_candidates(partition_state),
             joining: BTreeSet::new(),
             proposed: BTreeSet::new(),
             is_sole_isr: partition_state.isr.len() == 1,
@@ -70,6 +73,7 @@ impl LeaderState {
         self.min_isr = min_isr;
         self.has_candidates_outside_isr = partition_state.has_candidates_outside_isr(min_isr);
         self.isr.clone_from(&partition_state.isr);
+        self.candidates = leader_candidates(partition_state);
         self.joining.clear();
         self.proposed.clear();
         self.followers
@@ -109,9 +113,13 @@ impl LeaderState {
         copies.filter_map(|(broker, follower)| Some((*broker, follower.position.as_ref()?)))
     }
 
-    /// The smallest log start offset among the followers in the ISR. One that has not reported counts as 0.
+    /// The smallest log start offset among the followers that could lead next. One that has not reported counts as 0.
     pub fn min_follower_start_offset(&self) -> Option<Offset> {
-        let others = self.isr.iter().filter(|one| **one != self.broker_id);
+        let others = self
+            .candidates
+            .union(&self.proposed)
+            .filter(|one| **one != self.broker_id)
+            .filter(|one| !planted!(DeletesRecordsOnlyInIsr) || self.isr.contains(one));
         let starts = others.map(|one| self.position(*one).map_or(0, |position| position.start));
         starts.min()
     }
@@ -255,4 +263,14 @@ impl LeaderState {
         self.proposed.extend(new);
         Some((self.revision, new_isr))
     }
+}
+
+fn leader_candidates(state: &PartitionState) -> BTreeSet<i32> {
+    state
+        .isr
+        .iter()
+        .chain(&state.elr)
+        .chain(state.unverified.keys())
+        .copied()
+        .collect()
 }

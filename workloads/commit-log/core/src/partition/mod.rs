@@ -419,7 +419,7 @@ impl Partition {
         }
     }
 
-    /// The low watermark: the smallest log start offset in the ISR.
+    /// The low watermark: the smallest log start offset among the replicas that could lead next.
     ///
     /// # Errors
     /// This broker is not the leader, or the log is offline.
@@ -609,8 +609,15 @@ impl Partition {
             true => log.end_offset(),
             false => log.checkpointed(),
         };
+        // A follower that still has deleted records must not become a leader candidate.
+        let outdated: Vec<_> = lead
+            .follower_positions()
+            .filter(|(_, position)| position.start < log.start_offset())
+            .map(|(broker, _)| broker)
+            .collect();
+        let may_join = |broker| is_live(broker) && !outdated.contains(&broker);
         let (revision, isr) =
-            lead.propose_isr(log.end_offset(), checkpointed, lag, now, is_live)?;
+            lead.propose_isr(log.end_offset(), checkpointed, lag, now, may_join)?;
         Some((lead.epoch, revision, isr))
     }
 
@@ -658,6 +665,17 @@ fn append_as_follower(
         let follows = header.leader_epoch >= log.last_epoch().unwrap_or(0);
         if header.last_offset() < log.end_offset() {
             continue;
+        }
+        // DeleteRecords can put the log start offset inside a batch. An empty log restarts at that batch, and the caller then
+        // advances the start offset again.
+        if header.count > 0
+            && header.base_offset < log.end_offset()
+            && log.bytes() == 0
+            && !planted!(RejectsPartlyDeletedBatch)
+        {
+            let horizon = log.tombstone_horizon();
+            log.truncate_fully(header.base_offset, now)?;
+            log.raise_tombstone_horizon(horizon)?;
         }
         // An empty batch from compaction can span offsets that are partly present here.
         let is_here = header.count == 0 && header.base_offset < log.end_offset();

@@ -130,3 +130,60 @@ fn an_overlapping_empty_batch_is_appended_from_the_log_end() {
         assert_eq!(log.end_offset(), end);
     }
 }
+
+#[test]
+fn a_follower_restarts_at_a_start_offset_inside_a_batch() {
+    let mut partition = follower(1);
+    let mut batch = build_batch(&[NewRecord::default(); 4], ProducerStamp::NONE);
+    batch[..8].copy_from_slice(&10i64.to_be_bytes());
+    batch[12..16].copy_from_slice(&1i32.to_be_bytes());
+    for action in [
+        ReplicaAction::TruncateFully(12),
+        ReplicaAction::Append(batch.into()),
+    ] {
+        partition.apply_from_leader(
+            0,
+            PartitionData {
+                epoch: 1,
+                start: 12,
+                high_watermark: 14,
+                tombstone_horizon: 11,
+                action,
+                ..PartitionData::default()
+            },
+            0,
+        );
+    }
+    assert_eq!(partition.committed_range(), Ok(12..14));
+    assert_eq!(partition.log().unwrap().tombstone_horizon(), 11);
+}
+
+#[test]
+fn deleted_records_are_gone_from_every_leader_candidate() {
+    let (mut partition, settings) = (follower(1), TopicSettings::default());
+    let mut state = state_with(1, &[1]);
+    partition.assign(1, &state, 1, &settings);
+    flush(&mut partition);
+    partition.advance_start_offset(2);
+    assert_eq!(partition.low_watermark(), Ok(2));
+
+    for (start, joins) in [(0, false), (2, true)] {
+        let position = ReplicaPosition {
+            epoch: 2,
+            revision: 1,
+            start,
+            end: 3,
+            flushed: 3,
+            last_epoch: 1,
+            ..ReplicaPosition::default()
+        };
+        partition.update_follower(0, 5, position, 0);
+        assert_eq!(partition.propose_isr(100, 0, |_| true).is_some(), joins);
+    }
+    partition.advance_start_offset(3);
+    assert_eq!(partition.low_watermark(), Ok(2), "broker 0 may have joined");
+
+    (state.elr, state.revision) = ([0].into(), 3);
+    partition.assign(1, &state, 2, &settings);
+    assert_eq!(partition.low_watermark(), Ok(2), "broker 0 is in the ELR");
+}

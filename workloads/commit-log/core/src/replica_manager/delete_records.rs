@@ -1,5 +1,5 @@
-//! The broker's handler for Kafka's DeleteRecords. It completes once the whole ISR has advanced its log start offset, so that no
-//! later leader serves the records.
+//! The broker's handler for Kafka's DeleteRecords. It completes once every leader candidate has advanced its log start offset, so
+//! that no later leader serves the records.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
