@@ -250,6 +250,9 @@ impl GroupCoordinator {
         if gone.is_empty() {
             return;
         }
+        for commit in self.delayed_commits.values_mut() {
+            commit.remove_topics(&gone);
+        }
         self.pending.remove_if(|_, (topic, _)| gone.contains(topic));
         self.remove_offsets(replicas, |_, (topic, _)| gone.contains(topic), now);
     }

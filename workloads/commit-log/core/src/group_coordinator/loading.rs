@@ -3,7 +3,7 @@
 
 use quorate_kafka::{Batch, DecodeError, ErrorCode, Marker, Record};
 
-use super::records::OffsetCommitKey;
+use super::records::{CommittedOffset, OffsetCommitKey};
 use super::{GroupCoordinator, consumer_protocol, group_store, reply};
 use crate::clients::Clients;
 use crate::cluster::PartitionId;
@@ -102,11 +102,17 @@ impl GroupCoordinator {
         // An earlier attempt may have failed halfway.
         self.pending.remove_partition(id.index);
         replicas.replay(id, |batch| self.load(id.index, batch, now))?;
-        // Topics may have been deleted while these groups had no coordinator.
+        // Topics may have been deleted or recreated while these groups had no coordinator.
         let topics = &replicas.metadata().topics;
+        let is_current = |topic: &String, offset: &CommittedOffset| {
+            topics
+                .get(topic)
+                .is_some_and(|it| [0, it.id].contains(&offset.topic_id))
+        };
+        self.pending.retain(is_current);
         self.offsets.retain(|group, known| {
             if partition_for(group) == id.index {
-                known.retain(|(topic, _), _| topics.contains_key(topic));
+                known.retain(|(topic, _), offset| is_current(topic, offset));
             }
             !known.is_empty()
         });
@@ -140,14 +146,20 @@ impl GroupCoordinator {
         let key: OffsetCommitKey = decode(record.key.unwrap_or_default())?;
         let topic_partition = (key.topic, key.partition);
         if let (Some(producer), Some(value)) = (producer, record.value) {
-            self.pending
-                .insert(producer, &key.group, topic_partition, decode(value)?);
+            self.pending.insert(
+                producer,
+                &key.group,
+                topic_partition,
+                CommittedOffset::from_record(value)?,
+            );
             return Ok(());
         }
         self.pending.supersede(&key.group, &topic_partition);
         let offsets = self.offsets.entry(key.group).or_default();
         match record.value {
-            Some(value) => drop(offsets.insert(topic_partition, decode(value)?)),
+            Some(value) => {
+                drop(offsets.insert(topic_partition, CommittedOffset::from_record(value)?))
+            }
             None => drop(offsets.remove(&topic_partition)),
         }
         Ok(())

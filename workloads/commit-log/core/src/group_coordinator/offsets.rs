@@ -31,6 +31,12 @@ pub struct DelayedCommit {
 }
 
 impl DelayedCommit {
+    /// Drops the offsets of topics that were deleted while the commit waited.
+    pub fn remove_topics(&mut self, deleted: &[String]) {
+        self.offsets
+            .retain(|(topic, _), _| !deleted.contains(topic));
+    }
+
     fn respond(self, clients: &mut Clients) {
         if self.transaction.is_none() {
             return clients.respond_with::<OffsetCommitRequest>(&self.call, &self.response);
@@ -209,7 +215,7 @@ impl GroupCoordinator {
         partition: CommitPartition,
         now: Millis,
     ) -> Result<CommittedOffset, ErrorCode> {
-        replicas
+        let id = replicas
             .metadata()
             .partition_id(&topic_partition.0, topic_partition.1)?;
         let metadata = partition.metadata.unwrap_or_default();
@@ -234,6 +240,7 @@ impl GroupCoordinator {
             leader_epoch: partition.leader_epoch,
             metadata,
             time: now,
+            topic_id: id.topic,
             ..CommittedOffset::default()
         })
     }
@@ -249,7 +256,7 @@ impl GroupCoordinator {
             return;
         };
         if error == ErrorCode::NONE {
-            if waiting.transaction.is_none() {
+            if waiting.transaction.is_none() && !waiting.offsets.is_empty() {
                 self.offsets
                     .entry(std::mem::take(&mut waiting.group))
                     .or_default()

@@ -62,6 +62,14 @@ impl PendingOffsets {
             .retain(|(group, partition), _| !matches(group, partition));
     }
 
+    /// Keeps only the offsets that `keeps` accepts, given their topic.
+    pub fn retain(&mut self, keeps: impl Fn(&String, &CommittedOffset) -> bool) {
+        self.offsets.retain(|(_, (topic, _)), pending| {
+            pending.retain(|(_, offset)| keeps(topic, offset));
+            !pending.is_empty()
+        });
+    }
+
     /// Drops everything that an offsets partition holds.
     pub fn remove_partition(&mut self, index: i32) {
         self.keys.retain(|key, _| key.0 != index);

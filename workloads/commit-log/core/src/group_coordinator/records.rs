@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kafka::{
-    ErrorCode, NO_PRODUCER, NewRecord, ProducerStamp, build_batch, build_transactional_batch,
+    DecodeError, ErrorCode, NO_PRODUCER, NewRecord, ProducerStamp, build_batch,
+    build_transactional_batch,
 };
 
 use crate::clients::RequestId;
-use crate::internal_topics::encode;
+use crate::internal_topics::{decode, encode};
 use crate::partition::{Acks, ResponseSlot};
 use crate::replica_manager::ReplicaManager;
 use crate::{Millis, Offset, offsets_topic};
@@ -37,6 +38,28 @@ quorate_kafka::message! {
         metadata: String,
         /// The commit timestamp.
         time: i64,
+        /// The topic's id, or 0 in a record of an older broker. It is stored after Kafka's fields, where other readers ignore it.
+        topic_id: u128 [1..],
+    }
+}
+
+impl CommittedOffset {
+    fn to_record(&self) -> Vec<u8> {
+        let mut value = encode(self);
+        value.extend(self.topic_id.to_be_bytes());
+        value
+    }
+
+    /// Decodes a record's value, with or without a topic id.
+    pub fn from_record(value: &[u8]) -> Result<Self, DecodeError> {
+        let offset: Self = decode(value)?;
+        let id = value
+            .get(encode(&offset).len()..)
+            .and_then(<[u8]>::first_chunk);
+        Ok(Self {
+            topic_id: id.map_or(0, |id| u128::from_be_bytes(*id)),
+            ..offset
+        })
     }
 }
 
@@ -54,7 +77,7 @@ pub fn offset_records(group: &str, offsets: &Offsets) -> Vec<Encoded> {
     let records = offsets.iter();
     records
         .map(move |(topic_partition, committed)| {
-            (key(group, topic_partition), Some(encode(committed)))
+            (key(group, topic_partition), Some(committed.to_record()))
         })
         .collect()
 }
@@ -123,4 +146,26 @@ pub fn await_commit(
     let (_, partition) =
         replicas.partition(offsets_topic::NAME, offsets_topic::partition_for(group))?;
     Ok(partition.delay_until_acked(end, Acks::All, request_id, slot))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_topic_id_is_optional_and_older_brokers_ignore_it() {
+        let old = CommittedOffset {
+            offset: 5,
+            metadata: "m".into(),
+            ..CommittedOffset::default()
+        };
+        let new = CommittedOffset {
+            topic_id: 7,
+            ..old.clone()
+        };
+        assert_eq!(encode(&old).len(), 25);
+        assert_eq!(CommittedOffset::from_record(&encode(&old)).unwrap(), old);
+        assert_eq!(CommittedOffset::from_record(&new.to_record()).unwrap(), new);
+        assert_eq!(decode::<CommittedOffset>(&new.to_record()).unwrap(), old);
+    }
 }

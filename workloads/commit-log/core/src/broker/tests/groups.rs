@@ -364,3 +364,52 @@ fn a_new_coordinator_continues_the_generation() {
     lab.flush();
     assert!(!has_live_group(&restart(lab).0.broker));
 }
+
+#[test]
+fn a_commit_in_flight_does_not_outlive_its_topic() {
+    let (mut lab, client) = Harness::with_groups();
+    let topics = vec![CommitTopic {
+        name: "t".into(),
+        partitions: vec![CommitPartition::default()],
+    }];
+    lab.send(
+        client,
+        8,
+        &OffsetCommitRequest {
+            group: "g".into(),
+            topics,
+            ..Default::default()
+        },
+    );
+    let admin = lab.broker.connect();
+    lab.request(
+        admin,
+        5,
+        &DeleteTopicsRequest {
+            names: vec!["t".into()],
+            timeout_ms: 1000,
+            ..Default::default()
+        },
+    );
+    lab.flush();
+    assert_eq!(lab.broker.committed_offsets().count(), 0);
+
+    // The record has no tombstone, so only its topic id keeps it from a new topic of that name.
+    lab.request(
+        admin,
+        9,
+        &MetadataRequest {
+            topics: Some(vec![MetadataRequestTopic::named("t")]),
+            ..Default::default()
+        },
+    );
+    let mut lab = lab.restart();
+    lab.flush();
+    assert!(lab.broker.cluster_metadata().topics.contains_key("t"));
+    assert!(
+        lab.broker
+            .groups
+            .has_loaded(crate::coordinator_partition("g"))
+    );
+    assert_eq!(lab.broker.committed_offsets().count(), 0);
+}
