@@ -37,4 +37,6 @@ quorate_planted::bugs! {
     AcceptsOlderLayout,
     /// A primary that has resigned resumes when an earlier lease grant arrives.
     ResumesAfterResigning,
+    /// Each snapshot chunk lists all keys of its slot, so that copying a slot takes quadratic time.
+    SnapshotRescansSlot,
 }

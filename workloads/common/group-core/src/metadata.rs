@@ -214,6 +214,11 @@ impl<C: Controller> Driver<C> {
         self.controller.deadline()
     }
 
+    /// The controller.
+    pub fn controller(&self) -> &C {
+        &self.controller
+    }
+
     /// Takes the actions of the calls so far. The host executes them in order.
     pub fn take_actions(&mut self) -> Vec<Action<C::Output>> {
         std::mem::take(&mut self.actions)

@@ -331,6 +331,23 @@ impl Counters {
         }
     }
 
+    /// Recomputes the index and the withheld hits, for simulations.
+    ///
+    /// # Panics
+    /// They differ from the counters, the leases or the reservations.
+    pub fn audit(&self) {
+        assert_eq!(
+            self.index.iter().map(HashTable::len).sum::<usize>(),
+            self.entries.len(),
+            "the size of the index"
+        );
+        for (at, entry) in self.entries.iter().enumerate() {
+            assert_eq!(self.find(entry.key), Some(at), "the index of a counter");
+        }
+        self.audit_leases();
+        self.reservations.audit();
+    }
+
     fn advance(&mut self, now: Micros) {
         self.now = self.now.max(now);
         self.expire_leases();

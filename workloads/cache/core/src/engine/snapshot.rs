@@ -6,6 +6,7 @@
 use super::Engine;
 use crate::change::Journal;
 use crate::keyspace::Cursor;
+use crate::planted::planted;
 use crate::slot::{SLOTS, Slots};
 
 /// A frame holds one hash table segment, and ends early at this size: all large values may be in one slot.
@@ -55,6 +56,9 @@ impl Engine {
             if !snapshot.slots.contains(cursor.slot) {
                 cursor = Cursor::at(cursor.slot + 1);
                 continue;
+            }
+            if planted!(SnapshotRescansSlot) {
+                std::hint::black_box(self.keys_in_slot(cursor.slot, usize::MAX));
             }
             let (addrs, next) = self.keyspace.segment_within(cursor, FRAME_BYTES);
             addrs

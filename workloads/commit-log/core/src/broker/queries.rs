@@ -129,6 +129,21 @@ impl Broker {
         found
     }
 
+    /// Recomputes the state of every log from its files, for simulations.
+    ///
+    /// # Panics
+    /// The state in memory differs.
+    pub fn audit(&self) {
+        for log in self
+            .replicas
+            .partitions()
+            .values()
+            .flat_map(|one| one.log())
+        {
+            log.audit();
+        }
+    }
+
     /// The committed offset range of a local replica.
     pub fn committed_range(&self, topic: &str, index: i32) -> Option<Range<Offset>> {
         self.replicas.committed_range(topic, index)

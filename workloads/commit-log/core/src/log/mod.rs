@@ -16,6 +16,7 @@
 //!
 //! The batch checksum excludes the offset and leader epoch. Every read validates them against the adjacent batches.
 
+mod audit;
 mod bounds;
 mod cleaner;
 mod epochs;

@@ -53,6 +53,11 @@ impl<R> Leader<R> {
         }
     }
 
+    /// The version of the state, unless a commit is in progress.
+    pub fn committed_version(&self) -> Option<Version> {
+        self.commit.is_none().then_some(self.version)
+    }
+
     pub fn on_call(&mut self, reply_to: R, call: Call, now: Duration, out: &mut Effects<R>) {
         // Agents get the last places, because their leases depend on it.
         let limit = if matches!(call, Call::Api(..)) {

@@ -68,6 +68,14 @@ impl<R> JobController<R> {
         }
     }
 
+    /// A leader's state, with its version if all of it is committed.
+    pub fn state(&self) -> Option<(&State, Option<Version>)> {
+        let Role::Leader(leader) = &self.role else {
+            return None;
+        };
+        Some((&leader.state, leader.committed_version()))
+    }
+
     fn wall_clock(&self, now: Duration) -> Millis {
         self.clocks.0 + now.saturating_sub(self.clocks.1).as_millis() as Millis
     }

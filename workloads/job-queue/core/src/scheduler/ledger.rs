@@ -11,7 +11,7 @@ use crate::resources::{Resources, WHOLE_GPU};
 /// The number of running ranks by group and node.
 type Groups = BTreeMap<String, BTreeMap<usize, u64>>;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Ledger {
     pub nodes: Vec<NodeUsage>,
     pub accounts: Vec<Resources>,
@@ -19,7 +19,7 @@ pub(super) struct Ledger {
     anti_affinity: Groups,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NodeUsage {
     pub resources: Resources,
     /// Thousandths of each device.

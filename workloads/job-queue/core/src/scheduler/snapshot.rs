@@ -319,6 +319,34 @@ impl Snapshot {
             .filter_map(|(id, queue)| Some(([self.accounts[*id].parent?, *id], queue)))
     }
 
+    /// Panics unless the jobs and their allocations equal those of a snapshot that was built anew.
+    pub(crate) fn audit(&self, rebuilt: &Self) {
+        assert!(
+            self.pending.keys().eq(rebuilt.pending.keys()),
+            "the pending jobs"
+        );
+        assert!(
+            self.nominations.keys().eq(rebuilt.nominations.keys()),
+            "the nominations"
+        );
+        assert!(
+            self.by_end.keys().eq(rebuilt.by_end.keys()),
+            "the running jobs"
+        );
+        assert_eq!(self.request_counts, rebuilt.request_counts, "the requests");
+        for (ledger, has_stopping) in [(&self.held, true), (&self.active, false)] {
+            let mut expected = ledger.emptied();
+            for job in self
+                .running
+                .values()
+                .filter(|job| has_stopping || !job.is_stopping)
+            {
+                expected.allocate(&job.class, &job.slots);
+            }
+            assert_eq!(*ledger, expected, "the allocations");
+        }
+    }
+
     pub(super) fn tenant_name(&self, class: &Class) -> &str {
         &self.accounts[class.accounts[0]].share.name
     }

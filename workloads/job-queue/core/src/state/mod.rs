@@ -112,6 +112,29 @@ impl State {
         &self.rows
     }
 
+    /// Rebuilds the indexes from the rows as a new leader would, for simulations.
+    ///
+    /// # Panics
+    /// They differ from those that were updated in place.
+    pub fn audit_indexes(&self) {
+        let rebuilt = Self::new(self.rows.clone(), self.policy.clone(), self.now);
+        for (name, index) in &self.tenants {
+            assert_eq!(
+                index,
+                rebuilt.tenants.get(name).unwrap_or(&TenantIndex::default()),
+                "the index of tenant {name}"
+            );
+        }
+        assert_eq!(self.graphs, rebuilt.graphs, "the workflow graphs");
+        assert_eq!(self.timers, rebuilt.timers, "the timers");
+        assert_eq!(self.jobs_on_node, rebuilt.jobs_on_node, "the jobs by node");
+        assert_eq!(
+            self.external_pods, rebuilt.external_pods,
+            "the external Pods"
+        );
+        self.snapshot.audit(&rebuilt.snapshot);
+    }
+
     fn job(&self, id: JobId) -> &Job {
         &self.rows.jobs[&id]
     }

@@ -161,6 +161,22 @@ impl Counters {
         self.leases.to_hand_over = ending;
     }
 
+    pub(super) fn audit_leases(&self) {
+        let mut by_key = HashMap::<_, u32, FixedState>::default();
+        for (number, lease) in &self.leases.by_number {
+            *by_key.entry(lease.key).or_default() += lease.count;
+            assert!(
+                self.find(lease.key).is_some(),
+                "lease {number} has no counter"
+            );
+            assert!(
+                self.leases.expiries.iter().any(|(_, it)| it == number),
+                "lease {number} never expires"
+            );
+        }
+        assert_eq!(by_key, self.leases.by_key, "the leased hits");
+    }
+
     pub(super) fn expire_leases(&mut self) {
         while let Some((ends, number)) = self.leases.expiries.front().copied()
             && ends <= self.now

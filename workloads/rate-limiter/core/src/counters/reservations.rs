@@ -65,6 +65,19 @@ impl Reservations {
         }
     }
 
+    pub fn audit(&self) {
+        let mut by_key = HashMap::<_, u32, FixedState>::default();
+        for (key, count) in self.by_request.values().flatten() {
+            *by_key.entry(*key).or_default() += count;
+        }
+        assert_eq!(by_key, self.by_key, "the reserved hits");
+        assert_eq!(
+            self.by_request.values().flatten().count(),
+            self.ops,
+            "the number of reservations"
+        );
+    }
+
     pub fn expire(&mut self, now: Micros) {
         while let Some((ends, request)) = self.expiries.front().copied()
             && ends <= now

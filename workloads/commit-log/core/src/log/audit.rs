@@ -1,0 +1,70 @@
+//! A self-check for simulations: recomputes a log's state from its batches, without the summary files.
+
+use std::ops::ControlFlow;
+
+use super::producers::Producer;
+use super::tail::Tail;
+use super::{Log, segment};
+
+impl Log {
+    /// Panics if the state in memory differs from the segment files. A damaged log is skipped.
+    pub(crate) fn audit(&self) {
+        if self.has_failed || self.bytes() == 0 {
+            return;
+        }
+        let dir = self.dir.display();
+        // Compaction and retention remove batches whose effect stays in the state.
+        let is_whole = self.start == 0 && self.cleaned == 0;
+        let mut replayed = Tail::new(self.segments().next().map_or(0, |first| first.base));
+        for segment in self.segments() {
+            let scanned = self.reader().with_file(segment, |file| {
+                segment::scan(file, 0..segment.bytes, &mut |_, batch| {
+                    replayed.recover_batch(batch, 0)?;
+                    let last = batch.header.last_offset();
+                    assert!(
+                        last < self.start
+                            || self.tail.epochs.at(last) == Some(batch.header.leader_epoch),
+                        "{dir}: the leader epoch of offset {last}"
+                    );
+                    ControlFlow::Continue(())
+                })
+            });
+            let Ok((_, None)) = scanned else { return };
+            let found = replayed.roll();
+            assert_eq!(
+                (found.base, &found.index),
+                (segment.base, &segment.index),
+                "{dir}: the offset index"
+            );
+            if is_whole {
+                assert_eq!(
+                    found.aborted, segment.aborted,
+                    "{dir}: the transaction index"
+                );
+            }
+        }
+        assert_eq!(replayed.end, self.tail.end, "{dir}: the end offset");
+        if self.start == 0 {
+            assert_eq!(
+                replayed.transactions.open, self.tail.transactions.open,
+                "{dir}: the open transactions"
+            );
+        }
+        for producer in self
+            .tail
+            .producers
+            .to_vec()
+            .into_iter()
+            .filter(|_| is_whole)
+        {
+            assert_eq!(
+                replayed.producers.get(producer.id),
+                Some(&Producer {
+                    seen: 0,
+                    ..producer
+                }),
+                "{dir}: the producer state"
+            );
+        }
+    }
+}
