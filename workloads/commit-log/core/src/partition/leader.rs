@@ -34,6 +34,7 @@ pub struct LeaderState {
     has_candidates_outside_isr: bool,
     /// The log end offset when the epoch began. All records acknowledged earlier are below it.
     epoch_start_offset: Offset,
+    replicas: Vec<i32>,
     isr: BTreeSet<i32>,
     /// The ISR, the ELR and the unverified replicas.
     candidates: BTreeSet<i32>,
@@ -57,6 +58,7 @@ impl LeaderState {
             min_isr,
             has_candidates_outside_isr: partition_state.has_candidates_outside_isr(min_isr),
             epoch_start_offset: first,
+            replicas: partition_state.replicas.clone(),
             isr: partition_state.isr.clone(),
             candidates: leader_candidates(partition_state),
             joining: BTreeSet::new(),
@@ -72,6 +74,7 @@ impl LeaderState {
         self.revision = partition_state.revision;
         self.min_isr = min_isr;
         self.has_candidates_outside_isr = partition_state.has_candidates_outside_isr(min_isr);
+        self.replicas.clone_from(&partition_state.replicas);
         self.isr.clone_from(&partition_state.isr);
         self.candidates = leader_candidates(partition_state);
         self.joining.clear();
@@ -95,6 +98,12 @@ impl LeaderState {
     /// Whether a follower outside the ISR already holds back the high watermark.
     pub fn is_joining(&self, follower: i32) -> bool {
         self.joining.contains(&follower) || self.proposed.contains(&follower)
+    }
+
+    /// Whether a report is from a broker that has been removed from the replicas since. A new replica can report before the
+    /// leader knows of it, with a later revision.
+    pub fn is_from_removed_replica(&self, broker: i32, position: &ReplicaPosition) -> bool {
+        position.revision < self.revision && !self.replicas.contains(&broker)
     }
 
     /// Whether the ISR meets `min.insync.replicas`.

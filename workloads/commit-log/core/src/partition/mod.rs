@@ -514,7 +514,7 @@ impl Partition {
         let (Role::Leader(lead), Ok(log)) = (&mut self.role, &self.log) else {
             return false;
         };
-        if position.epoch != lead.epoch {
+        if position.epoch != lead.epoch || lead.is_from_removed_replica(from, &position) {
             return false;
         }
         // The leader's config decides, because the follower may not have seen a config change yet.

@@ -187,3 +187,23 @@ fn deleted_records_are_gone_from_every_leader_candidate() {
     partition.assign(1, &state, 2, &settings);
     assert_eq!(partition.low_watermark(), Ok(2), "broker 0 is in the ELR");
 }
+
+#[test]
+fn a_late_report_of_a_removed_replica_is_ignored() {
+    let mut partition = follower(1);
+    partition.assign(1, &state_with(1, &[1]), 1, &TopicSettings::default());
+    for (removed_or_added, revision) in [(3, 0), (4, 2)] {
+        partition.update_follower(
+            removed_or_added,
+            5,
+            ReplicaPosition {
+                epoch: 2,
+                revision,
+                last_epoch: -1,
+                ..ReplicaPosition::default()
+            },
+            0,
+        );
+    }
+    assert_eq!(partition.lagging_followers(), [4]);
+}
