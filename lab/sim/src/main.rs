@@ -7,9 +7,6 @@ mod cli;
 use clap::{Parser, Subcommand};
 use quorate_sim::{Cache, CommitLog, GeoStore, JobQueue, RateLimiter, operator, raft};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
 #[command(

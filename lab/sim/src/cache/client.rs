@@ -6,6 +6,7 @@ use quorate_cache_core::cluster::Role;
 use quorate_cache_core::cluster::member::{AdmitError, Route};
 
 use super::World;
+use super::commands::HOT_KEY;
 use super::kind::Event;
 use super::process::{Owner, PendingReply, Process};
 use super::store::{KEYS, slot_of};
@@ -58,7 +59,7 @@ impl World {
         if self.phase >= Phase::Draining || self.kind.clients[client].busy.is_some() {
             return;
         }
-        let key = self.rng.u8(..KEYS);
+        let key = (HOT_KEY + self.shape.pick(KEYS.into(), &mut self.rng) as u8) % KEYS;
         // Some keys are not written during the faults, so that no later write hides their loss.
         let is_cold = key.is_multiple_of(4)
             && self.phase == Phase::Faults
@@ -128,6 +129,15 @@ impl World {
                 AdmitError::NoLease => "requests refused without a lease",
                 AdmitError::NoReplicas => "writes refused without replicas",
             });
+            return self.send_reply(client, op, Reply::Failed);
+        }
+        // Small seeds skip the server's backpressure during the faults, so that replicas often fall out of the backlog.
+        let has_backpressure = self.shape.is_large || self.phase != Phase::Faults;
+        if has_backpressure
+            && matches!(op.kind, Kind::Write { .. })
+            && node.should_throttle_writes(clock)
+        {
+            self.counters.add("writes throttled");
             return self.send_reply(client, op, Reply::Failed);
         }
         let mut done = Some(());

@@ -14,12 +14,21 @@ use quorate_group_core::metadata::Driver;
 
 use super::World;
 use super::client::{Client, Op, Reply};
+use super::commands::Dataset;
 use super::oracle::Oracle;
 use super::parameters::{MAX_DRIFT, Parameters};
 use super::process::Process;
-use crate::harness::{Config, GroupEvent, Kind, MetadataKind, Phase};
+use crate::harness::{
+    Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MetadataKind, Phase,
+};
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
+
+pub(super) const RESYNC: &str = "faults aimed at a resync";
+pub(super) const MIGRATION: &str = "faults aimed at a slot migration";
+pub(super) const MIGRATION_COMMIT: &str = "faults aimed at the commit of a slot migration";
+pub(super) const FAILOVER: &str = "faults aimed at a failover";
+pub(super) const IN_SYNC_CHANGE: &str = "faults aimed at a change of an in-sync set";
 
 /// The cache cluster's [`crate::Simulation`].
 pub struct Cache {
@@ -100,12 +109,38 @@ impl Kind for Cache {
         "nodes scaled in",
         "surplus primaries replaced",
     ];
+    const OPERATIONS: &[&str] = &[
+        ELECTION,
+        RESYNC,
+        MIGRATION,
+        MIGRATION_COMMIT,
+        FAILOVER,
+        IN_SYNC_CHANGE,
+    ];
+    const GUARANTEES: &[Guarantee] = &[
+        ("Memory", Some("memory checks after evictions")),
+        ("Reads", Some("reads")),
+        ("Expiry", Some("reads of keys with a TTL")),
+        ("Upgrades", Some("graceful shutdowns")),
+        ("`Replica`", Some("durability checks")),
+        ("`Primary`", Some("primaries isolated after a lease grant")),
+        ("A primary fails", Some("failovers")),
+        ("A primary is stopped", Some("graceful shutdowns")),
+        (
+            "All members of a shard fail",
+            Some("shards that restarted empty"),
+        ),
+        (
+            "Two of the first three",
+            Some("requests refused without a lease"),
+        ),
+    ];
     type Process = Process;
     type Message = Envelope;
     type Event = Event;
 
-    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(rng);
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
         let config = parameters.config();
         let cache = Cache {
             layout: parameters.layout,
@@ -220,6 +255,22 @@ impl Kind for Cache {
         match message {
             Message::Response(ControllerResponse::Map(map)) => format!("map {}", map.version),
             message => format!("{from} {message:?}"),
+        }
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        world.not_replicated()
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_node(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        match self.parameters.dataset {
+            // A full send window for each of three receivers.
+            Dataset::Evicting => 12 << 20,
+            _ => 512 << 10,
         }
     }
 

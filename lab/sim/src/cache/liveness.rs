@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::World;
-use super::store::expires;
+use super::store::{KEYS, expires, slot_of};
 
 impl World {
     pub(super) fn not_healed(&self) -> Option<String> {
@@ -16,9 +16,9 @@ impl World {
         silent.map(|number| format!("shard {number} acknowledges no writes"))
     }
 
-    pub(super) fn not_converged(&mut self) -> Option<String> {
-        let now = self.now();
-        let map = self.kind.map.clone();
+    /// Describes a migration or a resync that has not finished.
+    pub(super) fn not_replicated(&self) -> Option<String> {
+        let map = &self.kind.map;
         let sizes = map.shards.iter().map(|state| state.slots.len());
         let even = sizes.clone().max().unwrap_or(0) - sizes.clone().min().unwrap_or(0) <= 1;
         if map.layout != self.kind.layout || !map.is_settled() || !even {
@@ -45,6 +45,16 @@ impl World {
             if !whole || state.members.len() != state.in_sync.len() {
                 return Some(format!("shard {number} has {:?} in sync", state.in_sync));
             }
+        }
+        None
+    }
+
+    pub(super) fn not_converged(&mut self) -> Option<String> {
+        if let Some(missing) = self.not_replicated() {
+            return Some(missing);
+        }
+        let (now, map) = (self.now(), self.kind.map.clone());
+        for (number, state) in (0..).zip(&map.shards) {
             let members = self
                 .nodes
                 .iter_mut()
@@ -60,6 +70,17 @@ impl World {
             });
             if behind {
                 return Some(format!("the members of shard {number} have not converged"));
+            }
+            for slot in (0..KEYS).filter(|key| !expires(*key)).map(slot_of) {
+                let mut counts: BTreeSet<_> = offsets
+                    .iter()
+                    .map(|(_, it)| it.store.engine.count_in_slot(slot))
+                    .collect();
+                counts.extend((!state.slots.contains(slot)).then_some(0));
+                assert!(
+                    counts.len() == 1,
+                    "divergence: shard {number} has or should have {counts:?} keys in slot {slot}"
+                );
             }
             for key in super::oracle::keys_of(state) {
                 let held = offsets

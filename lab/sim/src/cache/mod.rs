@@ -7,9 +7,11 @@
 //! | `kind` | the connection to the harness |
 //! | `process`, `store` | a node's I/O; its storage engine |
 //! | `client`, `operator` | requests; scaling |
+//! | `commands` | random commands of every data type, and bulk data |
 //! | `oracle`, `liveness` | safety checks; recovery checks after the faults end |
 
 mod client;
+mod commands;
 mod kind;
 mod liveness;
 mod operator;

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Shard};
+use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Role, Shard};
 
 use super::World;
 use super::client::{Kind, Op};
+use super::commands::Dataset;
 use super::process::Owner;
-use super::store::{KEYS, Value, WALL_SKEW, expires, slot_of};
+use super::store::{KEYS, MEMORY, Value, WALL_SKEW, expires, slot_of};
 use crate::queue::{Time, ms};
 
 /// The history of writes and acknowledgements.
@@ -67,7 +68,68 @@ pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
     (0..KEYS).filter(|key| state.slots.contains(slot_of(*key)))
 }
 
+/// Whether a value is at least as new as a write, or may have been evicted.
+fn includes(value: Value, write: u64, dataset: Dataset) -> bool {
+    value.write >= write || dataset == Dataset::Evicting && value == Value::default()
+}
+
 impl World {
+    /// Checks a node's memory and every key that it serves, whether or not a client reads it.
+    pub(super) fn audit_node(&mut self, at: usize) {
+        let (now, kind) = (self.now(), &self.kind);
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let usage = process.store.engine.memory_usage();
+        assert!(
+            usage.used() <= MEMORY + MEMORY / 10,
+            "memory: n-{at} uses {usage:?} as {:?}",
+            process.node.role()
+        );
+        self.counters.add_if(
+            "memory checks after evictions",
+            process.store.engine.statistics().evicted > 0,
+        );
+        let is_replicated = kind.parameters.settings.acknowledge == Acknowledge::Replica;
+        let shard = kind
+            .map
+            .shards
+            .iter()
+            .find(|it| is_replicated && it.has_in_sync(process.node.id()));
+        for key in 0..KEYS {
+            let Some(value) = process.store.read(key, now) else {
+                continue;
+            };
+            kind.oracle.check_read(key, value, now);
+            let is_candidate = shard.is_some_and(|it| it.slots.contains(slot_of(key)));
+            assert!(
+                !is_candidate || includes(value, kind.oracle.floor(key), kind.parameters.dataset),
+                "durability: n-{at} is in sync, but has the old {value:?} of key {key}"
+            );
+        }
+    }
+
+    /// Checks that a replaced primary holds no lease.
+    fn check_lease_ended(&self, old: &Shard) {
+        let Some(at) = old
+            .primary
+            .as_ref()
+            .and_then(|id| self.node_named(&id.name))
+        else {
+            return;
+        };
+        let Some(process) = &self.nodes[at].process else {
+            return;
+        };
+        let is_primary =
+            matches!(process.node.role(), Role::Primary { epoch, .. } if epoch == old.epoch);
+        assert!(
+            !is_primary || process.node.admits(false, self.clock(at)).is_err(),
+            "leases: epoch {} ends while n-{at} holds its lease",
+            old.epoch
+        );
+    }
+
     pub(super) fn check_reply(&mut self, at: usize, op: Op, value: Value, owner: Owner) {
         let Some(id) = self.id(at) else { return };
         let map = self.kind.map.clone();
@@ -91,11 +153,13 @@ impl World {
         if op.kind == Kind::Read {
             let floor = op.floor.min(self.kind.oracle.floor(op.key));
             assert!(
-                value.write >= floor,
+                includes(value, floor, self.kind.parameters.dataset),
                 "lost: key {} shows write {}, but {floor} was acknowledged",
                 op.key,
                 value.write
             );
+            self.counters
+                .add_if("reads of keys with a TTL", expires(op.key));
             return self.counters.add("reads");
         }
         self.counters.add("writes acknowledged");
@@ -114,6 +178,7 @@ impl World {
         let holder = states.find(|state| state.slots.contains(slot_of(op.key)));
         if let Some(state) = holder.filter(|_| replicated && own.is_some()) {
             self.check_durability(state, op.key, value);
+            self.counters.add("durability checks");
         }
     }
 
@@ -128,7 +193,12 @@ impl World {
             // A node that does not serve the slot yet cannot be read.
             let held = process.store.read(key, now);
             assert!(
-                process.node.is_complete() && held.is_none_or(|held| held.write >= value.write),
+                process.node.is_complete()
+                    && held.is_none_or(|held| includes(
+                        held,
+                        value.write,
+                        self.kind.parameters.dataset
+                    )),
                 "durability: write {} of key {key} is acknowledged, but {} lacks it and may be promoted",
                 value.write,
                 other.name
@@ -170,6 +240,7 @@ impl World {
             if state.epoch == old.epoch {
                 continue;
             }
+            self.check_lease_ended(old);
             let emptied = state.emptied_epoch == state.epoch;
             let stepped_down = old
                 .primary

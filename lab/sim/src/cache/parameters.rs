@@ -6,9 +6,10 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate_cache_core::cluster::{Acknowledge, Layout, MapStateMachine, Settings};
 
-use super::store::WALL_SKEW;
+use super::commands::Dataset;
+use super::store::{MEMORY, WALL_SKEW};
 use super::{Cache, World};
-use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
+use crate::harness::{Config, DataShape, FaultRates, GroupConfig, Nemesis};
 use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in percent.
@@ -21,6 +22,7 @@ pub const MAX_DRIFT: u64 = DRIFT_PERCENT as u64 * 10_000 / 2 - 700;
 pub struct Parameters {
     /// The settings of every node.
     pub settings: Settings,
+    pub dataset: Dataset,
     /// The initial numbers of shards and replicas.
     pub layout: Layout,
     /// The number of layout changes.
@@ -63,7 +65,7 @@ pub struct Parameters {
 
 impl Parameters {
     /// Draws a random configuration.
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         let shards = rng.u32(1..=3);
         let replicas = rng.u32(0..=2);
         let nodes = shards * (1 + replicas);
@@ -72,7 +74,7 @@ impl Parameters {
             true => Acknowledge::Replica,
             false => Acknowledge::Primary,
         };
-        let settings = Settings {
+        let mut settings = Settings {
             lease: Duration::from_millis(300),
             drift_percent: DRIFT_PERCENT,
             renew_interval: Duration::from_millis(60),
@@ -83,6 +85,17 @@ impl Parameters {
             group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
             bootstrap_wait: Duration::from_millis(500),
         };
+        let dataset = match shape.is_large {
+            false => Dataset::Mixed,
+            true if rng.u8(..3) == 0 => Dataset::Evicting,
+            true => Dataset::HugeSlot,
+        };
+        // As in production, the backlog is about 1/16 of a large dataset.
+        match dataset {
+            Dataset::Mixed => {}
+            Dataset::HugeSlot => settings.backlog = 8 << 10,
+            Dataset::Evicting => settings.backlog = MEMORY / 16,
+        }
         let layout = Layout {
             generation: 1,
             shards,
@@ -109,6 +122,7 @@ impl Parameters {
         };
         Parameters {
             settings,
+            dataset,
             layout,
             scales,
             max_shards,
@@ -155,6 +169,7 @@ impl Parameters {
                     world.kind.isolates_after_grant = true
                 }),
                 (1, self.one_way, World::cut_one_way),
+                (2, self.one_way, World::delay_one_way),
                 (2, self.pauses, World::pause),
                 (1, self.leader_changes, World::transfer_leadership),
                 (2, self.leader_changes, World::stall_group_leader),

@@ -1,19 +1,21 @@
 //! A simulated Cache server process. It passes inputs to the production node state machine and performs its I/O.
 
+use quorate_cache_core::change::{Change, frames};
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
 use quorate_cache_core::cluster::{
-    ControllerResponse, Endpoint, Envelope, Message, Name, Payload, ProcessId, ReplicationMessage,
-    Role,
+    ControllerRequest, ControllerResponse, Endpoint, Envelope, Message, Name, Payload, ProcessId,
+    ReplicationMessage, Role,
 };
 use quorate_group_core::metadata::Driver;
 
 use super::World;
 use super::client::Op;
-use super::kind::Event;
+use super::kind::{Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC};
 use super::store::{Store, Value};
-use crate::harness::Phase;
+use crate::harness::{Phase, metered};
 use crate::queue::ms;
+use crate::trace::fingerprint;
 
 /// A running process. Its data is lost when it exits.
 pub struct Process {
@@ -60,7 +62,11 @@ impl World {
         let controller = || Driver::new(Controller::new(id.clone(), settings.clone(), clock));
         Process {
             controller: host.member.is_some().then(controller),
-            store: Store::new(id.incarnation, host.clock.wall(0)),
+            store: Store::new(
+                id.incarnation,
+                self.kind.parameters.dataset,
+                host.clock.wall(0),
+            ),
             node: Node::new(id, endpoint, settings.clone(), clock),
             replies: Vec::new(),
         }
@@ -80,7 +86,11 @@ impl World {
         };
         let mut effects = Vec::new();
         let mut data = process.store.data(now);
+        let was_complete = process.node.is_complete();
         process.node.step(input, clock, &mut data, &mut effects);
+        if !was_complete && process.node.is_complete() {
+            self.audit_soon(at);
+        }
         self.apply_effects(at, effects);
         self.end_round_soon(at);
     }
@@ -98,8 +108,10 @@ impl World {
         };
         let mut effects = Vec::new();
         let mut data = process.store.data(now);
-        data.engine.tick(data.now);
-        process.node.flush(clock, &mut data, &mut effects);
+        metered(|| {
+            data.engine.tick(data.now);
+            process.node.flush(clock, &mut data, &mut effects);
+        });
         let deadline = process.node.deadline();
         self.apply_effects(at, effects);
         self.tick_controller(at);
@@ -132,6 +144,7 @@ impl World {
             match effect {
                 Effect::Send { to, message } => self.send_to(at, &to, message),
                 Effect::RoleChanged(role) => {
+                    self.in_progress(FAILOVER, [at, self.group_leader().unwrap_or(at)]);
                     self.trace
                         .event(now, &[1, at as u64], || format!("n-{at} becomes {role:?}"));
                     self.counters
@@ -168,6 +181,7 @@ impl World {
                 _ => {}
             }
         }
+        self.report_progress([at, target], &message);
         let envelope = Envelope { from, message };
         if self.rng.u8(..16) == 0 {
             let decoded = Envelope::decode(envelope.encode());
@@ -183,6 +197,40 @@ impl World {
         if !self.send(at, target, envelope) && self.rng.bool() {
             let name = to.clone();
             self.after_on(ms(2), at, Event::Disconnected { at, name });
+        }
+    }
+
+    /// Reports the operation that a message belongs to, and the keys that it copies.
+    fn report_progress(&mut self, nodes @ [from, to]: [usize; 2], message: &Message) {
+        match message {
+            Message::Request(ControllerRequest::Resign { .. }) => self.in_progress(FAILOVER, nodes),
+            Message::Request(ControllerRequest::UpdateInSync { .. }) => {
+                self.in_progress(IN_SYNC_CHANGE, nodes)
+            }
+            Message::Request(ControllerRequest::FinishMigration { shard, .. }) => {
+                let map = &self.kind.map;
+                let importer = map
+                    .shard(*shard)
+                    .and_then(|it| map.shard(it.migration.as_ref()?.to)?.primary.as_ref());
+                let importer = importer.and_then(|id| self.node_named(&id.name));
+                self.in_progress(MIGRATION_COMMIT, [from, importer.unwrap_or(to)]);
+            }
+            Message::Replication(ReplicationMessage::Data {
+                payload: Payload::Snapshot(chunk),
+                ..
+            }) => {
+                let is_import = self.nodes[to]
+                    .process
+                    .as_ref()
+                    .is_some_and(|it| matches!(it.node.role(), Role::Primary { .. }));
+                self.in_progress(if is_import { MIGRATION } else { RESYNC }, nodes);
+                for change in frames(chunk).flat_map(|frame| frame.changes()) {
+                    if let Ok(Change::Put { key, .. }) = change {
+                        self.count_copy(to, "the key with hash", fingerprint(key));
+                    }
+                }
+            }
+            _ => {}
         }
     }
 

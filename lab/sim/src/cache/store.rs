@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
+use fastrand::Rng;
 use quorate_cache_core::cluster::member::EngineHandle;
 use quorate_cache_core::{Engine, Millis, Outcome, Session, Settings, slot};
 use quorate_resp::Request;
 
+use super::commands::Dataset;
 use crate::queue::Time;
 use crate::trace::fingerprint;
 
@@ -18,13 +20,15 @@ const REPLACE_LIST: &str =
     "redis.call('del', KEYS[1]) return redis.call('rpush', KEYS[1], ARGV[1])";
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
+/// A node's memory budget.
+pub const MEMORY: u64 = 4 << 20;
 
 /// A summary of a key's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Value {
     /// The latest write's number. Numbers increase in global execution order.
     pub write: u64,
-    /// A hash of the whole value.
+    /// A hash of the whole value and of its companions.
     pub checksum: u64,
 }
 
@@ -32,6 +36,10 @@ pub struct Value {
 #[derive(Debug)]
 pub struct Store {
     pub engine: Engine,
+    dataset: Dataset,
+    /// Per key: the requests that read its companions, and whether the order of each reply is undefined.
+    companion_reads: Vec<Vec<(Request, bool)>>,
+    rng: Rng,
     /// Its wall clock's reading at simulation time 0.
     wall_origin: Millis,
 }
@@ -56,17 +64,28 @@ fn is_list(number: u8) -> bool {
     !expires(number) && number.is_multiple_of(3)
 }
 
+fn parse(command: &str) -> Request {
+    Request::of(&command.split(' ').collect::<Vec<_>>())
+}
+
 impl Store {
-    pub fn new(seed: u64, wall_origin: Duration) -> Self {
+    pub fn new(seed: u64, dataset: Dataset, wall_origin: Duration) -> Self {
         let settings = Settings {
-            memory: 8 << 20,
+            memory: MEMORY,
+            jitter_percent: (seed % 2 * 30) as u8,
             seed,
             cluster: true,
             journal: true,
             ..Settings::default()
         };
+        let read = |command: String| (parse(&command), command.starts_with("SMEMBERS"));
         Self {
             engine: Engine::new(settings),
+            dataset,
+            companion_reads: (0..KEYS)
+                .map(|number| dataset.reads(number).into_iter().map(read).collect())
+                .collect(),
+            rng: Rng::with_seed(seed),
             wall_origin: wall_origin.as_millis() as Millis,
         }
     }
@@ -101,7 +120,34 @@ impl Store {
             (false, true) => vec!["APPEND", &key, &value],
             (false, false) => vec!["SET", &key, &value],
         };
-        self.run(&args, now).map(drop)
+        self.run(&args, now)?;
+        let (mut session, now) = (Session::new(1), self.wall(now));
+        let slot_keys = self.engine.count_in_slot(slot_of(number));
+        for command in self.dataset.writes(number, slot_keys, &mut self.rng) {
+            self.engine
+                .execute(&mut session, parse(&command).args(), now, &mut Vec::new());
+        }
+        Some(())
+    }
+
+    fn companion_checksum(&mut self, number: u8, now: Time) -> u64 {
+        let reads = &self.companion_reads[usize::from(number)];
+        if reads.is_empty() {
+            return 0;
+        }
+        let (mut session, mut out, now) = (Session::new(1), Vec::new(), self.wall(now));
+        session.readonly = true;
+        let mut checksum = self.engine.count_in_slot(slot_of(number)) as u64;
+        for (request, is_unordered) in reads {
+            out.clear();
+            self.engine
+                .execute(&mut session, request.args(), now, &mut out);
+            let parts = out.split(|byte| *is_unordered && *byte == b'$');
+            checksum = parts
+                .map(fingerprint)
+                .fold(checksum.rotate_left(7), u64::wrapping_add);
+        }
+        checksum
     }
 
     /// Reads a key. Returns `None` if the slot is not served here.
@@ -121,7 +167,7 @@ impl Store {
                 write: latest
                     .and_then(|number| number.parse().ok())
                     .unwrap_or(u64::MAX),
-                checksum: fingerprint(value.as_bytes()),
+                checksum: fingerprint(value.as_bytes()) ^ self.companion_checksum(number, now),
             }
         }))
     }

@@ -97,6 +97,17 @@ impl World {
         );
     }
 
+    /// A volume runs full, usually in the middle of a write.
+    pub(super) fn fill_volume(&mut self, at: usize) {
+        self.counters.add("full volumes");
+        let duration = self.rng.u64(..self.nemesis.max_pause);
+        self.trace.event(self.now(), &[12, at as u64], || {
+            format!("the volume of n-{at} is full for {} ms", duration / 1000)
+        });
+        self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500)));
+        self.after(duration, Event::FreeSpace { at });
+    }
+
     /// A controlled shutdown, cut short by a kill after a random grace period.
     pub(super) fn controlled_shutdown(&mut self, at: usize) {
         let (now, generation) = (self.broker_time(at), self.nodes[at].generation);

@@ -23,7 +23,10 @@ impl World {
     pub(super) fn missing_progress(&mut self) -> Option<String> {
         match self.phase {
             Phase::Healing => self.not_healed(),
-            _ => self.not_at_rest().or(self.unfinished_transactions()),
+            _ => self
+                .not_at_rest()
+                .or(self.unfinished_transactions())
+                .or_else(|| self.unsettled_groups()),
         }
     }
 
@@ -37,7 +40,7 @@ impl World {
         None
     }
 
-    fn not_at_rest(&self) -> Option<String> {
+    pub(super) fn under_replicated(&self) -> Option<String> {
         for (name, topic) in &self.kind.metadata.topics {
             for (index, partition_state) in topic.partitions.iter().enumerate() {
                 if partition_state.isr.len() < partition_state.replicas.len() {
@@ -46,6 +49,17 @@ impl World {
                         "partition {index} of {name} is under-replicated, with ISR {isr:?}"
                     ));
                 }
+            }
+        }
+        None
+    }
+
+    fn not_at_rest(&self) -> Option<String> {
+        if let Some(missing) = self.under_replicated() {
+            return Some(missing);
+        }
+        for (name, topic) in &self.kind.metadata.topics {
+            for (index, partition_state) in topic.partitions.iter().enumerate() {
                 let leader = partition_state.leader;
                 if partition_state.replicas.first() != Some(&leader) {
                     let replicas = &partition_state.replicas;

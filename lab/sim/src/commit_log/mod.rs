@@ -7,6 +7,8 @@
 //! | `process` | a broker process: its timers, flushes and messages |
 //! | `metadata` | its controller, and the committed metadata |
 //! | `client` | producers, consumers and an offset committer |
+//! | `bulk` | an `acks=1` producer that also deletes records |
+//! | `groups` | a consumer group, and the deletion of topics with committed offsets |
 //! | `transactions` | transactional producers, their consumer and their invariants |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
 //! | `failover` | outages and delayed ISR expansions that aim at leader election |
@@ -14,10 +16,12 @@
 //! | `oracle` | the safety invariants |
 //! | `liveness` | the recovery check after faults end |
 
+mod bulk;
 mod client;
 mod failover;
 mod faults;
 mod files;
+mod groups;
 mod liveness;
 mod metadata;
 mod oracle;
@@ -36,7 +40,10 @@ use quorate_commit_log_core::cluster::{
 };
 use quorate_commit_log_core::{Flushes, ReadJob};
 
-use crate::harness::{self, Config, GroupConfig, GroupEvent, Kind, Nemesis, Phase};
+use crate::harness::{
+    self, Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis, Phase,
+    metered,
+};
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
 use client::Client;
@@ -48,6 +55,13 @@ use process::Process;
 /// The largest difference between two wall clocks: two hours.
 const MAX_CLOCK_SKEW: Time = ms(7_200_000);
 
+const REBALANCE: &str = "faults aimed at a rebalance";
+const TRUNCATION: &str = "faults aimed at a truncation";
+const REPLICA_COPY: &str = "faults aimed at a replica that catches up or moves";
+const ISR_CHANGE: &str = "faults aimed at an ISR change";
+const TRANSACTION_END: &str = "faults aimed at the end of a transaction";
+const RECORD_DELETION: &str = "faults aimed at DeleteRecords";
+
 type World = harness::World<CommitLog>;
 
 /// The CommitLog [`Simulation`](crate::Simulation).
@@ -58,6 +72,8 @@ pub struct CommitLog {
     /// The committed metadata. No process has a newer version.
     metadata: Arc<ClusterMetadata>,
     faults: FaultState,
+    bulk: bulk::BulkClient,
+    consumers: groups::Consumers,
     transactions: transactions::Transactions,
 }
 
@@ -114,6 +130,12 @@ pub(crate) enum Event {
     Scrub { at: usize, until: Time },
     /// A corrupted file is repaired.
     Restore(Damaged),
+    /// The bulk client sends its next request.
+    Bulk,
+    /// A client of the group coordinator sends its next request.
+    GroupClients,
+    /// A full volume has space again.
+    FreeSpace { at: usize },
 }
 
 impl Kind for CommitLog {
@@ -164,12 +186,55 @@ impl Kind for CommitLog {
         "leader crashes during an ISR expansion",
         "preferred leader elections",
     ];
+    const OPERATIONS: &[&str] = &[
+        ELECTION,
+        REBALANCE,
+        TRUNCATION,
+        REPLICA_COPY,
+        ISR_CHANGE,
+        TRANSACTION_END,
+        RECORD_DELETION,
+    ];
+    const GUARANTEES: &[Guarantee] = &[
+        ("`acks=all`, `brokers: 3`", Some("durability checks")),
+        ("`acks=all`, `flush", Some("power losses without fsync")),
+        ("`acks=1`", Some("batches acknowledged with acks=1")),
+        ("`brokers: 1`", Some("damaged tails of an only replica")),
+        ("Ordering", Some("records read")),
+        ("Consumer groups", Some("offsets read")),
+        (
+            "`group.protocol=consumer`",
+            Some("consumer group heartbeats"),
+        ),
+        ("Group expiry", None),
+        ("Compaction", Some("partitions compacted")),
+        ("A replica that was down", Some("full follower truncations")),
+        ("Topic deletion", Some("topic deletions")),
+        ("`DeleteRecords`", Some("record deletions acknowledged")),
+        ("Placement", Some("placements checked")),
+        ("Clocks", Some("restarts")),
+        ("Commit", Some("transactions committed")),
+        ("Late batches", Some("late transactional requests")),
+        ("Clients with KIP-890", Some("late transactional requests")),
+        ("Older clients", Some("transactions aborted")),
+        ("Timeout", Some("transactions aborted")),
+        ("Compaction and retention", Some("partitions compacted")),
+        ("`quorate kafka`", Some("transactions aborted")),
+        ("Upgrades", None),
+        ("A broker dies", Some("partition leader changes")),
+        ("A broker is partitioned", Some("partitions")),
+        ("The ISR is below", Some("batches refused")),
+        ("A volume is full", Some("full volumes")),
+        ("Restart or upgrade", Some("controlled shutdowns")),
+        ("A partition has no leader", Some("leaderless partitions")),
+        ("Corrupt data", Some("corruptions found by scrubbing")),
+    ];
     type Process = Process;
     type Message = Envelope;
     type Event = Event;
 
-    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(rng);
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
         let config = Config {
             nodes: parameters.brokers,
             network: parameters.network,
@@ -192,6 +257,8 @@ impl Kind for CommitLog {
                     (1, parameters.staggered_outages, World::crash_before_outage),
                     (2, parameters.partitioned, World::partition),
                     (1, parameters.one_way, World::cut_one_way),
+                    (2, parameters.one_way, World::delay_one_way),
+                    (1, parameters.full_volumes, World::fill_volume),
                     (2, parameters.pauses, World::pause),
                     (1, parameters.leader_changes, World::transfer_leadership),
                     (1, parameters.slow_disks, World::stall_disk),
@@ -217,6 +284,8 @@ impl Kind for CommitLog {
             oracle: Oracle::new(parameters.compacts),
             metadata: Arc::default(),
             faults: FaultState::default(),
+            bulk: Default::default(),
+            consumers: Default::default(),
             transactions: Default::default(),
             parameters,
         };
@@ -231,6 +300,12 @@ impl Kind for CommitLog {
                 let delay = world.rng.u64(..ms(1500));
                 world.after(delay, Event::Join { at });
             }
+        }
+        if world.kind.parameters.bulk_client {
+            world.after(ms(400), Event::Bulk);
+        }
+        if world.kind.parameters.group_clients {
+            world.after(ms(400), Event::GroupClients);
         }
         if world.kind.parameters.transactions {
             for client in 0..transactions::CLIENTS {
@@ -254,6 +329,10 @@ impl Kind for CommitLog {
     fn receive(world: &mut World, at: usize, _: usize, envelope: Envelope) {
         match envelope.message.is_for_controller() {
             true => world.controller_event(at, envelope),
+            false if matches!(envelope.message, Message::ReplicaFetch(_)) => world
+                .with_broker(at, |broker, now| {
+                    metered(|| broker.handle_message(envelope, now))
+                }),
             false => world.with_broker(at, |broker, now| broker.handle_message(envelope, now)),
         }
     }
@@ -267,7 +346,7 @@ impl Kind for CommitLog {
             Event::Flush { at } => world.begin_flush(at),
             Event::Flushed { at, flushes } => world.end_flush(at, flushes),
             Event::Read { at, mut job } => {
-                job.run();
+                metered(|| job.run());
                 world.with_broker(at, |broker, now| broker.end_read(job, now));
             }
             Event::Transaction { client, after } => world.step_transaction(client, after),
@@ -282,6 +361,12 @@ impl Kind for CommitLog {
                 frame,
                 ..
             } => world.handle_transaction_response(connection, frame),
+            Event::Response {
+                client: connection @ groups::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.on_group_response(connection, frame),
+            Event::GroupClients => world.step_group_clients(),
             Event::Client { client } => world.step_client(client),
             Event::Request {
                 client,
@@ -310,6 +395,8 @@ impl Kind for CommitLog {
             Event::IsrExpansion { at, envelope } => world.deliver_isr_expansion(at, envelope),
             Event::Scrub { at, until } => world.scrub_until(at, until),
             Event::Restore(damaged) => world.restore(&damaged),
+            Event::Bulk => world.step_bulk_client(),
+            Event::FreeSpace { at } => world.nodes[at].disk.fs.fail_after(None),
         }
     }
 
@@ -353,6 +440,18 @@ impl Kind for CommitLog {
             Message::Metadata(metadata) => format!("metadata {}", metadata.version),
             message => format!("{message:?}").chars().take(400).collect(),
         }
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        world.under_replicated()
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_broker(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        1 << 20
     }
 
     fn bugs() -> Vec<Bug> {

@@ -1,7 +1,7 @@
 //! The safety invariants of the CommitLog simulation: no acknowledged record is lost, duplicated or reordered, compaction keeps
 //! the latest value of each key, and the replication invariants of `quorate_commit_log_core::cluster` hold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_check::commit_log::{Anomaly, LogChecker, RecordPosition};
 use quorate_commit_log_core::RecordPage;
@@ -10,6 +10,7 @@ use quorate_commit_log_core::cluster::ClusterMetadata;
 use super::World;
 use super::client::{TOPIC, key_of, value_of};
 use super::files::{durable_end, log_dir};
+use crate::harness::Phase;
 
 /// More than any simulated log holds.
 const MAX_LOG_BYTES: usize = 1 << 30;
@@ -113,6 +114,7 @@ pub fn check_leader_epochs(before: &ClusterMetadata, after: &ClusterMetadata) {
         let old = before
             .topics
             .get(name)
+            .filter(|old| old.id == topic.id)
             .into_iter()
             .flat_map(|old| &old.partitions);
         for (index, (old, new)) in old.zip(&topic.partitions).enumerate() {
@@ -126,6 +128,47 @@ pub fn check_leader_epochs(before: &ClusterMetadata, after: &ClusterMetadata) {
 }
 
 impl World {
+    /// Checks a broker's logs against their files, and its high watermarks against the disks of all leader candidates.
+    pub(super) fn audit_broker(&mut self, at: usize) {
+        let Some(process) = &self.nodes[at].process else {
+            return;
+        };
+        process.broker.audit();
+        if self.phase == Phase::Over {
+            self.check_bulk_replica(at);
+        }
+        if !self.kind.parameters.may_lose_acknowledged_data() {
+            self.check_high_watermarks(at);
+        }
+    }
+
+    /// Unlike [`Self::check_durability`], this covers the internal topics too.
+    fn check_high_watermarks(&self, at: usize) {
+        let Some(process) = &self.nodes[at].process else {
+            return;
+        };
+        for (name, index, committed) in process
+            .broker
+            .high_watermarks()
+            .filter(|(.., committed)| *committed > 0)
+        {
+            let Some(topic) = self.kind.metadata.topics.get(name) else {
+                continue;
+            };
+            let state = &topic.partitions[index as usize];
+            for broker in state.isr.union(&state.elr) {
+                let end = durable_end(
+                    &self.nodes[*broker as usize].disk.fs,
+                    &log_dir(topic.id, index as usize),
+                );
+                assert!(
+                    end >= Some(committed),
+                    "durability: {name}-{index} is committed up to {committed}, but broker {broker} has {end:?} on disk"
+                );
+            }
+        }
+    }
+
     /// Checks that every ISR and ELR member has all acknowledged records of a partition on disk. Clients would notice a
     /// violation only after a rare sequence of faults. It does not hold in seeds that damage disks or skip fsync.
     pub(super) fn check_durability(&mut self, partition: i32) {
@@ -142,6 +185,29 @@ impl World {
             verdict.unwrap_or_else(|anomaly| panic!("durability: on broker {broker}: {anomaly}"));
         }
         self.counters.add("durability checks");
+    }
+
+    /// Checks that the partitions of new topics span as many zones as the live brokers allow.
+    pub(super) fn check_placement(&mut self, before: &ClusterMetadata, after: &ClusterMetadata) {
+        let zone = |broker: &i32| &after.brokers[broker].zone;
+        let available: BTreeSet<_> = before
+            .brokers
+            .keys()
+            .filter(|it| before.is_live(**it) && after.is_live(**it))
+            .map(zone)
+            .collect();
+        let created = after
+            .topics
+            .iter()
+            .filter(|(name, _)| !before.topics.contains_key(*name));
+        for partition in created.flat_map(|(_, topic)| &topic.partitions) {
+            let zones: BTreeSet<_> = partition.replicas.iter().map(zone).collect();
+            assert!(
+                zones.len() >= available.len().min(partition.replicas.len()),
+                "placement: a new partition is in {zones:?} of {available:?}"
+            );
+            self.counters.add("placements checked");
+        }
     }
 
     /// Checks every replica at the end of a run. Consumers read only from leaders, but any follower could lead next.

@@ -3,7 +3,7 @@
 
 use fastrand::Rng;
 
-use crate::harness::FaultRates;
+use crate::harness::{DataShape, FaultRates};
 use crate::queue::{Time, ms};
 
 /// The parameters of one run: its sizes, timeouts and enabled faults.
@@ -67,6 +67,12 @@ pub struct Parameters {
     pub clock_skew: bool,
     /// Transactional clients run beside the others.
     pub transactions: bool,
+    /// An `acks=1` producer runs beside the others, and deletes records.
+    pub bulk_client: bool,
+    /// Volumes run full.
+    pub full_volumes: bool,
+    /// Consumers form a group, and a topic is deleted again and again.
+    pub group_clients: bool,
 }
 
 impl Parameters {
@@ -85,7 +91,7 @@ impl Parameters {
     }
 
     /// Draws random parameters.
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         let brokers = [1, 2, 3, 3, 3, 4, 5][rng.usize(..7)];
         let new_disks = brokers > 2 && rng.u8(..4) == 0;
         let mut some = || rng.bool();
@@ -102,6 +108,7 @@ impl Parameters {
         let compacts = variant.is_multiple_of(4);
         let delayed_isr_expansions = brokers > 2 && !new_disks && (5..8).contains(&variant);
         let waits = new_disks || damaged_tails;
+        let full_volumes = slow_disks && !waits && rng.bool();
         let (partitions, min_isr) = (rng.i32(1..=3), rng.i32(1..=2));
         let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && variant >= 10;
         Parameters {
@@ -134,6 +141,10 @@ impl Parameters {
             is_unflushed,
             clock_skew: rng.bool(),
             transactions: rng.bool(),
+            bulk_client: shape.is_large || rng.u8(..4) == 0,
+            full_volumes,
+            // A coordinator on a full volume continues without storing its groups.
+            group_clients: !full_volumes && rng.u8(..3) == 0,
         }
     }
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::control::Controller;
-use quorate_commit_log_core::cluster::{Envelope, Message, ReplicaAction};
+use quorate_commit_log_core::cluster::{Command, Envelope, Message, ReplicaAction};
 use quorate_commit_log_core::{Broker, ClientId, Flushes, Millis, Settings, TopicSettings};
 use quorate_group_core::metadata::Driver;
+use quorate_kafka::Batch;
 
-use super::{Event, World};
-use crate::harness::Phase;
+use super::{Event, ISR_CHANGE, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World, bulk};
+use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
 
 /// A running broker process.
@@ -39,7 +40,7 @@ impl World {
             broker: at as i32,
             host: "there".into(),
             port: at as u16,
-            zone: String::new(),
+            zone: format!("z-{}", at / 2),
             brokers: parameters.brokers as i32,
             heartbeat_interval: (parameters.session_timeout / 1000 / 6) as Millis,
             max_replica_lag: 300,
@@ -62,6 +63,8 @@ impl World {
             boot_id: u128::from(disk.power_losses) + 1,
             seed,
         };
+        // A start on a full volume is not simulated.
+        disk.fs.fail_after(None);
         let opened = Broker::open(Arc::new(disk.fs.clone()), settings, self.broker_time(at));
         let session_timeout = Duration::from_micros(parameters.session_timeout);
         let controller = Controller::new(at as i32, session_timeout, self.clock(at));
@@ -98,7 +101,7 @@ impl World {
         let has_found = scrub(broker, now) == Some(true);
         self.counters
             .add_if("corruptions found by scrubbing", has_found);
-        let delay = (broker.tick(now) - now).max(1);
+        let delay = (metered(|| broker.tick(now)) - now).max(1);
         self.wake_at(at, self.now() + ms(delay as u64));
         self.drain_output(at);
     }
@@ -136,6 +139,10 @@ impl World {
         let responses: Vec<_> = responses.collect();
         let is_leader = self.leads_group(at);
         for (client, frame) in responses {
+            if client == bulk::CONNECTION {
+                self.on_bulk_response(at, frame);
+                continue;
+            }
             let delay = self.rng.u64(100..1000);
             let response = Event::Response {
                 client,
@@ -199,8 +206,48 @@ impl World {
                 });
             }
         }
+        self.report_progress([at, to], &envelope.message);
         if !self.is_blocked(at, to, &envelope.message) && !self.delay_isr_expansion(at, &envelope) {
             self.send(at, to, envelope);
+        }
+    }
+
+    /// Reports the operation that a message belongs to, and the batches that it copies.
+    fn report_progress(&mut self, nodes @ [_, to]: [usize; 2], message: &Message) {
+        match message {
+            Message::WriteMarkers(_) | Message::MarkersWritten(_) => {
+                self.in_progress(TRANSACTION_END, nodes)
+            }
+            Message::Request(request)
+                if request
+                    .commands
+                    .iter()
+                    .any(|it| matches!(it, Command::AlterIsr(_))) =>
+            {
+                self.in_progress(ISR_CHANGE, nodes)
+            }
+            Message::ReplicaFetchResponse(response) => {
+                for data in &response.partitions {
+                    let ReplicaAction::Append(batches) = &data.action else {
+                        self.in_progress(TRUNCATION, nodes);
+                        continue;
+                    };
+                    if !self.is_catching_up() && !self.aims_at(REPLICA_COPY) {
+                        continue;
+                    }
+                    for offset in Batch::all(batches).map(|batch| batch.header.base_offset) {
+                        self.count_copy(
+                            to,
+                            "the batch with hash",
+                            data.topic as u64 ^ (data.index as u64) << 32 ^ offset as u64,
+                        );
+                        if offset < data.high_watermark {
+                            self.in_progress(REPLICA_COPY, nodes);
+                        }
+                    }
+                }
+            }
+            _ => {}
         }
     }
 
@@ -229,6 +276,6 @@ fn clean(broker: &mut Broker, now: Millis) -> bool {
 /// Runs one scrub step, if one is due. Returns whether it found corruption.
 fn scrub(broker: &mut Broker, now: Millis) -> Option<bool> {
     let (id, mut scrub) = broker.begin_scrub(now)?;
-    scrub.run();
+    metered(|| scrub.run());
     Some(broker.end_scrub(id, &scrub, now).is_some())
 }

@@ -8,6 +8,7 @@ use quorate_geo_store_core::node::{Input, RequestId};
 
 use super::World;
 use super::keys::{self, Key};
+use super::kind::WRITE;
 use super::state::{Event, Pending};
 use crate::harness::Phase;
 
@@ -52,8 +53,17 @@ impl World {
         self.log(&[1, id, at as u64], || {
             format!("client {client} -> n-{at}: request {id}, operation {index:?}: {request:?}")
         });
+        if request.is_write() && request.write != WriteLevel::One {
+            let peer = self.rng.usize(self.kind.parameters.nodes_of(region));
+            self.in_progress(WRITE, [at, peer]);
+        }
         let input = Input::Request(id, request.clone());
         let quorum_id = self.quorum_id(region);
+        let sent_ms = self.unix_ms();
+        let removes = request
+            .operations()
+            .any(|it| matches!(it, Operation::Delete | Operation::Remove(_)));
+        let caught_up_id = removes.then(|| self.caught_up_id(region)).flatten();
         self.kind.pending.insert(
             id,
             Pending {
@@ -63,6 +73,8 @@ impl World {
                 index,
                 quorum_id,
                 ticks: 0,
+                caught_up_id,
+                sent_ms,
             },
         );
         self.exempt_sessions(region);
@@ -78,6 +90,7 @@ impl World {
     fn draw_request(&mut self, client: usize) -> (Request, Option<usize>) {
         let (command, index) = match self.rng.u8(..8) {
             0 => (keys::draw_untyped(self.unix_ms(), &mut self.rng), None),
+            1 if self.shape.is_large => (keys::draw_bulk(&mut self.rng), None),
             _ => (
                 self.draw_operation(client),
                 Some(self.kind.history.len() - 1),
@@ -106,7 +119,7 @@ impl World {
     fn draw_operation(&mut self, client: usize) -> Command {
         let now_ms = self.unix_ms();
         let (kind, rng) = (&mut self.kind, &mut self.rng);
-        let slot = rng.usize(..kind.active_keys.len());
+        let slot = self.shape.pick(kind.active_keys.len(), rng);
         if kind.keys[kind.active_keys[slot]].is_exhausted() {
             kind.active_keys[slot] = kind.keys.len();
             kind.keys.push(Key::draw(kind.keys.len(), rng));
@@ -183,14 +196,30 @@ impl World {
         let quorum_id = self
             .quorum_id(region)
             .filter(|id| pending.quorum_id == Some(*id));
+        // A removal first reads from as many replicas as it writes to.
+        let reads_first = request.write != WriteLevel::One
+            && pending
+                .caught_up_id
+                .is_some_and(|id| self.caught_up_id(region) == Some(id));
+        self.counters.add_if("quorum removals", reads_first);
         let end = self.kind.next_number();
         let operation = &mut self.kind.history[index];
         let key = &mut self.kind.keys[operation.key as usize];
         operation.outcome = history::Outcome::Ok(end);
         if let Some(Outcome::Value(item)) = response.outcomes.first() {
             operation.read = Some(key.tags(item.as_ref()));
+            if let Some(expiry) = item.as_ref().and_then(|it| it.description.expires_at_ms)
+                && !self.kind.parameters.skew
+            {
+                assert!(
+                    expiry >= pending.sent_ms,
+                    "expiry: operation {index} reads an expired key"
+                );
+                self.counters.add("reads of keys with an expiry");
+            }
         }
-        operation.read_quorum = quorum_id.filter(|_| request.read == ReadLevel::Quorum);
+        operation.read_quorum =
+            quorum_id.filter(|_| reads_first || request.read == ReadLevel::Quorum);
         operation.write_quorum =
             quorum_id.filter(|_| request.is_write() && request.write != WriteLevel::One);
         let (partition, dots) = &mut self.kind.dots_of[index];
@@ -217,6 +246,7 @@ impl World {
         );
         if quorum_id.is_some() && self.rng.u8(..4) == 0 {
             self.check_durability(region, number, tag, request.write);
+            self.counters.add("durability checks");
         }
         // A retry counts once if it is certain to see the first attempt: through the session, or through a quorum.
         let parameters = &self.kind.parameters;

@@ -21,6 +21,7 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
             (2, parameters.partitions, World::partition),
             (2, parameters.partitions, World::cut_off_region),
             (2, parameters.one_way, World::cut_one_way),
+            (2, parameters.one_way, World::delay_one_way),
             (2, parameters.pauses, World::pause),
             (2, parameters.skew, World::step_clock),
             (1, parameters.full_disks, World::fill_disk),

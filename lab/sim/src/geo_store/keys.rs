@@ -250,6 +250,23 @@ pub fn draw_untyped(now_ms: u64, rng: &mut Rng) -> Command {
     Command::Key { key, steps }
 }
 
+/// Adds or removes a run of elements in a set that spans many anti-entropy pages. The Merkle roots show its convergence.
+pub fn draw_bulk(rng: &mut Rng) -> Command {
+    let first = rng.u32(..1000);
+    let elements = (first..first + 40).map(text).collect();
+    let operation = match rng.u8(..4) {
+        0 => Operation::Remove(elements),
+        _ => Operation::Add {
+            data_type: Some(OrSet),
+            elements,
+        },
+    };
+    Command::Key {
+        key: text("large"),
+        steps: vec![step(&[], operation)],
+    }
+}
+
 fn amounts(data_type: DataType) -> CounterAmounts {
     match data_type {
         GCounter => CounterAmounts::Positive,

@@ -7,9 +7,13 @@ use quorate_geo_store_core::node::{Input, describe_message};
 use super::parameters::Parameters;
 use super::state::{Event, GeoStore, Process};
 use super::{World, faults};
-use crate::harness::{Config, Kind, Phase};
+use crate::harness::{Config, DataShape, Guarantee, Kind, Phase};
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
+
+pub(super) const HANDOFF: &str = "faults aimed at a handoff";
+pub(super) const RECOVERY: &str = "faults aimed at a replica that catches up";
+pub(super) const WRITE: &str = "faults aimed at a write that waits for replicas";
 
 impl Kind for GeoStore {
     const NAME: &str = "geo";
@@ -51,12 +55,24 @@ impl Kind for GeoStore {
         "regions drained and removed",
         "regions lost and removed",
     ];
+    const OPERATIONS: &[&str] = &[HANDOFF, RECOVERY, WRITE];
+    const GUARANTEES: &[Guarantee] = &[
+        ("Convergence", Some("regions cut off")),
+        ("`write=one`", Some("durability checks")),
+        ("`read=one`", Some("quorum reads")),
+        ("Deletes", Some("quorum removals")),
+        ("Other regions", Some("regions lost and removed")),
+        ("Session token", Some("session timeouts")),
+        ("Idempotency key", Some("increments retried")),
+        ("Errors", Some("requests refused as unavailable")),
+        ("Expiry", Some("reads of keys with an expiry")),
+    ];
     type Process = Process;
     type Message = Bytes;
     type Event = Event;
 
-    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(rng);
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
         let config = Config {
             nodes: parameters.nodes(),
             network: parameters.network,
@@ -90,7 +106,8 @@ impl Kind for GeoStore {
         world.tick(at);
     }
 
-    fn receive(world: &mut World, at: usize, _: usize, message: Bytes) {
+    fn receive(world: &mut World, at: usize, from: usize, message: Bytes) {
+        world.report_progress(at, from);
         world.step(at, Input::Message(message));
     }
 
@@ -126,6 +143,7 @@ impl Kind for GeoStore {
             .iter_mut()
             .for_each(|it| it.successes = 0);
         for at in 0..world.nodes.len() {
+            world.check_repair_bytes(at);
             world.set_disk_full(at, false);
             let machine = &mut world.kind.machines[at];
             machine.crash_point = None;
@@ -138,6 +156,19 @@ impl Kind for GeoStore {
 
     fn describe(message: &Bytes) -> String {
         describe_message(message)
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        (0..world.nodes.len()).find_map(|at| world.not_caught_up(at))
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_replica(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        // One tick may visit all rows of the large set.
+        4 << 20
     }
 
     fn bugs() -> Vec<Bug> {

@@ -22,6 +22,18 @@ impl World {
         (intersects && self.agrees_on_ring(region)).then_some(state.quorum_id)
     }
 
+    /// A number that changes with every restart in a region. `None` while one of its members is catching up.
+    pub(super) fn caught_up_id(&self, region: usize) -> Option<u64> {
+        let nodes = &self.nodes[self.kind.parameters.nodes_of(region)];
+        let mut partitions = nodes.iter().flat_map(|node| &node.process).flat_map(|it| {
+            (0..self.kind.parameters.layout.partitions())
+                .map(|partition| it.node.partition_status(partition))
+        });
+        partitions
+            .all(|it| it.is_recovered || !it.is_owned)
+            .then(|| nodes.iter().map(|node| node.generation).sum())
+    }
+
     pub(super) fn agrees_on_ring(&self, region: usize) -> bool {
         let state = &self.kind.regions[region];
         let is_current = |at: usize| {
@@ -30,6 +42,34 @@ impl World {
                 || loaded.unwrap_or(self.kind.machines[at].revision) >= state.changed_in
         };
         self.kind.parameters.nodes_of(region).all(is_current)
+    }
+
+    /// A replica's Merkle trees, version vectors and statistics equal those that a restart would compute from its disk.
+    pub(super) fn audit_replica(&mut self, at: usize) {
+        // A process has unwritten changes until its first commit, and while one is scheduled.
+        self.commit(at);
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let config = self.kind.parameters.node_config(at, 0).replica;
+        let stored = Replica::open(self.kind.machines[at].disk.store.clone(), config);
+        let stored = stored.unwrap_or_else(|error| panic!("the disk of n-{at}: {error}"));
+        let live = process.node.replica();
+        assert_eq!(
+            live.stats(),
+            stored.stats(),
+            "audit: the statistics of n-{at}"
+        );
+        for partition in 0..config.layout.partitions() {
+            let [live, stored] = [&*live, &stored].map(|it| {
+                (
+                    it.version(partition),
+                    it.tree(partition).leaves(),
+                    it.tree(partition).root(),
+                )
+            });
+            assert_eq!(live, stored, "audit: partition {partition} of n-{at}");
+        }
     }
 
     /// Every request gets a response.

@@ -7,7 +7,7 @@ use quorate_geo_store_core::causal::Actor;
 use quorate_geo_store_core::node::{Config, MemberId};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 
-use crate::harness::FaultRates;
+use crate::harness::{DataShape, FaultRates};
 use crate::queue::{Time, ms};
 
 /// The names of the regions.
@@ -65,7 +65,7 @@ pub struct Parameters {
 
 impl Parameters {
     /// Draws a random configuration.
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         let max_members = rng.u32(1..=3).max(rng.u32(1..=3));
         let regions = rng.usize(1..=3).max(rng.usize(1..=2));
         let mut size = || rng.u32(1..=max_members).max(rng.u32(1..=max_members));
@@ -82,7 +82,7 @@ impl Parameters {
             session_timeout: Duration::from_millis(rng.u64(100..300)),
             max_hint_bytes: 1 << rng.u32(10..18),
             max_hint_age: Duration::from_millis(200 << rng.u32(0..7)),
-            batch_bytes: 1 << rng.u32(6..14),
+            batch_bytes: 1 << rng.u32(if shape.is_large { 10..14 } else { 6..14 }),
             max_commit_delay: ms(rng.u64(0..2) * rng.u64(1..10)),
             wan_delay: ms(rng.u64(0..2) * rng.u64(1..60)),
             max_topology_delay: ms(20 << rng.u32(0..8)),

@@ -4,8 +4,10 @@ use bytes::Bytes;
 use quorate_geo_store_core::node::{Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL};
 
 use super::World;
+use super::kind::{HANDOFF, RECOVERY};
 use super::machine::CrashPoint;
 use super::state::{Event, Process};
+use crate::harness::metered;
 use crate::queue::ms;
 
 impl World {
@@ -45,6 +47,7 @@ impl World {
             node: opened.unwrap_or_else(|error| panic!("recovery: n-{at} does not start: {error}")),
             revision: machine.revision,
             is_commit_scheduled: false,
+            repair_bytes: 0,
             recovered_alone: Default::default(),
         }
     }
@@ -62,7 +65,12 @@ impl World {
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        if let Err(error) = process.node.step(input, now) {
+        // The cost of a request or a message depends on its size. A tick does the background work.
+        let result = match input {
+            Input::Tick => metered(|| process.node.step(input, now)),
+            _ => process.node.step(input, now),
+        };
+        if let Err(error) = result {
             panic!("n-{at} stops: {error}");
         }
         match self.kind.parameters.max_commit_delay {
@@ -93,6 +101,10 @@ impl World {
         }
         if has_writes {
             machine.disk.commit(ready.batch);
+            self.kind.max_stored_bytes = self
+                .kind
+                .max_stored_bytes
+                .max(process.node.replica().stats().stored_bytes);
             self.record_versions(at);
         }
         if crash_point.is_some() {
@@ -131,6 +143,20 @@ impl World {
         if !self.send(from, to, message) && self.rng.u8(..8) == 0 {
             let input = Input::Disconnected(self.kind.parameters.member(to));
             self.after_on(ms(1), from, Event::Input { at: from, input });
+        }
+    }
+
+    /// Reports a message to a member that hands off or recovers partitions.
+    pub(super) fn report_progress(&mut self, at: usize, from: usize) {
+        if (self.aims_at(HANDOFF) || self.aims_at(RECOVERY))
+            && let Some(status) = self.status(at)
+        {
+            if status.handoff_partitions > 0 {
+                self.in_progress(HANDOFF, [at, from]);
+            }
+            if status.recovering_partitions > 0 {
+                self.in_progress(RECOVERY, [at, from]);
+            }
         }
     }
 

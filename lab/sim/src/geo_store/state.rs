@@ -33,6 +33,8 @@ pub struct GeoStore {
     pub(super) dots_of: Vec<(usize, Range<usize>)>,
     /// By partition.
     pub(super) updates: Vec<Updates>,
+    /// The largest size that any replica has had.
+    pub(super) max_stored_bytes: u64,
     /// The source of request IDs, session IDs, quorum IDs and the history's times.
     sequence: u64,
 }
@@ -87,6 +89,10 @@ pub struct Pending {
     pub quorum_id: Option<u64>,
     /// The number of ticks that its node has had since it arrived.
     pub ticks: u32,
+    /// The true time at which it was sent, in Unix milliseconds.
+    pub sent_ms: u64,
+    /// For a removal: the region's [`super::World::caught_up_id`] when it was sent.
+    pub caught_up_id: Option<u64>,
 }
 
 /// The updates of one partition that have reached a disk.
@@ -111,6 +117,8 @@ pub struct Process {
     /// The revision of the topology that it has loaded.
     pub revision: usize,
     pub is_commit_scheduled: bool,
+    /// The bytes that it had pulled by anti-entropy when the faults ended.
+    pub repair_bytes: u64,
     /// The partitions that it recovered while it could reach no replica with the stable updates, and still lacks them.
     pub recovered_alone: BTreeSet<usize>,
 }
@@ -176,6 +184,7 @@ impl GeoStore {
             pending: BTreeMap::new(),
             history: Vec::new(),
             dots_of: Vec::new(),
+            max_stored_bytes: 0,
             updates: vec![updates; partitions],
             sequence: rings.len() as u64,
             parameters,

@@ -60,6 +60,7 @@ impl Disk {
     pub fn heal(&mut self) {
         (self.sync_stalled_until, self.state_stalled_until) = (0, 0);
         self.slow_until = 0;
+        self.fs.fail_after(None);
         self.fail_next_sync(false);
     }
 }

@@ -14,28 +14,38 @@
 //! | schedule any other event, such as a client's | [`World::after`], then [`Kind::handle`] |
 //! | read a node's clocks and files | [`World::clock`], `nodes[at].clock`, `nodes[at].disk` |
 //! | inject faults | list the harness's and your own in [`Nemesis::faults`] |
+//! | attract faults to an operation | [`Kind::OPERATIONS`], [`World::in_progress`] |
+//! | bound background and repeated work | [`metered`], [`World::count_copy`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
 //! | run a controller on that group | [`MetadataKind`] |
 //!
 //! A run goes through the [`Phase`]s in order. A checker reports a safety violation by panicking.
 
+mod aim;
 mod clock;
 mod disk;
 mod group;
+mod guarantees;
 mod nemesis;
 mod network;
 mod node;
+mod shape;
 #[cfg(test)]
 mod tests;
+mod work;
 mod world;
 
 use std::fmt::Debug;
 
 use fastrand::Rng;
 
+pub(crate) use aim::{ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER};
 pub(crate) use group::{Applied, GROUP, GroupConfig, GroupEvent, MetadataKind};
+pub(crate) use guarantees::Guarantee;
 pub(crate) use nemesis::Nemesis;
 pub(crate) use network::FaultRates;
+pub(crate) use shape::DataShape;
+pub(crate) use work::{MAX_COPIES, metered};
 pub(crate) use world::{Config, Phase, World};
 
 use crate::counters::Counters;
@@ -48,6 +58,10 @@ pub(crate) trait Kind: Sized {
     const NAME: &str;
     /// The counters that a long run must reach.
     const COVERAGE: &[&str] = &[];
+    /// The operations at which faults are aimed: see [`World::in_progress`]. They are coverage counters too.
+    const OPERATIONS: &[&str];
+    /// The table rows under "Guarantees" and "Cluster mode" on the kind's page in `docs/kinds`, in order.
+    const GUARANTEES: &[Guarantee];
     /// The state of a process, which is lost when it exits.
     type Process;
     /// A message between processes.
@@ -56,7 +70,7 @@ pub(crate) trait Kind: Sized {
     type Event;
 
     /// Draws the parameters of a seed.
-    fn new(rng: &mut Rng) -> (Self, Config<Self>);
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>);
 
     /// Schedules the first events. Afterwards the harness starts every node that `is_wanted`.
     fn begin(world: &mut World<Self>);
@@ -73,6 +87,16 @@ pub(crate) trait Kind: Sized {
     /// The liveness check, polled after the faults end. `None` ends the current phase. Otherwise it describes what is
     /// missing, and the run fails if that lasts for [`Config::recovery_timeout`].
     fn check(world: &mut World<Self>) -> Option<String>;
+
+    /// Describes a member that has not caught up after the faults. Clients keep writing until this is `None`.
+    fn lagging(world: &World<Self>) -> Option<String>;
+
+    /// Checks the internal state of a running process. It is called after recovery, after a snapshot, on sampled events and at
+    /// the end, so it may be expensive.
+    fn audit(world: &mut World<Self>, at: usize);
+
+    /// The bytes that one [`metered`] step may allocate.
+    fn max_step_bytes(&self) -> usize;
 
     /// Runs a process at the time given to [`World::wake_at`].
     fn wake(_world: &mut World<Self>, _at: usize) {}
@@ -120,7 +144,14 @@ impl<K: Kind> Simulation for K {
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        counters.without(K::COVERAGE.iter().copied())
+        let guarantees = K::GUARANTEES.iter().filter_map(|(_, counter)| *counter);
+        counters.without(
+            K::COVERAGE
+                .iter()
+                .chain(K::OPERATIONS)
+                .copied()
+                .chain(guarantees),
+        )
     }
 
     fn bugs() -> Vec<Bug> {

@@ -54,9 +54,13 @@ impl<K: Kind> World<K> {
         K::fault(self, victim);
     }
 
-    /// Draws one of [`Nemesis::faults`] and injects it if it is enabled.
+    /// Draws one of [`Nemesis::faults`] and injects it if it is enabled. An aimed fault is always an enabled one.
     pub fn random_fault(&mut self, victim: usize) {
-        let faults = self.nemesis.faults.iter();
+        let faults = self
+            .nemesis
+            .faults
+            .iter()
+            .filter(|fault| fault.1 || self.aim.peer.is_none());
         let weighted = faults.flat_map(|fault| std::iter::repeat_n(*fault, fault.0 as usize));
         if let Some((_, true, fault)) = self.rng.choice(weighted.collect::<Vec<_>>()) {
             fault(self, victim);
@@ -143,6 +147,27 @@ impl<K: Kind> World<K> {
             }
         }
         self.restore_links_later();
+    }
+
+    /// Fault: a node's messages to one peer, or to all, are held back for long. The opposite direction works.
+    pub fn delay_one_way(&mut self, at: usize) {
+        self.counters.add("links delayed in one direction");
+        let until =
+            (self.now() + self.pause_duration()).min(self.nemesis.start + self.nemesis.duration);
+        let peer = self
+            .aim
+            .peer
+            .unwrap_or_else(|| self.rng.usize(..self.nodes.len()));
+        self.trace
+            .event(self.queue.now(), &[105, at as u64, until], || {
+                format!(
+                    "-- messages of n-{at} (peer n-{peer}) wait until {} ms",
+                    until / 1000
+                )
+            });
+        for to in (0..self.nodes.len()).filter(|to| *to == peer || peer == at) {
+            self.network.delay_link(at, to, until);
+        }
     }
 
     /// Fault: a process is paused.

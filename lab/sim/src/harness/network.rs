@@ -47,6 +47,8 @@ pub(super) enum Channel {
 #[derive(Clone, Copy, Default)]
 struct Link {
     is_cut: bool,
+    /// Messages wait until this time.
+    delayed_until: Time,
     /// Per channel: the latest arrival time.
     latest: [Time; 3],
     /// The same for messages that are in order.
@@ -86,6 +88,10 @@ impl Network {
     /// Cuts one link in one direction.
     pub fn cut_link(&mut self, from: usize, to: usize) {
         self.links[from][to].is_cut = true;
+    }
+
+    pub(super) fn delay_link(&mut self, from: usize, to: usize, until: Time) {
+        self.links[from][to].delayed_until = until;
     }
 
     /// Whether the link in this direction is cut.
@@ -161,7 +167,8 @@ impl<K: Kind> World<K> {
         rates: FaultRates,
         is_ordered: bool,
     ) -> Time {
-        let mut arrival = self.now() + 200 + self.rng.u64(..2000);
+        let departure = self.now().max(self.network.links[from][to].delayed_until);
+        let mut arrival = departure + 200 + self.rng.u64(..2000);
         let (link, channel) = (&mut self.network.links[from][to], channel as usize);
         if self.rng.u64(..1000) < rates.delay {
             arrival += self.rng.u64(..ms(400));

@@ -91,6 +91,7 @@ impl<K: Kind> World<K> {
             return self.exit_on_disk_error(at);
         }
         self.nodes[at].process = Some(K::start(self, at));
+        self.audit_soon(at);
         self.counters
             .add_if("restarts", self.nodes[at].generation > 1);
         self.wake_at(at, now);

@@ -3,12 +3,14 @@
 
 use fastrand::Rng;
 
-use super::Kind;
+use super::aim::Aim;
 use super::clock::Clock;
 use super::group::{Group, GroupConfig, MemberEvent};
 use super::nemesis::Nemesis;
 use super::network::{FaultRates, Network};
 use super::node::Node;
+use super::work::Work;
+use super::{DataShape, Kind};
 use crate::counters::Counters;
 use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
@@ -16,6 +18,8 @@ use crate::trace::{Trace, fingerprint};
 
 /// How often [`Kind::check`] is polled.
 const CHECK_INTERVAL: Time = ms(20);
+/// A random node is audited after one in this many events.
+const AUDIT_INTERVAL: u32 = 1000;
 
 /// The harness's parameters for one seed.
 pub(crate) struct Config<K: Kind> {
@@ -78,6 +82,8 @@ pub(super) enum Event<K: Kind> {
         at: usize,
     },
     Fault,
+    /// The victim and its peer.
+    AimedFault([usize; 2]),
     RestoreLinks,
     EndOfFaults,
     Check,
@@ -100,6 +106,7 @@ pub(super) enum ProcessEvent<K: Kind> {
 /// The whole state of a run.
 pub(crate) struct World<K: Kind> {
     pub kind: K,
+    pub shape: DataShape,
     /// The only source of randomness.
     pub rng: Rng,
     pub nodes: Vec<Node<K>>,
@@ -113,6 +120,10 @@ pub(crate) struct World<K: Kind> {
     pub(super) queue: Queue<Event<K>>,
     pub(super) group: Option<Group>,
     pub(super) max_wall_offset: Time,
+    pub(super) aim: Aim,
+    pub(super) work: Work,
+    /// The nodes to audit after the current event.
+    pending_audits: Vec<usize>,
     recovery_timeout: Time,
 }
 
@@ -120,9 +131,10 @@ impl<K: Kind> World<K> {
     /// With `print`, every event is printed.
     pub(super) fn new(seed: u64, print: bool) -> Self {
         let mut rng = Rng::with_seed(seed);
-        let (kind, config) = K::new(&mut rng);
+        let shape = DataShape::draw(&mut rng);
+        let (kind, config) = K::new(shape, &mut rng);
         let mut trace = Trace::new(print);
-        let description = config.description;
+        let description = format!("{shape:?} {}", config.description);
         trace.event(0, &[fingerprint(description.as_bytes())], || description);
         let node = |at| Node::new(at, Clock::new(config.max_drift, &mut rng));
         let raft_rates = config.group.as_ref().map(|group| group.network);
@@ -139,6 +151,10 @@ impl<K: Kind> World<K> {
             group: config.group.map(Group::new),
             max_wall_offset: config.max_wall_offset,
             recovery_timeout: config.recovery_timeout,
+            shape,
+            aim: Aim::draw(K::OPERATIONS, &mut rng),
+            work: Work::new(),
+            pending_audits: Vec::new(),
             rng,
         }
     }
@@ -158,7 +174,10 @@ impl<K: Kind> World<K> {
         while self.phase != Phase::Over {
             let event = self.queue.next().expect("a check is always scheduled");
             self.dispatch(event);
+            self.check_step_cost();
+            self.run_audits();
         }
+        self.check_replay();
         Outcome {
             counters: self.counters,
             hash: self.trace.hash(),
@@ -202,6 +221,23 @@ impl<K: Kind> World<K> {
         self.queue.at(time, event);
     }
 
+    /// Schedules [`Kind::audit`] for the end of the current event.
+    pub fn audit_soon(&mut self, at: usize) {
+        self.pending_audits.push(at);
+    }
+
+    fn run_audits(&mut self) {
+        if self.rng.u32(..AUDIT_INTERVAL) == 0 {
+            self.pending_audits.push(self.rng.usize(..self.nodes.len()));
+        }
+        while let Some(at) = self.pending_audits.pop() {
+            if self.nodes[at].process.is_some() {
+                self.counters.add("audits");
+                K::audit(self, at);
+            }
+        }
+    }
+
     fn dispatch(&mut self, event: Event<K>) {
         match event {
             Event::Process {
@@ -217,8 +253,10 @@ impl<K: Kind> World<K> {
             // The pause may have been extended.
             Event::Resume { at } if self.nodes[at].paused_until > self.now() => {}
             Event::Resume { at } => self.resume(at),
-            Event::Fault | Event::RestoreLinks if self.phase != Phase::Faults => {}
+            Event::Fault | Event::AimedFault(_) | Event::RestoreLinks
+                if self.phase != Phase::Faults => {}
             Event::Fault => self.next_fault(),
+            Event::AimedFault(nodes) => self.aimed_fault(nodes),
             Event::RestoreLinks => self.network.restore_links(),
             Event::EndOfFaults => {
                 // Processes that resume now must not trigger further faults.
@@ -234,7 +272,7 @@ impl<K: Kind> World<K> {
     }
 
     fn check_liveness(&mut self) {
-        match K::check(self) {
+        match self.lagging().or_else(|| K::check(self)) {
             Some(missing) => assert!(
                 self.now() - self.phase_since <= self.recovery_timeout,
                 "liveness: {missing}"
@@ -250,6 +288,9 @@ impl<K: Kind> World<K> {
         self.trace
             .event(now, &[103, phase as u64], || format!("-- {phase:?}"));
         (self.phase, self.phase_since) = (phase, now);
+        if phase >= Phase::Draining {
+            self.pending_audits.extend(0..self.nodes.len());
+        }
         K::on_phase(self);
     }
 }

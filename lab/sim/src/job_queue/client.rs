@@ -56,7 +56,7 @@ impl World {
         let delay = ms(self.rng.u64(..300));
         self.after(delay, Event::ClientStep);
         let jobs = &self.kind.oracle.jobs;
-        if self.phase != Phase::Faults {
+        if self.phase >= Phase::Draining {
             for id in Vec::from_iter(
                 jobs.values()
                     .filter(|job| !job.state.is_finished())
@@ -70,7 +70,7 @@ impl World {
         } else if self.rng.u8(..3) > 0 {
             let index = self.kind.submissions.len();
             let request = random_submission(index, &mut self.rng).expect("the spec is valid");
-            let tenant = Caller::Tenant(["a", "b"][self.rng.usize(..2)].into());
+            let tenant = Caller::Tenant(["a", "b"][self.shape.pick(2, &mut self.rng)].into());
             self.kind.submissions.push(Submission {
                 call: Call::Api(tenant, request),
                 is_acknowledged: false,

@@ -18,10 +18,15 @@ use super::client::Submission;
 use super::oracle::Oracle;
 use super::worker::Worker;
 use crate::harness::{
-    Config, FaultRates, GROUP, GroupConfig, GroupEvent, Kind, MetadataKind, Nemesis,
+    Config, DataShape, ELECTION, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee, Kind,
+    MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
+
+pub(super) const TAKEOVER: &str = "faults aimed at a takeover";
+pub(super) const START: &str = "faults aimed at the start of an attempt";
+pub(super) const STOP: &str = "faults aimed at an attempt that stops";
 
 /// The simulation of a JobQueue.
 pub struct JobQueue {
@@ -74,12 +79,20 @@ impl Kind for JobQueue {
         "workers drained",
         "submissions repeated",
     ];
+    const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TAKEOVER, START, STOP];
+    const GUARANTEES: &[Guarantee] = &[
+        ("An acknowledged job", Some("takeovers")),
+        ("A repeated submission", Some("submissions repeated")),
+        ("At most one attempt", Some("attempts lost")),
+        ("Quotas", Some("attempts preempted")),
+        ("Each attempt", Some("usage records checked")),
+    ];
 
     type Process = Process;
     type Message = Message;
     type Event = Event;
 
-    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
+    fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let (schedulers, workers) = ([1, 3, 3, 3, 5][rng.usize(..5)], rng.usize(2..=4));
         let mut share = |name| json!({ "name": name, "weight": rng.u32(1..4), "quota": { "cpu": rng.u32(0..4) }, "borrowingLimit": { "cpu": rng.u32(4..8) } });
         let tenants = ["a", "b"].map(|name| {
@@ -105,6 +118,7 @@ impl Kind for JobQueue {
                 (1, rng.bool(), World::outage),
                 (3, rng.bool(), World::partition),
                 (2, rng.bool(), World::cut_one_way),
+                (2, rng.bool(), World::delay_one_way),
                 (2, rng.bool(), World::pause),
                 (1, rng.bool(), World::stall_disk),
                 (1, rng.bool(), World::stall_group_leader),
@@ -194,6 +208,9 @@ impl Kind for JobQueue {
     }
 
     fn check(world: &mut World) -> Option<String> {
+        if world.phase == Phase::Healing {
+            return None;
+        }
         if let Some(index) = world
             .kind
             .submissions
@@ -220,6 +237,34 @@ impl Kind for JobQueue {
             }
             other => world.notify_controller(at, other),
         }
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        let at = (0..world.nodes.len()).find(|at| world.lacks_lease(*at))?;
+        Some(format!("the worker on n-{at} gets no lease"))
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        let Some(Process::Scheduler(driver)) = &world.nodes[at].process else {
+            return;
+        };
+        let Some((state, committed)) = driver.controller().state() else {
+            return;
+        };
+        state.audit_indexes();
+        if committed.is_some()
+            && let Ok(Some(view)) = read_state(&world.nodes[at].disk.raft.store, GROUP)
+        {
+            let (version, rows) = Rows::load(&*view).expect("the rows decode");
+            assert!(
+                committed != Some(version) || rows == *state.rows(),
+                "audit: n-{at} has other rows than it has stored"
+            );
+        }
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        512 << 10
     }
 
     fn bugs() -> Vec<Bug> {
@@ -249,6 +294,7 @@ impl MetadataKind for JobQueue {
                 world.on_submission_reply(index, result)
             }
             Output::Load => {
+                world.in_progress(TAKEOVER, [at, at]);
                 let view = read_state(&world.nodes[at].disk.raft.store, GROUP)
                     .expect("the store is readable");
                 let loaded = view.map(|view| Rows::load(&*view).expect("the rows decode"));
@@ -258,6 +304,7 @@ impl MetadataKind for JobQueue {
                 }
                 world.controller_event(at, controller::Event::Loaded(loaded));
             }
+            Output::Committed if world.rng.u8(..32) == 0 => world.audit_soon(at),
             Output::Reply(ReplyTo::Ignored, _) | Output::Committed | Output::Report(_) => {}
         }
     }

@@ -94,6 +94,17 @@ impl Oracle {
             self.billed.insert(key),
             "metering: attempt {key:?} is billed twice"
         );
+        if let Some(job) = self.jobs.get(&key.0) {
+            let cores =
+                (job.spec.resources.get("cpu") * u64::from(job.spec.replicas())) as f64 / 1000.0;
+            let [seconds, billed] = [&record["seconds"], &record["resourceSeconds"]["cpu"]]
+                .map(|it| it.as_f64().unwrap_or(0.0));
+            assert!(
+                (billed - cores * seconds).abs() < 0.001,
+                "metering: {cores} cores are billed as {record}"
+            );
+            counters.add("usage records checked");
+        }
         for (outcome, counter) in [
             ("Lost", "attempts lost"),
             ("Preempted", "attempts preempted"),

@@ -7,8 +7,8 @@ use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
 
 use super::World;
-use super::kind::{Event, Message, Process};
-use crate::harness::Phase;
+use super::kind::{Event, Message, Process, START, STOP};
+use crate::harness::{Phase, metered};
 use crate::queue::ms;
 
 const CALL_TIMEOUT_MS: u64 = 800;
@@ -48,6 +48,10 @@ impl World {
             Process::Worker(worker) => Some(worker),
             Process::Scheduler(_) => None,
         }
+    }
+
+    pub(super) fn lacks_lease(&self, at: usize) -> bool {
+        matches!(&self.nodes[at].process, Some(Process::Worker(worker)) if worker.lease_until <= self.clock(at))
     }
 
     /// Each process with its node and millicores. The watchdog has killed those of a paused agent without a lease.
@@ -91,7 +95,7 @@ impl World {
         let Some(worker) = self.worker(at) else {
             return;
         };
-        worker.agent.step(input, now, &mut effects);
+        metered(|| worker.agent.step(input, now, &mut effects));
         if worker.agent.has_left() {
             self.counters.add("workers drained");
             return self.restart_worker(at);
@@ -123,6 +127,7 @@ impl World {
             }
             // Some processes outlast their grace period.
             Effect::Terminate(id) => {
+                self.in_progress(STOP, [at, self.group_leader().unwrap_or(at)]);
                 let delay = ms(self.rng.u64(..1500));
                 self.after_on(delay, at, Event::Exit(at, id, 143));
             }
@@ -132,6 +137,7 @@ impl World {
 
     fn on_process_start(&mut self, at: usize, id: ProcessId, launch: &Launch) {
         self.kind.oracle.on_start(id, launch);
+        self.in_progress(START, [at, self.group_leader().unwrap_or(at)]);
         let other = self
             .live_processes()
             .find(|(_, other, _)| other.job == id.job && other.attempt != id.attempt);
@@ -166,6 +172,13 @@ impl World {
             .is_some_and(|worker| worker.processes.remove(&id).is_some())
         {
             self.kind.oracle.exit_codes.insert(id, code);
+            self.in_progress(STOP, [at, self.group_leader().unwrap_or(at)]);
+            // The output lists the items of a fan-out.
+            let items = if self.shape.is_large {
+                self.rng.u32(1..40)
+            } else {
+                2
+            };
             self.step_agent(at, Input::Log(id, format!("{id:?}\n").into()));
             self.step_agent(
                 at,
@@ -173,7 +186,10 @@ impl World {
                     id,
                     Exit {
                         code: Some(code),
-                        output: "p\nq".into(),
+                        output: (0..items)
+                            .map(|item| item.to_string())
+                            .collect::<Vec<_>>()
+                            .join("\n"),
                         ..Exit::default()
                     },
                 ),

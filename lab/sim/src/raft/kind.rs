@@ -17,7 +17,10 @@ use super::parameters::{MAX_MEMBERS, Parameters};
 use super::partial_partition::PartialPartition;
 use super::wal_model::WalModel;
 use super::{Client, KvModel, Op, World};
-use crate::harness::{Config, GroupEvent, Kind, Phase};
+use crate::harness::{
+    Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MEMBERSHIP_CHANGE, Phase,
+    SNAPSHOT_TRANSFER,
+};
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
 
@@ -81,6 +84,7 @@ pub(super) enum Requester {
     Client { client: usize, op: Op, since: Time },
     Admin,
     Nemesis,
+    Burst,
 }
 
 /// A request pending at a member.
@@ -95,12 +99,32 @@ pub(super) struct PendingRequest {
 impl Kind for Raft {
     const NAME: &str = "raft";
     const COVERAGE: &[&str] = super::counters::COVERAGE;
+    const OPERATIONS: &[&str] = &[ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER];
+    const GUARANTEES: &[Guarantee] = &[
+        ("Acknowledged write", Some("disks lost")),
+        ("Read", Some("stale reads with a bound")),
+        (
+            "Write without a response",
+            Some("session writes retried and answered from the session cache"),
+        ),
+        ("Crashed or partitioned", Some("long partial partitions")),
+        (
+            "Lost quorum",
+            Some("leaders that stepped down through check quorum"),
+        ),
+        (
+            "Full, slow or stalled",
+            Some("leaders replaced after a gray failure"),
+        ),
+        ("Checksum failure", Some("members that reported damage")),
+        ("Clock skew", Some("clocks that jumped ahead")),
+    ];
     type Process = QuorumChecker;
     type Message = Infallible;
     type Event = Event;
 
-    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(rng);
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
         let config = parameters.config();
         let raft = Raft {
             stage: Stage::Recovery,
@@ -180,6 +204,18 @@ impl Kind for Raft {
 
     fn on_group_event(world: &mut World, slot: usize, event: GroupEvent<'_>) {
         world.observe(slot, event);
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        world.membership_problem()
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_store(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        1 << 20
     }
 
     fn bugs() -> Vec<Bug> {

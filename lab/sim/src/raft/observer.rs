@@ -218,6 +218,7 @@ impl World {
             }
             Requester::Admin => self.on_admin_reply(correlation_id, reply),
             Requester::Nemesis => self.on_nemesis_reply(reply),
+            Requester::Burst => {}
         }
     }
 }

@@ -8,7 +8,7 @@ use fastrand::Rng;
 
 use super::gray_failure::GrayFailure;
 use super::{KeyValue, Raft, World};
-use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
+use crate::harness::{Config, DataShape, FaultRates, GroupConfig, Nemesis};
 use crate::queue::{Time, ms};
 
 /// The election timeout, in milliseconds.
@@ -92,12 +92,15 @@ pub struct Parameters {
     pub segment_bytes: u64,
     /// Snapshot chunk size in bytes.
     pub chunk_bytes: usize,
+    /// Leaders get bursts of writes, which make the state large and diverged logs long.
+    pub write_bursts: bool,
 }
 
 impl Parameters {
     /// Draws random parameters.
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         let power_losses = rng.bool();
+        let scale = if shape.is_large { 8 } else { 1 };
         let partial_partition = rng.u8(..8) == 0;
         let faults_for = ms(rng.u64(1200..2600));
         Parameters {
@@ -130,15 +133,16 @@ impl Parameters {
             short_sessions: rng.u8(..3) == 0,
             gray_failure: GrayFailure::draw(rng),
             keep_entries: rng.u64(1..20),
-            compact_after_entries: rng.u64(5..60),
+            compact_after_entries: rng.u64(5..60) * scale,
             compact_after_bytes: if rng.u8(..4) == 0 { 512 } else { 1 << 20 },
             slow_installs: rng.u8(..4) == 0,
             // Keep requests pending on a member throughout a long partition.
             request_timeout_ms: if partial_partition { 4000 } else { 600 },
             even_values: rng.bool(),
-            pending_bytes: 1 << rng.u32(8..16),
+            pending_bytes: (scale as usize) << rng.u32(8..16),
             segment_bytes: 1 << rng.u32(10..15),
-            chunk_bytes: rng.usize(16..400),
+            chunk_bytes: rng.usize(16..400) * scale as usize,
+            write_bursts: shape.is_large,
         }
     }
 
@@ -151,6 +155,8 @@ impl Parameters {
                 (1, self.outages, World::outage),
                 (2, self.partitions, World::partition_and_reconfigure),
                 (1, self.one_way, World::cut_one_way),
+                (1, self.one_way, World::delay_one_way),
+                (4 * u32::from(self.write_bursts), true, World::write_burst),
                 (1, self.pauses, World::pause),
                 (1, self.slow_disks, World::slow_disk),
                 (2, self.frozen_disks, World::freeze),

@@ -32,6 +32,9 @@ pub(super) fn nemesis(parameters: &Parameters) -> Nemesis<RateLimiter> {
             (2, parameters.one_way, |world, at| {
                 world.lossy(World::cut_one_way, at)
             }),
+            (2, parameters.one_way, |world, at| {
+                world.lossy(World::delay_one_way, at)
+            }),
             (2, parameters.pauses, |world, at| {
                 world.lossy(World::pause_once, at)
             }),

@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
-use quorate_rate_limiter_core::gossip::GossipMessage;
 use quorate_rate_limiter_core::lease::LeaseRequest;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Message, Notification, Ring};
 use quorate_rate_limiter_core::{
-    CounterOp, DecisionMode, LEASE_EXPIRY, OnPartition, OpResult, Sharing, Source,
+    CounterOp, Counters, DecisionMode, LEASE_EXPIRY, OnPartition, OpResult, Sharing, Source, Usage,
     decide_local_fallback,
 };
 
 use super::oracle::UsageInFlight;
 use super::process::Request;
-use super::simulation::{Event, Frame, World};
+use super::simulation::{Event, Frame, HANDOVER, LEASE, RESERVATION, World};
+use crate::harness::metered;
 use crate::queue::{Time, ms};
 
 /// How long a member waits for a peer's response, or for a handover.
@@ -171,6 +171,22 @@ impl World {
         Ok(decision.results)
     }
 
+    /// Checks a member's counter table, and that a checkpoint of it would restore the same counters.
+    pub(super) fn audit_counters(&mut self, at: usize) {
+        let time = self.time(at);
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        process.counters.audit();
+        let checkpoint = process.counters.snapshot(0..usize::MAX, time);
+        let mut restored = Counters::new(self.kind.parameters.max_counters);
+        let result = restored.restore(&checkpoint, time, time);
+        assert!(
+            result.is_ok() && restored.snapshot(0..usize::MAX, time) == checkpoint,
+            "checkpoint: n-{at} would restore other counters"
+        );
+    }
+
     /// Checks that at most one member may decide on a shard key, whether or not requests arrive.
     pub(super) fn check_single_owner(&self, shard_key: u64) {
         let decides = |at: &usize| {
@@ -284,6 +300,12 @@ impl World {
         for (recipient, chunk) in chunks {
             let moved = Notification::Handover(chunk).encode();
             let carried = carried.remove(&recipient).unwrap_or_default();
+            let to = self.member_named(&recipient);
+            self.in_progress(HANDOVER, [at, to]);
+            for (key, _) in &carried {
+                self.count_copy(to, "counter", *key as u64);
+            }
+            self.audit_soon(at);
             self.send_to(at, &recipient, Frame::Message(moved, carried));
         }
         let version = change.after().version;
@@ -337,9 +359,13 @@ impl World {
         let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        process.counters.sweep(time);
-        let lease_requests = process.leases.expire(time);
-        let gossip_messages: Vec<(String, GossipMessage)> = process.gossip.next_messages(time);
+        let (lease_requests, gossip_messages) = metered(|| {
+            process.counters.sweep(time);
+            (
+                process.leases.expire(time),
+                process.gossip.next_messages(time),
+            )
+        });
         self.send_lease_requests(at, lease_requests);
         for (name, gossip_messages) in gossip_messages {
             self.send_lossy(at, &name, &Notification::Gossip(gossip_messages));
@@ -373,6 +399,9 @@ impl World {
                 mode,
                 ops,
             }) => {
+                if mode != DecisionMode::Decide {
+                    self.in_progress(RESERVATION, [at, from]);
+                }
                 let op_results = self.decide_as_owner(at, &ops, mode, Some(version));
                 let response = DecideResponse {
                     number,
@@ -385,6 +414,11 @@ impl World {
                 _,
                 LeaseRequest::Return { number, spent, .. },
             )) => {
+                assert_eq!(
+                    spent,
+                    self.kind.oracle.spent_from(number),
+                    "lease: a holder reports other hits than it spent"
+                );
                 process.counters.return_lease(number, spent, time);
             }
             Message::Notification(Notification::LeaseRequest(
@@ -408,9 +442,13 @@ impl World {
                     self.kind.oracle.on_lease_granted(
                         process.ownership().id(),
                         number,
-                        &wanted,
+                        &Usage {
+                            count: leased.count,
+                            ..wanted
+                        },
                         now,
                     );
+                    self.in_progress(LEASE, [at, self.member_named(&from)]);
                     self.send_lossy(
                         at,
                         &from,

@@ -13,8 +13,10 @@
 //! | `oracle` | checks each member's decisions against the usage it knows of |
 //! | `reservations` | checks two-phase reservations |
 //! | `losses` | checks the limit across successive owners |
+//! | `full_restart` | checks that checkpoints survive a restart of all members |
 
 mod faults;
+mod full_restart;
 mod losses;
 mod member;
 mod membership;

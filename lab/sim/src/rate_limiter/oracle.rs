@@ -20,8 +20,8 @@ use crate::queue::{Time, ms};
 
 /// How much shorter or longer a window can be on a member's clock.
 const DRIFT_PERCENT: u64 = 3;
-/// Handed-over usage is dated from its arrival, which a paused process delays by up to this long.
-const MAX_HANDOVER_DELAY: Time = ms(3500);
+/// Handed-over usage is dated from its arrival, which a delayed link and then a paused process postpone by up to this long.
+const MAX_HANDOVER_DELAY: Time = ms(6500);
 
 /// The usage of one counter that a member knows of.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +52,8 @@ pub struct Oracle {
     known: BTreeMap<(u64, u128), KnownUsage>,
     /// When each lease was first granted.
     granted_at: BTreeMap<u64, Time>,
+    /// The hits of each lease. A duplicated request can be granted again, and the holder takes one of the grants.
+    granted: BTreeMap<u64, u32>,
     /// The hits spent from each lease.
     spent: BTreeMap<u64, Vec<(Time, u32)>>,
     /// The ring version under which a member handed a counter over.
@@ -201,11 +203,23 @@ impl Oracle {
     }
 
     /// An owner granted a lease.
-    pub fn on_lease_granted(&mut self, id: &ProcessId, number: u64, wanted: &Usage, now: Time) {
+    pub fn on_lease_granted(&mut self, id: &ProcessId, number: u64, granted: &Usage, now: Time) {
+        let count = self.granted.entry(number).or_default();
+        *count = granted.count.max(*count);
         self.granted_at.entry(number).or_insert(now);
-        let known = self.known.entry((id.incarnation, wanted.key)).or_default();
-        known.shard_key = wanted.shard_key;
+        let known = self.known.entry((id.incarnation, granted.key)).or_default();
+        known.shard_key = granted.shard_key;
         known.leases.insert(number);
+    }
+
+    /// The hits that a holder has spent from a lease.
+    pub fn spent_from(&self, number: u64) -> u32 {
+        self.spent
+            .get(&number)
+            .into_iter()
+            .flatten()
+            .map(|(_, cost)| cost)
+            .sum()
     }
 
     /// A holder spent from a lease. The hits count for every member that knows of the lease.
@@ -218,6 +232,11 @@ impl Oracle {
         );
         let spent = self.spent.entry(number).or_default();
         spent.push((now, op.cost));
+        let (total, granted) = (self.spent_from(number), self.granted[&number]);
+        assert!(
+            total <= granted,
+            "lease: a holder spent {total} of {granted} hits"
+        );
         self.losses.taken(op, None, windows(op).0, now);
         let knows = |known: &&KnownUsage| known.leases.contains(&number) && !known.is_merged;
         let limit = op.quota.limit;

@@ -6,7 +6,7 @@ use quorate_rate_limiter_core::{
     Algorithm, Effect, OnPartition, Quota, Rule, Rules, Sharing, Unit, Window,
 };
 
-use crate::harness::FaultRates;
+use crate::harness::{DataShape, FaultRates};
 use crate::queue::{Time, ms};
 
 /// The rule domains. Each request uses one.
@@ -56,7 +56,7 @@ pub struct Parameters {
 
 impl Parameters {
     /// Draws a configuration.
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         // A small table has fewer counters than there are keys.
         let is_small = rng.u8(..4) == 0;
         let has_churn = rng.u8(..4) < if is_small { 3 } else { 1 };
@@ -77,7 +77,13 @@ impl Parameters {
             members,
             voters,
             max_counters: if is_small { rng.usize(4..12) } else { 10_000 },
-            tenants: if is_small || has_churn { 8 } else { 2 },
+            tenants: if shape.is_large && !is_small {
+                300
+            } else if is_small || has_churn {
+                8
+            } else {
+                2
+            },
             users: rng.u32(1..4),
             burst: has_churn.then(|| ms(rng.u64(250..700))),
             sharing,
@@ -103,10 +109,10 @@ impl Parameters {
 
     /// Draws the tenant of a request. With key churn, tenant 0 sends half of the requests and the others send bursts in turn.
     /// Idle counters then expire and free their entries, and leases are left unspent.
-    pub fn tenant(&self, rng: &mut Rng, now: Time) -> u64 {
+    pub fn tenant(&self, shape: DataShape, rng: &mut Rng, now: Time) -> u64 {
         let tenants = u64::from(self.tenants);
         match self.burst {
-            None => rng.u64(..tenants),
+            None => shape.pick(tenants as usize, rng) as u64,
             Some(_) if rng.bool() => 0,
             Some(burst) => 1 + now / burst % (tenants - 1),
         }

@@ -8,7 +8,7 @@ use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::controller::Controller;
 use quorate_rate_limiter_core::ring::{LossTracker, Membership, OwnershipLease, ProcessId};
-use quorate_rate_limiter_core::{CounterOp, Counters, Micros, TwoPhaseReservation};
+use quorate_rate_limiter_core::{Checkpoint, CounterOp, Counters, Micros, TwoPhaseReservation};
 
 use super::parameters::Parameters;
 use crate::queue::Time;
@@ -70,17 +70,30 @@ pub struct Process {
 
 impl Process {
     /// A member that starts at these readings of the wall clock and the monotonic clock.
-    pub fn new(id: ProcessId, parameters: &Parameters, wall: Duration, clock: Duration) -> Self {
+    pub fn new(
+        id: ProcessId,
+        parameters: &Parameters,
+        checkpoint: &Checkpoint,
+        wall: Duration,
+        clock: Duration,
+    ) -> Self {
+        let mut counters = Counters::new(parameters.max_counters);
+        let restored = checkpoint
+            .read(|taken_at, chunk| counters.restore(chunk, taken_at, wall.as_micros() as Micros));
         Self {
             epoch: (wall - clock).as_micros() as Micros,
-            membership: Membership::new(id.clone(), false, clock),
+            membership: Membership::new(
+                id.clone(),
+                restored.expect("the checkpoint is intact"),
+                clock,
+            ),
             driver: Some(Driver::new(Controller::new(
                 id.clone(),
                 parameters.voters,
                 clock,
             ))),
             losses: LossTracker::new(id.clone()),
-            counters: Counters::new(parameters.max_counters),
+            counters,
             leases: LeaseCache::new(id.incarnation << 20),
             gossip: Gossip::new(id),
             replicated_version: 0,

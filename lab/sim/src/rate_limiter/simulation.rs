@@ -7,14 +7,18 @@ use quorate_group_core::metadata;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
     DecideResponse, ForwardedResponse, Machine, Message, Notification, ProcessId, Ring,
+    is_replicated_key,
 };
 use quorate_rate_limiter_core::{Action, Descriptor, Micros, Rules};
 
 use super::faults::nemesis;
+use super::full_restart::FullRestart;
 use super::oracle::{Oracle, UsageInFlight};
 use super::parameters::{DOMAINS, Parameters};
 use super::process::{Process, Request};
-use crate::harness::{self, Config, GroupConfig, GroupEvent, Kind, Phase};
+use crate::harness::{
+    self, Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Phase,
+};
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
 
@@ -28,6 +32,12 @@ const MAX_DRIFT: u64 = 24_000;
 const RECOVERY_TIMEOUT: Time = ms(15_000);
 /// The cluster has recovered once no member has used local fallback for this long.
 const QUIET_PERIOD: Time = ms(1000);
+/// The ownership of this many shard keys is checked at every request.
+const MAX_SHARD_KEYS: usize = 40;
+
+pub(super) const HANDOVER: &str = "faults aimed at a handover";
+pub(super) const LEASE: &str = "faults aimed at a quota lease";
+pub(super) const RESERVATION: &str = "faults aimed at a two-phase request";
 
 pub(super) type World = harness::World<RateLimiter>;
 
@@ -37,9 +47,10 @@ pub struct RateLimiter {
     rules: Rules,
     /// The committed ring.
     pub(super) ring: Ring,
-    /// The shard keys of all counters so far.
+    /// The shard keys of the first counters.
     shard_keys: BTreeSet<u64>,
     pub(super) oracle: Oracle,
+    pub(super) full_restart: FullRestart,
     last_number: u64,
     /// When a member last used local fallback.
     pub(super) last_fallback_at: Time,
@@ -156,12 +167,25 @@ impl Kind for RateLimiter {
         "ring reads of non-voters",
         "Raft leader changes",
     ];
+    const OPERATIONS: &[&str] = &[ELECTION, HANDOVER, LEASE, RESERVATION];
+    const GUARANTEES: &[Guarantee] = &[
+        ("`Owner`", Some("refused by the owner")),
+        ("`Lease`", Some("allowed from a lease")),
+        ("`Gossip`", Some("allowed by gossip")),
+        ("Planned restart", Some("counters handed over")),
+        ("An owner dies", Some("counters replicated")),
+        ("All members are stopped", Some("all members stopped")),
+        ("All members are killed", Some("all members killed")),
+        ("`Deny`", Some("refused in doubt")),
+        ("`Local`", Some("allowed in doubt")),
+        ("`Allow`", Some("allowed in doubt")),
+    ];
     type Process = Process;
     type Message = Frame;
     type Event = Event;
 
-    fn new(rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(rng);
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
         let config = Config {
             nodes: parameters.members,
             network: parameters.network,
@@ -181,6 +205,7 @@ impl Kind for RateLimiter {
             shard_keys: BTreeSet::new(),
             oracle: Oracle::new(parameters.is_exact(), parameters.has_room()),
             last_number: 0,
+            full_restart: FullRestart::default(),
             last_fallback_at: 0,
             evict_during_read: None,
             leave_after_join: None,
@@ -210,7 +235,13 @@ impl Kind for RateLimiter {
             incarnation: world.rng.u64(1..),
         };
         let wall = world.nodes[at].clock.wall(world.now());
-        Process::new(id, &world.kind.parameters, wall, world.clock(at))
+        Process::new(
+            id,
+            &world.kind.parameters,
+            &world.checkpoint(at),
+            wall,
+            world.clock(at),
+        )
     }
 
     fn on_exit(world: &mut World, _: usize, process: Process) {
@@ -255,11 +286,15 @@ impl Kind for RateLimiter {
             Event::RetryRound { at, request } => world.run_round(at, request),
             Event::Timeout { at, number } => world.on_timeout(at, number),
             Event::ForwardTimeout { at, number } => world.on_forwarded_response(at, number, None),
-            Event::HandOver { at } => world.hand_over(at),
+            Event::HandOver { at } => {
+                world.hand_over(at);
+                world.write_checkpoint(at);
+            }
             Event::Replicate { at } => world.replicate(at),
             Event::Tick { at } => world.tick(at),
             Event::Leave { at } => world.leave_ring(at),
             Event::Exit { at } => {
+                world.write_checkpoint(at);
                 world.kill(at);
                 let delay = ms(world.rng.u64(1..500));
                 world.start_after(delay, at);
@@ -272,6 +307,9 @@ impl Kind for RateLimiter {
 
     /// All members must be settled, and none may use local fallback.
     fn check(world: &mut World) -> Option<String> {
+        if world.phase == Phase::Draining && !world.kind.full_restart.has_begun() {
+            return None;
+        }
         let is_settled = |at: usize| {
             let process = world.nodes[at].process.as_ref();
             process.is_some_and(|it| it.ownership().is_settled(world.clock(at)))
@@ -279,12 +317,21 @@ impl Kind for RateLimiter {
         let waiting = (0..world.nodes.len()).find(|at| !is_settled(*at));
         let quiet = world.now() - world.kind.last_fallback_at.max(world.phase_since);
         let has_recovered = waiting.is_none() && QUIET_PERIOD <= quiet;
-        (world.phase == Phase::Healing && !has_recovered).then(|| {
+        if has_recovered && world.phase == Phase::Draining {
+            return world.lost_usage();
+        }
+        (!has_recovered).then(|| {
             format!(
                 "member {waiting:?} has not settled, or local fallback was used {} ms ago",
                 quiet / 1000
             )
         })
+    }
+
+    fn on_phase(world: &mut World) {
+        if world.phase == Phase::Draining {
+            world.begin_full_restart();
+        }
     }
 
     fn describe(frame: &Frame) -> String {
@@ -296,6 +343,19 @@ impl Kind for RateLimiter {
         }
     }
 
+    fn lagging(world: &World) -> Option<String> {
+        let at = (0..world.nodes.len()).find(|at| !world.has_joined(*at))?;
+        Some(format!("n-{at} does not join the ring"))
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_counters(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        512 << 10
+    }
+
     fn bugs() -> Vec<Bug> {
         bugs_of!(quorate_rate_limiter_core)
     }
@@ -303,12 +363,19 @@ impl Kind for RateLimiter {
 
 impl World {
     fn client(&mut self) {
+        if self.phase >= Phase::Draining {
+            return;
+        }
         let at = self.rng.usize(..self.nodes.len());
         // Daily counters would soon fill a small table.
         let domains = &DOMAINS[usize::from(!self.kind.parameters.has_room())..];
         let domain = domains[self.rng.usize(..domains.len())];
         let now = self.now();
-        let tenant = self.kind.parameters.tenant(&mut self.rng, now).to_string();
+        let tenant = self
+            .kind
+            .parameters
+            .tenant(self.shape, &mut self.rng, now)
+            .to_string();
         let user = self.rng.u32(..self.kind.parameters.users).to_string();
         let entries = [("tenant", tenant.as_str()), ("user", user.as_str())];
         let descriptor = Descriptor {
@@ -320,9 +387,14 @@ impl World {
         };
         let mut ops = Vec::new();
         self.kind.rules.append_ops(0, &descriptor, &mut ops);
-        self.kind
-            .shard_keys
-            .extend(ops.iter().map(|op| op.shard_key));
+        for op in ops.iter().filter(|op| is_replicated_key(op.key)) {
+            self.kind.full_restart.ops.insert(op.key, op.clone());
+        }
+        if self.kind.shard_keys.len() < MAX_SHARD_KEYS {
+            self.kind
+                .shard_keys
+                .extend(ops.iter().map(|op| op.shard_key));
+        }
         for shard_key in &self.kind.shard_keys {
             self.check_single_owner(*shard_key);
         }
@@ -362,7 +434,7 @@ impl World {
         self.send(at, self.member_named(to), frame);
     }
 
-    fn member_named(&self, name: &str) -> usize {
+    pub(super) fn member_named(&self, name: &str) -> usize {
         let node = self.node_named(name);
         node.unwrap_or_else(|| panic!("a member sends to {name}, which does not exist"))
     }

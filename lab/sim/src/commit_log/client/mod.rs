@@ -19,7 +19,7 @@ use keys::with_key;
 
 use super::parameters::Parameters;
 use super::{Event, World};
-use crate::harness::Phase;
+use crate::harness::{DataShape, Phase};
 use crate::queue::{Time, ms};
 
 /// The topic that all clients use.
@@ -162,7 +162,7 @@ impl Client {
             return Some((any_broker, RequestKind::Metadata));
         }
         let partitions: Vec<i32> = self.leaders.keys().copied().collect();
-        let any = partitions[rng.usize(..partitions.len())];
+        let any = partitions[world.shape.pick(partitions.len(), rng)];
         let (partition, kind) = match &mut self.role {
             Role::Producer {
                 is_idempotent: true,
@@ -213,6 +213,7 @@ impl Client {
 
 /// The simulation state that clients can see.
 struct ClientView {
+    shape: DataShape,
     brokers: usize,
     phase: Phase,
     age: Time,
@@ -222,6 +223,7 @@ struct ClientView {
 impl World {
     pub(super) fn step_client(&mut self, client: usize) {
         let view = ClientView {
+            shape: self.shape,
             brokers: self.nodes.len(),
             phase: self.phase,
             age: self.now(),
@@ -278,6 +280,12 @@ impl World {
         self.drain_output(at);
     }
 
+    /// Like [`Self::deliver_request`], but abandons the client's earlier requests to this broker.
+    pub(super) fn reconnect_and_deliver(&mut self, client: usize, at: usize, frame: Bytes) {
+        self.disconnect(client, at);
+        self.deliver_request(client, at, frame);
+    }
+
     pub(super) fn client_timeout(&mut self, client: usize, number: u64) {
         let state = &mut self.kind.clients[client];
         let Some((_, at, _)) = state
@@ -298,12 +306,16 @@ impl World {
             _ => {}
         }
         self.counters.add("request timeouts");
+        self.disconnect(client, at);
+        self.schedule_client(client);
+    }
+
+    fn disconnect(&mut self, client: usize, at: usize) {
         if let Some(process) = &mut self.nodes[at].process
             && let Some(id) = process.clients.remove(&client)
         {
             process.broker.disconnect(id);
         }
-        self.schedule_client(client);
     }
 
     fn schedule_client(&mut self, client: usize) {

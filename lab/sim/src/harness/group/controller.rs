@@ -8,7 +8,7 @@ use quorate_group_core::metadata::{Action, Controller, Driver};
 use quorate_store::MapStore;
 
 use super::{GROUP, GroupEvent};
-use crate::harness::{Kind, World};
+use crate::harness::{Kind, World, metered};
 
 /// A kind with a metadata group. It calls [`World::tick_controller`] from [`Kind::wake`], and
 /// [`World::notify_controller`] from [`Kind::on_group_event`]. The controller runs on the node's monotonic clock.
@@ -39,7 +39,7 @@ impl<K: MetadataKind> World<K> {
     pub fn tick_controller(&mut self, at: usize) {
         self.drive(at, |driver, _, clock| {
             if driver.deadline() <= clock {
-                driver.tick(clock);
+                metered(|| driver.tick(clock));
             }
         });
     }

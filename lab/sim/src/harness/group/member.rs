@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_group_core::{
-    Config, Effect, Groups, Input, LogWriter, PeerMessage, Reply, Task, decode_message,
+    Config, Effect, Groups, Input, LogWriter, PeerBody, PeerMessage, Reply, Task, decode_message,
     encode_message, open_identity, recover,
 };
-use quorate_raft::{Index, MemberAddress, MemberId, Role, WriteId};
+use quorate_raft::{Body, Index, MemberAddress, MemberId, Payload, Role, WriteId};
 use quorate_store::{Disk, MapStore};
 
 use super::admin::FIRST_ADMIN_REQUEST;
@@ -17,7 +17,7 @@ use super::storage::IoQueues;
 use super::{GROUP, GroupEvent};
 use crate::harness::network::Channel;
 use crate::harness::world::ProcessEvent;
-use crate::harness::{Kind, World};
+use crate::harness::{ELECTION, Kind, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER, World, metered};
 use crate::queue::{Time, ms};
 use crate::trace::fingerprint;
 
@@ -103,6 +103,7 @@ impl<K: Kind> World<K> {
             durable: 0,
             published: (Index::MAX, 0),
         });
+        self.sample_state(at, self.raft(at).map_or(0, |raft| raft.applied()));
         self.schedule_round(at, self.now());
         if is_fresh {
             self.schedule_reconcile();
@@ -185,12 +186,12 @@ impl<K: Kind> World<K> {
         };
         let mut effects = Vec::new();
         for input in inputs {
-            groups.step(input, clock, &mut effects);
+            metered(|| groups.step(input, clock, &mut effects));
         }
         if groups.deadline().is_some_and(|due| due <= clock) {
-            groups.step(Input::Tick, clock, &mut effects);
+            metered(|| groups.step(Input::Tick, clock, &mut effects));
         }
-        groups.flush(clock, &mut effects);
+        metered(|| groups.flush(clock, &mut effects));
         let changed = effects.iter().any(|it| matches!(it, Effect::Changed));
         for effect in effects {
             // An effect may end the process.
@@ -297,6 +298,7 @@ impl<K: Kind> World<K> {
         let Some(target) = host.and_then(|(host, _)| self.node_named(host)) else {
             panic!("n-{at} sends to an unknown address {member_address:?}")
         };
+        self.report_raft_progress(at, target, &message.body);
         let event = |bytes| {
             ProcessEvent::Member(MemberEvent::Message {
                 sender: at,
@@ -309,6 +311,31 @@ impl<K: Kind> World<K> {
             && self.nodes[target].disk.raft.identity == Some(to);
         if !arrives && self.rng.u8(..8) == 0 {
             self.member_event_after(ms(5), at, MemberEvent::Unreachable(to));
+        }
+    }
+
+    /// Reports the operation that a message belongs to, and the data that it copies.
+    fn report_raft_progress(&mut self, from: usize, to: usize, body: &PeerBody) {
+        match body {
+            PeerBody::SnapshotChunk { offset, .. } => {
+                self.in_progress(SNAPSHOT_TRANSFER, [from, to]);
+                self.count_copy(to, "the snapshot chunk at", *offset);
+            }
+            PeerBody::Raft(message) => match &message.body {
+                Body::TimeoutNow | Body::VoteReply { pre: false, .. } => {
+                    self.in_progress(ELECTION, [from, to])
+                }
+                Body::Append { entries, .. } => {
+                    for entry in entries {
+                        self.count_copy(to, "Raft entry", entry.index);
+                        if matches!(entry.payload, Payload::Configuration(_)) {
+                            self.in_progress(MEMBERSHIP_CHANGE, [from, to]);
+                        }
+                    }
+                }
+                _ => {}
+            },
+            _ => {}
         }
     }
 

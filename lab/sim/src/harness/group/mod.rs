@@ -8,11 +8,13 @@
 //! | `admin` | forms the group and replaces lost members, as the operator does |
 //! | `controller` | connects a kind's controller to its member |
 //! | `machine` | records the commands that are applied |
+//! | `replay` | compares the members' states with a replay of the log |
 
 mod admin;
 mod controller;
 mod machine;
 mod member;
+mod replay;
 mod storage;
 
 use std::sync::Arc;
@@ -109,6 +111,9 @@ pub(super) struct Group {
     /// The latest term that had a leader.
     led_term: Term,
     admin: admin::Admin,
+    replay: replay::Replay,
+    /// The index that every member must reach after the faults.
+    catch_up_index: Option<Index>,
 }
 
 impl Group {
@@ -118,6 +123,8 @@ impl Group {
             committed: 0,
             led_term: 0,
             admin: admin::Admin::default(),
+            replay: replay::Replay::default(),
+            catch_up_index: None,
             config,
         }
     }
@@ -159,6 +166,19 @@ impl<K: Kind> World<K> {
             name: name.to_string(),
             address: [name, ":7071"].concat(),
         }
+    }
+
+    /// Describes a member of the leader's configuration that lacks commands from before the faults ended.
+    pub(super) fn lagging_member(&mut self) -> Option<String> {
+        let group = self.group.as_mut()?;
+        let index = *group.catch_up_index.get_or_insert(group.committed);
+        let Some(leader) = self.group_leader().and_then(|at| self.raft(at)) else {
+            return Some("the Raft group has no leader".into());
+        };
+        let lags =
+            |raft: &Raft| leader.configuration().contains(raft.id()) && raft.applied() < index;
+        let at = (0..self.nodes.len()).find(|at| self.raft(*at).is_some_and(lags))?;
+        Some(format!("n-{at} does not apply entry {index}"))
     }
 
     fn group(&mut self) -> &mut Group {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use quorate_group_core::{Context, Input, Record, Task, TaskQueue, run};
+use quorate_group_core::{Context, Input, Record, Task, TaskQueue, TaskResult, run};
 use quorate_raft::WriteId;
 use quorate_store::{Batch, Disk, MapStore, Read, StateError, StateStore};
 
@@ -16,6 +16,8 @@ use crate::queue::{Time, ms};
 
 /// How often a stalled disk is polled.
 const STALL_POLL_INTERVAL: Time = ms(10);
+/// A member's state is compared with a replay at every multiple of this index.
+const STATE_SAMPLE_INTERVAL: u64 = 32;
 
 /// A member's pending I/O.
 #[derive(Default)]
@@ -143,6 +145,9 @@ impl<K: Kind> World<K> {
         }
         let (queue, budget) = (task.queue(), self.crash_budget(&task));
         let group = self.group();
+        if let Task::Apply(entries) = &*task {
+            group.replay.record(entries);
+        }
         let (machine, feature_level) = (group.machine.clone(), group.config.feature_level);
         let data = &self.nodes[at].disk.raft;
         let disk: Disk = Arc::new(data.fs.clone());
@@ -172,6 +177,17 @@ impl<K: Kind> World<K> {
             self.stop(at, power_loss);
             let delay = ms(self.rng.u64(1..200));
             return self.start_after(delay, at);
+        }
+        match &result {
+            TaskResult::Applied { index, .. } if index.is_multiple_of(STATE_SAMPLE_INTERVAL) => {
+                self.sample_state(at, *index)
+            }
+            TaskResult::Installed { meta, .. } => {
+                self.sample_state(at, meta.index);
+                self.audit_soon(at);
+            }
+            TaskResult::SnapshotTaken(_) => self.audit_soon(at),
+            _ => {}
         }
         K::on_group_event(self, at, GroupEvent::TaskDone(&result));
         let group = GROUP;

@@ -9,7 +9,7 @@ use quorate_raft_cluster_core::{
     Command, CommandResponse, Condition, Expect, Operation, Verdict, View,
 };
 
-use crate::harness::{GROUP, Phase};
+use crate::harness::{DataShape, GROUP, Phase};
 use crate::queue::{Time, ms};
 use crate::raft::World;
 use crate::raft::counters::Reached;
@@ -81,8 +81,8 @@ impl Client {
     }
 }
 
-fn key(rng: &mut Rng) -> Bytes {
-    Bytes::from(format!("k{}", rng.u8(..5)))
+fn key(shape: DataShape, rng: &mut Rng) -> Bytes {
+    Bytes::from(format!("k{}", shape.pick(5, rng)))
 }
 
 impl World {
@@ -104,7 +104,7 @@ impl World {
         let unique_id = self.next_id();
         let short = self.kind.parameters.short_sessions;
         let floor = self.kind.model.floor();
-        let even = self.kind.parameters.even_values;
+        let (even, shape) = (self.kind.parameters.even_values, self.shape);
         let (client, rng) = (&mut self.kind.clients[number], &mut self.rng);
         let Some(session) = client.session else {
             if rng.u8(..3) > 0 {
@@ -118,18 +118,20 @@ impl World {
                 };
             }
             return Op::Read {
-                key: key(rng),
+                key: key(shape, rng),
                 floor,
             };
         };
         match rng.u8(..20) {
             0..=7 => Op::Read {
-                key: key(rng),
+                key: key(shape, rng),
                 floor,
             },
-            8 => Op::Stale { key: key(rng) },
+            8 => Op::Stale {
+                key: key(shape, rng),
+            },
             9..=10 => Op::Write {
-                command: command(client, unique_id, even, rng),
+                command: command(client, unique_id, even, shape, rng),
                 session: None,
                 maybe: false,
             },
@@ -137,7 +139,7 @@ impl World {
                 session: session.id,
             },
             _ => {
-                let command = command(client, unique_id, even, rng);
+                let command = command(client, unique_id, even, shape, rng);
                 client.session = Some(Session {
                     next: session.next + 1,
                     ..session
@@ -227,6 +229,36 @@ impl World {
         self.kind.attempts.record_request(correlation_id, &request);
         self.group_request(slot, correlation_id, request);
         correlation_id
+    }
+
+    /// Fault: the leader gets many new keys at once. Half of the time it is partitioned first, so that its log diverges.
+    pub(in crate::raft) fn write_burst(&mut self, _: usize) {
+        let Some(leader) = self.group_leader() else {
+            return;
+        };
+        self.counters.add("write bursts");
+        if self.rng.bool() {
+            self.partition(leader);
+        }
+        for _ in 0..self.rng.usize(20..200) {
+            let key = Bytes::from(format!("burst-{}", self.next_id()));
+            let command = Command::single(
+                Vec::new(),
+                Operation::Put {
+                    value: key.clone(),
+                    key,
+                },
+            )
+            .encode();
+            self.send_request(
+                leader,
+                Requester::Burst,
+                Request::Write(Write {
+                    session: None,
+                    command,
+                }),
+            );
+        }
     }
 
     fn next_id(&mut self) -> u64 {
@@ -497,10 +529,10 @@ impl World {
 }
 
 /// Builds a unique command. With `even`, values are padded to about the same length.
-fn command(client: &Client, unique_id: u64, even: bool, rng: &mut Rng) -> Bytes {
+fn command(client: &Client, unique_id: u64, even: bool, shape: DataShape, rng: &mut Rng) -> Bytes {
     let rest = "x".repeat(if even { 20 } else { rng.usize(..40) });
     let value = Bytes::from(format!("{}-{unique_id}-{rest}", client.number));
-    let put = key(rng);
+    let put = key(shape, rng);
     let mut command = Command::single(
         Vec::new(),
         Operation::Put {
@@ -508,7 +540,7 @@ fn command(client: &Client, unique_id: u64, even: bool, rng: &mut Rng) -> Bytes 
             value,
         },
     );
-    let delete = key(rng);
+    let delete = key(shape, rng);
     if rng.u8(..4) == 0 && delete != put {
         command.operations.push(Operation::Delete { key: delete });
     }
@@ -519,7 +551,7 @@ fn command(client: &Client, unique_id: u64, even: bool, rng: &mut Rng) -> Bytes 
             _ => Expect::Revision(client.revision),
         };
         command.conditions.push(Condition {
-            key: key(rng),
+            key: key(shape, rng),
             expect,
         });
     }

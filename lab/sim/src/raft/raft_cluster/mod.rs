@@ -6,6 +6,7 @@ mod model;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_group_core::read_state;
 use quorate_raft_cluster_core::{PageQuery, View};
 
 pub(super) use client::{Client, Op};
@@ -18,6 +19,21 @@ use crate::harness::GROUP;
 impl World {
     /// Checks that a member's final state equals the model.
     pub(super) fn compare_with_model(&self, slot: usize) {
+        assert!(
+            self.checked_revision(slot) == self.kind.model.revision(),
+            "n-{slot} ends at another revision"
+        );
+    }
+
+    /// Checks a member's keys, unless its store is damaged or a snapshot is half installed.
+    pub(super) fn audit_store(&self, slot: usize) {
+        if let Ok(Some(_)) = read_state(&self.nodes[slot].disk.raft.store, GROUP) {
+            self.checked_revision(slot);
+        }
+    }
+
+    /// A member's revision. Its keys must equal the model's at that revision.
+    fn checked_revision(&self, slot: usize) -> u64 {
         let view = View::new(&self.nodes[slot].disk.raft.store, GROUP);
         let Ok(page) = view.page(&PageQuery {
             limit: usize::MAX,
@@ -32,14 +48,9 @@ impl World {
             .map(|entry| (entry.key, (entry.record.mod_revision, entry.record.value)))
             .collect();
         assert!(
-            page.revision == self.kind.model.revision(),
-            "{} ends at another revision",
-            self.nodes[slot].name
+            found == self.kind.model.state(page.revision),
+            "n-{slot} has keys that differ from those written"
         );
-        assert!(
-            found == self.kind.model.state(),
-            "{} ends with keys that differ from those written",
-            self.nodes[slot].name
-        );
+        page.revision
     }
 }

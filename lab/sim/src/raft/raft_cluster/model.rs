@@ -223,10 +223,10 @@ impl KvModel {
         }
     }
 
-    /// The latest value of every key.
-    pub fn state(&self) -> BTreeMap<Bytes, (u64, Bytes)> {
+    /// The value of every key at a revision.
+    pub fn state(&self, at: u64) -> BTreeMap<Bytes, (u64, Bytes)> {
         let latest = |(key, versions): (&Bytes, &Vec<(u64, Option<Bytes>)>)| {
-            let (revision, value) = versions.last()?;
+            let (revision, value) = versions.iter().rfind(|(since, _)| *since <= at)?;
             Some((key.clone(), (*revision, value.clone()?)))
         };
         self.keys.iter().filter_map(latest).collect()

@@ -1,0 +1,208 @@
+//! A client with a topic of its own, which produces with `acks=1` and deletes records. It stays with a broker for as long as that
+//! believes it leads, so a deposed leader's log diverges far.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorate_kafka::apis::*;
+use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
+
+use super::client::{encode, read, value_of};
+use super::files::{durable_end, log_dir};
+use super::{Event, RECORD_DELETION, World};
+use crate::harness::Phase;
+use crate::queue::{Time, ms};
+
+/// The client's connection on every broker.
+pub const CONNECTION: usize = super::transactions::FIRST_CONNECTION - 1;
+const TOPIC: &str = "bulk";
+const TIMEOUT_MS: i32 = 200;
+/// Correlation ids, which identify the type of a response.
+const PRODUCE: i32 = 1;
+const DELETE_RECORDS: i32 = 2;
+
+#[derive(Default)]
+pub struct BulkClient {
+    broker: usize,
+    /// When the request in flight times out.
+    busy_until: Time,
+    /// The highest acknowledged low watermark, and the leader epoch at that time.
+    deleted: (i64, i32),
+    /// The value at each offset that any replica has held as committed.
+    committed: BTreeMap<i64, u64>,
+}
+
+impl World {
+    pub(super) fn step_bulk_client(&mut self) {
+        if self.phase >= Phase::Draining {
+            return;
+        }
+        let pause = self.rng.u64(..ms(30));
+        self.after(pause, Event::Bulk);
+        self.check_deleted_records();
+        if self.now() < self.kind.bulk.busy_until {
+            return;
+        }
+        let at = self.kind.bulk.broker;
+        match self.next_bulk_request(at) {
+            Some(frame) => {
+                self.kind.bulk.busy_until = self.now() + ms(TIMEOUT_MS as u64);
+                self.reconnect_and_deliver(CONNECTION, at, frame);
+            }
+            None => self.kind.bulk.broker = (at + 1) % self.nodes.len(),
+        }
+    }
+
+    /// `None` if the client must try another broker.
+    fn next_bulk_request(&mut self, at: usize) -> Option<Bytes> {
+        if self.nodes[at].is_paused() {
+            return None;
+        }
+        let process = self.nodes[at].process.as_ref()?;
+
+        let Some(partition) = process.broker.cluster_metadata().partition(TOPIC, 0) else {
+            let topics = Some(vec![MetadataRequestTopic::named(TOPIC)]);
+            return Some(encode(
+                0,
+                9,
+                &MetadataRequest {
+                    topics,
+                    ..Default::default()
+                },
+            ));
+        };
+        if partition.leader != at as i32 {
+            return None;
+        }
+        let (name, timeout_ms) = (TOPIC.to_owned(), TIMEOUT_MS);
+        let (records, deletes_one_in) = if self.shape.is_large {
+            (30, 150)
+        } else {
+            (2, 8)
+        };
+        if self.rng.u8(..deletes_one_in) == 0 {
+            let follower = *self.rng.choice(&partition.replicas)? as usize;
+            let range = process.broker.committed_range(TOPIC, 0)?;
+            let partitions = vec![DeleteRecordsPartition {
+                index: 0,
+                offset: self.rng.i64(range.start..=range.end),
+            }];
+            self.in_progress(RECORD_DELETION, [at, follower]);
+            let topics = vec![DeleteRecordsTopic { name, partitions }];
+            return Some(encode(
+                DELETE_RECORDS,
+                1,
+                &DeleteRecordsRequest { topics, timeout_ms },
+            ));
+        }
+        let text = self.now().to_string();
+        let record = |_| NewRecord {
+            timestamp: 0,
+            key: Some(text.as_bytes()),
+            value: Some(text.as_bytes()),
+        };
+        let batch = build_batch(
+            &(0..records).map(record).collect::<Vec<_>>(),
+            ProducerStamp::NONE,
+        );
+        let partitions = vec![ProducePartition {
+            index: 0,
+            records: Some(batch.into()),
+        }];
+        let topics = vec![ProduceTopic { name, partitions }];
+        Some(encode(
+            PRODUCE,
+            9,
+            &ProduceRequest {
+                transaction: None,
+                acks: 1,
+                timeout_ms,
+                topics,
+            },
+        ))
+    }
+
+    /// Checks a response at the moment at which the broker sends it.
+    pub(super) fn on_bulk_response(&mut self, at: usize, frame: Bytes) {
+        self.kind.bulk.busy_until = 0;
+        let Some(topic) = self.kind.metadata.topics.get(TOPIC) else {
+            return;
+        };
+        match frame.first_chunk().map(|id| i32::from_be_bytes(*id)) {
+            Some(PRODUCE) => {
+                let response = &read::<ProduceRequest>(frame, 9).topics[0].partitions[0];
+                // The check reads the disk, so it runs for a sample of the batches.
+                if response.error == ErrorCode::NONE
+                    && !self.kind.parameters.may_lose_acknowledged_data()
+                    && self.rng.u8(..8) == 0
+                {
+                    let end = durable_end(&self.nodes[at].disk.fs, &log_dir(topic.id, 0));
+                    assert!(
+                        end > Some(response.base_offset),
+                        "acks=1: broker {at} has {end:?} on disk and sends {response:?}"
+                    );
+                    self.counters.add("batches acknowledged with acks=1");
+                }
+            }
+            Some(DELETE_RECORDS) => {
+                let response = &read::<DeleteRecordsRequest>(frame, 1).topics[0].partitions[0];
+                if response.error == ErrorCode::NONE
+                    && response.low_watermark > self.kind.bulk.deleted.0
+                {
+                    self.kind.bulk.deleted = (response.low_watermark, topic.partitions[0].epoch);
+                    self.counters.add("record deletions acknowledged");
+                    self.trace.event(self.now(), &[13, at as u64], || {
+                        format!("n-{at} acknowledges {response:?}")
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn check_deleted_records(&self) {
+        let (start, epoch) = self.kind.bulk.deleted;
+        for broker in self
+            .nodes
+            .iter()
+            .flat_map(|node| &node.process)
+            .map(|it| &it.broker)
+        {
+            let partition = broker.cluster_metadata().partition(TOPIC, 0);
+            if partition.is_some_and(|it| it.leader == broker.id() && it.epoch >= epoch)
+                && let Some(range) = broker.committed_range(TOPIC, 0)
+            {
+                assert!(
+                    range.start >= start,
+                    "DeleteRecords: broker {} leads with {range:?}, but the records below {start} were deleted",
+                    broker.id()
+                );
+            }
+        }
+    }
+
+    /// Checks that a replica has kept no record of a diverged log.
+    pub(super) fn check_bulk_replica(&mut self, at: usize) {
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let start = process
+            .broker
+            .committed_range(TOPIC, 0)
+            .map(|range| range.start);
+        if let Ok(page) = process
+            .broker
+            .browse(TOPIC, 0, start, i32::MAX.into(), 1 << 30)
+        {
+            page.records(|record| {
+                let (offset, value) = (record.offset, value_of(record));
+                assert_eq!(
+                    *self.kind.bulk.committed.entry(offset).or_insert(value),
+                    value,
+                    "divergence: offset {offset} on broker {at}"
+                );
+                true
+            });
+        }
+    }
+}

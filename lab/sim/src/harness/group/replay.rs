@@ -1,0 +1,94 @@
+//! Checks the members' state stores against a replay of the committed log that has no crashes and no snapshots.
+//!
+//! Digests are collected during the run and compared at its end, so that one replay serves all of them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_group_core::{Context, Task, run};
+use quorate_raft::{Entry, Index};
+use quorate_store::{Disk, MapStore, MemFs, Read};
+
+use super::GROUP;
+use crate::harness::{Kind, World};
+use crate::queue::Time;
+use crate::trace::fingerprint;
+
+#[derive(Default)]
+pub(super) struct Replay {
+    entries: BTreeMap<Index, Entry>,
+    /// By applied index: the node, the time and the digest of its store.
+    samples: BTreeMap<Index, Vec<(usize, Time, u64)>>,
+}
+
+impl Replay {
+    pub fn record(&mut self, committed: &[Entry]) {
+        for entry in committed {
+            self.entries
+                .entry(entry.index)
+                .or_insert_with(|| entry.clone());
+        }
+    }
+}
+
+/// `None` if the store is damaged.
+fn digest(store: &MapStore) -> Option<u64> {
+    let mut digest = 0u64;
+    let scanned = store.scan(
+        &GROUP.to_be_bytes(),
+        &(GROUP + 1).to_be_bytes(),
+        &mut |key, value| {
+            digest = digest.wrapping_add((fingerprint(key) | 1).wrapping_mul(fingerprint(value)));
+            true
+        },
+    );
+    scanned.ok().map(|()| digest)
+}
+
+impl<K: Kind> World<K> {
+    /// Records the state of a member that has applied the log up to `applied`.
+    pub(super) fn sample_state(&mut self, at: usize, applied: Index) {
+        if let Some(digest) = digest(&self.nodes[at].disk.raft.store).filter(|_| applied > 0) {
+            let sample = (at, self.now(), digest);
+            self.group()
+                .replay
+                .samples
+                .entry(applied)
+                .or_default()
+                .push(sample);
+        }
+    }
+
+    pub(in crate::harness) fn check_replay(&mut self) {
+        let Some(group) = &mut self.group else { return };
+        let Replay {
+            mut entries,
+            samples,
+        } = std::mem::take(&mut group.replay);
+        let (disk, store): (Disk, _) = (Arc::new(MemFs::default()), MapStore::default());
+        let context = Context {
+            disk: &disk,
+            store: &store,
+            machine: &*group.config.machine,
+            feature_level: group.config.feature_level,
+            group: GROUP,
+        };
+        for (applied, samples) in samples {
+            let next = entries.extract_if(..=applied, |_, _| true);
+            run(
+                Task::Apply(next.map(|(_, entry)| entry).collect()),
+                &context,
+            );
+            let expected = digest(&store);
+            for (at, time, found) in samples {
+                assert!(
+                    Some(found) == expected,
+                    "replay: the state of n-{at} at {} ms is not that of the log up to {applied}",
+                    time / 1000
+                );
+                self.counters
+                    .add("states compared with a replay of the log");
+            }
+        }
+    }
+}
