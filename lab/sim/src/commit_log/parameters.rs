@@ -111,7 +111,7 @@ impl Parameters {
         let full_volumes = slow_disks && !waits && rng.bool();
         let (partitions, min_isr) = (rng.i32(1..=3), rng.i32(1..=2));
         let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && variant >= 10;
-        Parameters {
+        let mut parameters = Parameters {
             brokers,
             partitions,
             min_isr,
@@ -145,6 +145,11 @@ impl Parameters {
             full_volumes,
             // A coordinator on a full volume continues without storing its groups.
             group_clients: !full_volumes && rng.u8(..3) == 0,
-        }
+        };
+        // A follower copies one segment per round trip, which must be much faster than the producers write.
+        parameters.segment_bytes = parameters
+            .segment_bytes
+            .max(1200 * ms(1) / parameters.think_time);
+        parameters
     }
 }
