@@ -65,7 +65,7 @@ fn is_list(number: u8) -> bool {
 }
 
 fn parse(command: &str) -> Request {
-    Request::of(&command.split(' ').collect::<Vec<_>>())
+    Request::of(command.split(' '))
 }
 
 impl Store {
