@@ -51,7 +51,7 @@ impl Compaction {
         }
         self.since_entries += entries.len() as u64;
         while self.sizes.len() as u64 > config.keep_entries.max(1)
-            || self.bytes as u64 > config.compact_after_bytes
+            || self.bytes as u64 > config.max_kept_bytes()
         {
             let Some(size) = self.sizes.pop_front() else {
                 break;
@@ -115,6 +115,16 @@ mod tests {
             keep_entries: 4,
             ..Config::new(MemberAddress::default(), 1)
         }
+    }
+
+    #[test]
+    fn large_entries_are_kept_up_to_16_mib_by_default() {
+        let (config, mut compaction) = (
+            Config::new(MemberAddress::default(), 1),
+            Compaction::default(),
+        );
+        compaction.applying(&entries(64, 1 << 20), &config);
+        assert_eq!(compaction.sizes.len(), 15);
     }
 
     fn entries(count: u64, size: usize) -> Vec<Entry> {

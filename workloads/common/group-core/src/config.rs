@@ -37,7 +37,7 @@ pub struct Config {
     pub compact_after_entries: u64,
     /// The log is compacted after this many bytes of applied entries.
     pub compact_after_bytes: u64,
-    /// Number of applied entries retained for slow followers, limited to `compact_after_bytes`.
+    /// Number of applied entries retained for slow followers. Their size is limited too.
     pub keep_entries: u64,
     /// Snapshot chunk size in bytes. Receivers accept at most 4 MiB.
     pub chunk_bytes: usize,
@@ -85,6 +85,12 @@ impl Config {
             slow_threshold: Duration::from_secs(10),
             min_transfer_interval: Duration::from_secs(30),
         }
+    }
+
+    /// The limit on the applied entries that a compaction retains. They stay in memory beside the entries that follow.
+    pub(crate) fn max_kept_bytes(&self) -> u64 {
+        let log = self.compact_after_bytes;
+        log.min(16 << 20).max(log / 4)
     }
 
     /// The Raft configuration of one group.
