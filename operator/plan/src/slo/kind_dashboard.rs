@@ -23,6 +23,22 @@ pub struct KindPanels {
     pub health: Vec<Section>,
 }
 
+impl KindPanels {
+    /// Adds the section of a kind that has backups.
+    pub(crate) fn with_backups(mut self) -> Self {
+        let age = Panel::chart(
+            "Age of the last backup",
+            "s",
+            "Time since the last verified backup began.",
+        )
+        .query("min(quorate_backup_age_seconds{$pods})", "age")
+        .when_empty("No backup")
+        .alerts(&["QuorateBackupOverdue"]);
+        self.health.push(Section::new("Backups", vec![age]));
+        self
+    }
+}
+
 /// The dashboard for all resources of a kind. The reader picks one with the variables `namespace` and `name`.
 pub(super) fn dashboard(
     description: &str,

@@ -95,7 +95,7 @@ impl Kind for GeoStores {
     }
 
     fn panels() -> KindPanels {
-        monitoring::panels()
+        monitoring::panels().with_backups()
     }
 
     fn alerts(_: &ValidGeoStore) -> Vec<AlertSpec> {

@@ -83,7 +83,7 @@ impl Kind for JobQueues {
     }
 
     fn panels() -> KindPanels {
-        monitoring::panels()
+        monitoring::panels().with_backups()
     }
 
     fn alerts(_: &ValidJobQueue) -> Vec<AlertSpec> {

@@ -86,7 +86,7 @@ impl Kind for RaftClusters {
     }
 
     fn panels() -> KindPanels {
-        dashboard::panels()
+        dashboard::panels().with_backups()
     }
 
     fn alerts(valid: &ValidRaftCluster) -> Vec<AlertSpec> {
