@@ -24,6 +24,8 @@ pub struct Scrub {
     path: PathBuf,
     range: Range<u64>,
     epochs: LeaderEpochCache,
+    /// The requested offset. The range starts at the index entry before it.
+    from: Offset,
     /// Batches before this offset are verified.
     next: Offset,
     bytes: u64,
@@ -70,6 +72,7 @@ impl Log {
             path: segment::path(&self.dir, segment.base),
             range: mark.position as u64..segment.bytes,
             epochs: self.tail.epochs.clone(),
+            from,
             next: mark.offset,
             bytes: 0,
             is_suspicious: false,
@@ -84,7 +87,8 @@ impl Log {
         if !scrub.is_suspicious {
             return Ok(scrub.next);
         }
-        let next = scrub.next.max(self.start);
+        // Damage in a deleted batch stops every scan from its index entry. The reads must still advance.
+        let next = scrub.next.max(scrub.from).max(self.start);
         let read = self.reader().read(next, self.tail.end, 0, true);
         if read.is_err() && planted!(CorruptionIsTruncated) {
             self.truncate_to(next, now)?;

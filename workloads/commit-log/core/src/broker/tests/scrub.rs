@@ -94,3 +94,18 @@ fn a_segment_deleted_during_a_scrub_is_not_corruption() {
     let (verified, is_damaged) = lab.scrub();
     assert!(!is_damaged && (1..bytes).contains(&verified));
 }
+
+#[test]
+fn a_scrub_gets_past_damage_in_a_deleted_batch() {
+    let (mut lab, ..) = with_segments();
+    assert!(lab.disk.flip(&lab.segments()[0], 100, 5));
+    let (_, partition) = lab.broker.replicas.partition("t", 0).unwrap();
+    partition.advance_start_offset(1);
+    let mut next = 0;
+    while let Some(mut scrub) = partition.begin_scrub(next, 0) {
+        scrub.run();
+        let before = std::mem::replace(&mut next, partition.end_scrub(&scrub, 0).unwrap());
+        assert!(next > before);
+    }
+    assert_eq!(next, 60);
+}
