@@ -53,4 +53,14 @@ quorate_planted::bugs! {
     RejectsPartlyDeletedBatch,
     /// DeleteRecords does not wait for the leader candidates outside the ISR.
     DeletesRecordsOnlyInIsr,
+    /// A static member that restarts during SyncGroup joins a generation whose assignment is for its old id.
+    RestartMissesAssignment,
+    /// A rebalance that no static member has joined ends with the old assignments.
+    RebalanceEndsWithoutLeader,
+    /// A new coordinator fences a static member whose latest id was not stored.
+    FencesByStoredMemberId,
+    /// Offsets expire while a commit is being replicated.
+    ExpiryOvertakesCommit,
+    /// Retention does not stop at the last stable offset.
+    RetentionPassesOpenTransaction,
 }

@@ -13,6 +13,7 @@ struct FollowerState {
     session: i64,
     /// Its last reported position; `None` before the first report.
     position: Option<ReplicaPosition>,
+    reported_at: Millis,
     /// Its flushed offset; `None` unless its log is known to be a prefix of the leader's.
     flushed: Option<Offset>,
     /// The offset that it must reach to count as caught up: the log end offset at that time.
@@ -162,10 +163,18 @@ impl LeaderState {
             session,
             flushed: agrees.then_some(flushed),
             position: Some(position),
+            reported_at: now,
             catch_up_target: mark,
             caught_up_at: reached,
         };
         self.followers.insert(broker, follower);
+    }
+
+    /// Whether a follower has reported since this time, and lacks records below `offset`.
+    pub fn has_follower_behind(&self, offset: Offset, since: Millis) -> bool {
+        self.followers
+            .values()
+            .any(|follower| follower.reported_at >= since && follower.flushed < Some(offset))
     }
 
     /// Recomputes the high watermark, given the leader's own durable offset. Returns whether it advanced.
@@ -223,6 +232,7 @@ impl LeaderState {
                 .or_insert_with(|| FollowerState {
                     session: 0,
                     position: None,
+                    reported_at: now,
                     flushed: None,
                     catch_up_target: (end, now),
                     caught_up_at: None,

@@ -389,7 +389,12 @@ impl Partition {
     /// Applies retention on the leader. Followers adopt the leader's log start offset.
     pub fn delete_old_segments(&mut self, keep: Retention, now: Millis) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
-            let retained = log.delete_old_segments(keep, log.last_stable(limit), now);
+            let limit = if planted!(RetentionPassesOpenTransaction) {
+                limit
+            } else {
+                log.last_stable(limit)
+            };
+            let retained = log.delete_old_segments(keep, limit, now);
             if !log.is_usable() {
                 let _ = self.check_storage(retained);
             }
@@ -397,12 +402,19 @@ impl Partition {
     }
 
     /// [`Log::begin_clean`] on the committed records only. Each replica compacts independently.
-    pub fn begin_clean(&mut self, now: Millis) -> Option<CleanJob> {
+    ///
+    /// Tombstones stay while a follower that has fetched within `max_lag` is behind. Removing one would restart its copy, so a
+    /// copy that takes longer than the time between two compactions would never end.
+    pub fn begin_clean(&mut self, max_lag: Millis, now: Millis) -> Option<CleanJob> {
         let policy = self.compaction?;
         let limit = self.high_watermark().unwrap_or(self.committed_end);
         let log = self.log.as_mut().ok()?;
         let started = log.begin_clean(log.last_stable(limit), policy, now);
-        self.check_storage(started).ok().flatten()
+        let mut job = self.check_storage(started).ok()??;
+        job.keeps_tombstones = self
+            .leader_state()
+            .is_ok_and(|lead| lead.has_follower_behind(limit, now - max_lag));
+        Some(job)
     }
 
     /// See [`Log::end_clean`].

@@ -207,3 +207,49 @@ fn a_late_report_of_a_removed_replica_is_ignored() {
     }
     assert_eq!(partition.lagging_followers(), [4]);
 }
+
+#[test]
+fn tombstones_stay_while_a_follower_copies_the_log() {
+    let mut partition = follower(1);
+    let settings = TopicSettings {
+        compacts: true,
+        delete_retention: 1,
+        segment_bytes: 100,
+        ..TopicSettings::default()
+    };
+    partition.assign(1, &state_with(1, &[1]), 1, &settings);
+    partition.update_follower(
+        0,
+        5,
+        ReplicaPosition {
+            epoch: 2,
+            revision: 1,
+            last_epoch: -1,
+            ..ReplicaPosition::default()
+        },
+        0,
+    );
+    let tombstone = |key: &[u8]| {
+        build_batch(
+            &[NewRecord {
+                key: Some(key),
+                ..NewRecord::default()
+            }],
+            ProducerStamp::NONE,
+        )
+    };
+    for (now, batches, is_removed) in [(10, 10, false), (20, 40, false), (101, 160, true)] {
+        for key in 0..batches {
+            partition
+                .append(&tombstone(&[now as u8, key]), Acks::Leader, now)
+                .unwrap();
+        }
+        flush(&mut partition);
+        let mut next = Some(partition.begin_clean(100, now).unwrap());
+        while let Some(mut job) = next {
+            let result = job.run();
+            next = partition.end_clean(job, result);
+        }
+        assert_eq!(partition.log().unwrap().tombstone_horizon() > 0, is_removed);
+    }
+}

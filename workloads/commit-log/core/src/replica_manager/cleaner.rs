@@ -15,7 +15,9 @@ impl ReplicaManager {
         let after = self.last_cleaned.take().map_or(Unbounded, Excluded);
         let later = self.partitions.range_mut((after, Unbounded));
         // Earlier partitions get their turn in the next pass.
-        let mut started = later.filter_map(|(id, one)| Some((*id, one.begin_clean(now)?)));
+        let mut started = later.filter_map(|(id, one)| {
+            Some((*id, one.begin_clean(self.settings.max_replica_lag, now)?))
+        });
         let started = started.next()?;
         self.last_cleaned = Some(started.0);
         Some(started)

@@ -94,6 +94,8 @@ pub struct CleanJob {
     now: Millis,
     /// The time at which tombstones expire that are seen for the first time.
     delete_horizon: Millis,
+    /// Whether expired tombstones and markers wait for a later compaction.
+    pub(crate) keeps_tombstones: bool,
     written: Option<CleanedSegment>,
     transactions: CleanedTransactions,
     /// The log's tombstone horizon when the job began.
@@ -195,6 +197,7 @@ impl Log {
             offset_map: None,
             now,
             delete_horizon: now.saturating_add(policy.delete_retention),
+            keeps_tombstones: false,
             written: None,
             transactions: CleanedTransactions::new(self, limit),
             tombstone_horizon: self.tombstone_horizon,
@@ -357,7 +360,8 @@ impl CleanJob {
                 if header.last_offset() >= until {
                     return proceed(writer.put(header, batch.bytes));
                 }
-                let is_past_horizon = header.delete_horizon().is_some_and(|due| due <= self.now);
+                let is_past_horizon = !self.keeps_tombstones
+                    && header.delete_horizon().is_some_and(|due| due <= self.now);
                 let is_visible = transactions.aborted.is_visible(batch);
                 let pruned = if header.is_control() {
                     transactions.filter_marker(batch, is_past_horizon, self.delete_horizon)
