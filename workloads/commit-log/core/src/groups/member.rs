@@ -18,6 +18,8 @@ pub struct Member {
     pub caller: Option<RequestId>,
     /// Its host according to the stored group metadata. Used until it joins on this coordinator.
     pub stored_host: String,
+    /// Whether it was loaded from the offsets topic and has sent no request since.
+    pub is_unconfirmed: bool,
     /// `group.instance.id`. A static member keeps its assignment across restarts.
     pub instance: Option<String>,
     /// Its supported assignors, in order of preference.
@@ -45,6 +47,7 @@ impl Member {
             given => given.into(),
         };
         self.instance = request.instance;
+        self.is_unconfirmed = false;
         self.protocols = request.protocols;
         // A slice would keep the whole request buffer alive.
         for JoinProtocol { metadata, .. } in &mut self.protocols {

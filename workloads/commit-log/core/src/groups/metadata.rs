@@ -67,6 +67,7 @@ impl Group {
             let member = Member {
                 client: one.client,
                 stored_host: one.host,
+                is_unconfirmed: true,
                 instance: one.instance,
                 protocols: vec![JoinProtocol {
                     name: stored.protocol.clone(),

@@ -19,12 +19,15 @@ use quorate_kafka::apis::*;
 
 use crate::Millis;
 use crate::clients::RequestContext;
+use crate::planted::planted; // test-only bugs that the simulator must find
 use member::{Member, OVERHEAD};
 
 pub use describe::EMPTY;
 
 /// `group.max.session.timeout.ms`, at Kafka's default.
 const MAX_SESSION_TIMEOUT_MS: i32 = 30 * 60 * 1000;
+/// The least time by which a rebalance without any joined member is extended.
+const MIN_REBALANCE_EXTENSION: Millis = 100;
 
 /// A response and the request that it completes.
 #[derive(Debug)]
@@ -180,7 +183,7 @@ impl Group {
                 Err((ErrorCode::MEMBER_ID_REQUIRED, name))
             }
             ("", None) => Ok(name),
-            (member, Some(known)) if member != known => refuse(ErrorCode::FENCED_INSTANCE_ID),
+            (member, Some(known)) if member != known => refuse(self.instance_conflict(&known)),
             (member, _) => {
                 let was_pending = self.pending_members.remove(member).is_some();
                 match was_pending || self.members.contains_key(member) {
@@ -207,7 +210,10 @@ impl Group {
             GroupState::Stable => {
                 self.leader != name || instance.is_some() && request.member.is_empty()
             }
-            GroupState::CompletingRebalance => true,
+            // The leader is assigning partitions to a restarted member's old id.
+            GroupState::CompletingRebalance => {
+                !request.member.is_empty() || planted!(RestartMissesAssignment)
+            }
             GroupState::Empty | GroupState::PreparingRebalance { .. } => false,
         };
         self.protocol_type.clone_from(&request.protocol_type);
@@ -228,17 +234,17 @@ impl Group {
         replies
     }
 
+    fn rebalance_timeout(&self) -> Millis {
+        let timeouts = self.members.values().map(|member| member.rebalance_timeout);
+        timeouts.max().unwrap_or(0)
+    }
+
     fn prepare_rebalance(&mut self, delay: Millis, now: Millis) -> Replies {
         let is_first = self.state == GroupState::Empty;
-        let timeout = self
-            .members
-            .values()
-            .map(|member| member.rebalance_timeout)
-            .max();
         let timeout = if is_first {
             delay
         } else {
-            timeout.unwrap_or(0)
+            self.rebalance_timeout()
         };
         self.state = GroupState::PreparingRebalance {
             until: now + timeout,
@@ -273,8 +279,6 @@ impl Group {
         // Static members stay even if they did not rejoin.
         self.members
             .retain(|_, member| member.pending_join.is_some() || member.instance.is_some());
-        self.generation = self.generation.checked_add(1).unwrap_or(1);
-        self.is_dirty = true;
         let Some(first) = self
             .members
             .iter()
@@ -282,11 +286,19 @@ impl Group {
         else {
             self.state = if self.members.is_empty() {
                 GroupState::Empty
-            } else {
+            } else if planted!(RebalanceEndsWithoutLeader) {
                 GroupState::Stable
+            } else {
+                // Only a member can compute the assignment. Wait until one rejoins or their sessions expire.
+                GroupState::PreparingRebalance {
+                    until: now + self.rebalance_timeout().max(MIN_REBALANCE_EXTENSION),
+                    is_initial: false,
+                }
             };
             return Replies::new();
         };
+        self.generation = self.generation.checked_add(1).unwrap_or(1);
+        self.is_dirty = true;
         let leads = self
             .members
             .get(&self.leader)
@@ -514,18 +526,28 @@ impl Group {
         now: Millis,
     ) -> Result<(), ErrorCode> {
         let known = instance.and_then(|instance| self.static_member_id(instance));
-        if known.is_some_and(|known| known != member) {
-            return Err(ErrorCode::FENCED_INSTANCE_ID);
+        if let Some(known) = known.filter(|known| known != member) {
+            return Err(self.instance_conflict(&known));
         }
         let found = self
             .members
             .get_mut(member)
             .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+        found.is_unconfirmed = false;
         if generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
         found.renew_session(now);
         Ok(())
+    }
+
+    /// The error for a request whose instance id belongs to `holder`. Ids that change during a rebalance are not stored, so an
+    /// unconfirmed holder may be the sender's predecessor. The sender then rejoins, whereas fencing would stop it.
+    fn instance_conflict(&self, holder: &str) -> ErrorCode {
+        match self.members[holder].is_unconfirmed && !planted!(FencesByStoredMemberId) {
+            true => ErrorCode::UNKNOWN_MEMBER_ID,
+            false => ErrorCode::FENCED_INSTANCE_ID,
+        }
     }
 
     /// The member id of a static member.
