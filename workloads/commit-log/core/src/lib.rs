@@ -40,7 +40,7 @@ pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
 pub use replica_manager::{Flushes, PageEnd, ProduceOutcome, ReadJob, RecordPage};
 pub use security::{Access, Identity, Policy, Users};
-pub use settings::{Settings, TopicSettings};
+pub use settings::{OFFSETS_RETENTION, RETENTION_CHECK_INTERVAL, Settings, TopicSettings};
 pub use standalone::StandaloneController;
 
 /// The topic of the schema registry.

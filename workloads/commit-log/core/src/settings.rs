@@ -10,8 +10,10 @@ use crate::topic_configs::{self, APPEND_TIME, CONFIGS, UNFLUSHED};
 
 /// The default replication factor, reached once there are enough brokers.
 pub const DEFAULT_REPLICATION_FACTOR: i32 = 3;
-/// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
+/// The default of [`Settings::retention_check_interval`].
 pub const RETENTION_CHECK_INTERVAL: Millis = 30_000;
+/// The default of [`Settings::offsets_retention`]: a week, as in Kafka.
+pub const OFFSETS_RETENTION: Millis = 7 * 24 * 3600 * 1000;
 
 /// The static settings of a broker.
 #[derive(Clone, Debug)]
@@ -48,6 +50,10 @@ pub struct Settings {
     pub initial_rebalance_delay: Millis,
     /// The interval between full checksum scrubs of each partition.
     pub scrub_interval: Millis,
+    /// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
+    pub retention_check_interval: Millis,
+    /// `offsets.retention.minutes`: an empty group's offsets expire after this long without a commit.
+    pub offsets_retention: Millis,
     /// The default topic configs.
     pub topic: TopicSettings,
     /// The machine's boot id. Unsynced writes survive as long as it is unchanged.

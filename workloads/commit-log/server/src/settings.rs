@@ -171,6 +171,8 @@ impl MemberSettings {
             move_bytes_per_second: self.rebalance_bytes_per_second,
             initial_rebalance_delay: self.first_rebalance_delay_ms.into(),
             scrub_interval: SCRUB_INTERVAL,
+            retention_check_interval: quorate_commit_log_core::RETENTION_CHECK_INTERVAL,
+            offsets_retention: quorate_commit_log_core::OFFSETS_RETENTION,
             topic: TopicSettings {
                 retention,
                 max_message_bytes: TopicSettings::default()

@@ -96,7 +96,7 @@ impl Broker {
             users: Users::default(),
             channel: ClusterChannel::new(now),
             replicas: ReplicaManager::open(disk, settings.clone(), lifecycle.session(), now)?,
-            groups: GroupCoordinator::new(settings.initial_rebalance_delay, rng.fork(), now),
+            groups: GroupCoordinator::new(settings.clone(), rng.fork(), now),
             lifecycle,
             settings,
             rng,

@@ -12,6 +12,7 @@ mod isolation;
 mod produce;
 mod scrub;
 mod security;
+mod static_members;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -65,6 +66,8 @@ impl Harness {
             move_bytes_per_second: 1 << 20,
             initial_rebalance_delay: 100,
             scrub_interval: 10_000,
+            retention_check_interval: crate::RETENTION_CHECK_INTERVAL,
+            offsets_retention: crate::OFFSETS_RETENTION,
             topic: TopicSettings {
                 segment_bytes: 4000,
                 ..TopicSettings::default()

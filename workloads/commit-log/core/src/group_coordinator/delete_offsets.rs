@@ -15,9 +15,6 @@ use crate::dedup::dedup_by_key;
 use crate::partition::ResponseSlot;
 use crate::replica_manager::ReplicaManager;
 
-/// `offsets.retention.minutes`: an empty group's offsets expire after a week without a commit, as in Kafka.
-pub const OFFSETS_RETENTION: Millis = 7 * 24 * 3600 * 1000;
-
 /// The callback that receives each group's result.
 type Callback = Box<dyn FnOnce(&mut Clients, Vec<ErrorCode>) + Send>;
 
@@ -272,7 +269,8 @@ impl GroupCoordinator {
                 };
         }
         let expired = self.group_active_at.iter();
-        let expired = expired.filter(|(_, active_at)| **active_at < now - OFFSETS_RETENTION);
+        let expired =
+            expired.filter(|(_, active_at)| **active_at < now - self.settings.offsets_retention);
         let expired: BTreeSet<_> = expired.map(|(group, _)| group.clone()).collect();
         if !expired.is_empty() {
             self.remove_offsets(replicas, |group, _| expired.contains(group), now);

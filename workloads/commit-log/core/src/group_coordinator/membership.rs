@@ -53,7 +53,7 @@ impl GroupCoordinator {
             });
         }
         let name = format!("{}-{:032x}", call.client, self.rng.u128(..));
-        let delay = self.initial_rebalance_delay;
+        let delay = self.settings.initial_rebalance_delay;
         let is_new = !self.groups.contains_key(&request.group);
         self.group_bytes += if is_new { request.group.len() } else { 0 };
         let id = request.group.clone();

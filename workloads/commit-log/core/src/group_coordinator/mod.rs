@@ -25,15 +25,13 @@ use crate::consumer_group::ConsumerGroup;
 use crate::groups::{Group, Replies, Reply};
 use crate::partition::ResponseSlot;
 use crate::replica_manager::ReplicaManager;
-use crate::settings::RETENTION_CHECK_INTERVAL;
+use crate::settings::Settings;
 
-pub use delete_offsets::OFFSETS_RETENTION;
 pub use describe::{ConsumerPosition, GroupOverview};
 
 /// The groups that this broker coordinates, and their offsets.
 pub struct GroupCoordinator {
-    /// `group.initial.rebalance.delay.ms`.
-    initial_rebalance_delay: Millis,
+    settings: Settings,
     /// Generates member ids.
     rng: fastrand::Rng,
     /// The groups of the classic protocol, and those of the consumer protocol.
@@ -60,9 +58,8 @@ pub struct GroupCoordinator {
 
 impl GroupCoordinator {
     /// A coordinator that has loaded no partition yet.
-    pub fn new(initial_rebalance_delay: Millis, rng: fastrand::Rng, now: Millis) -> Self {
+    pub fn new(settings: Settings, rng: fastrand::Rng, now: Millis) -> Self {
         Self {
-            initial_rebalance_delay,
             rng,
             groups: BTreeMap::new(),
             group_bytes: 0,
@@ -73,7 +70,8 @@ impl GroupCoordinator {
             pending: Default::default(),
             group_active_at: BTreeMap::new(),
             unassigned: BTreeMap::new(),
-            retention_check_at: now + RETENTION_CHECK_INTERVAL,
+            retention_check_at: now + settings.retention_check_interval,
+            settings,
             delayed_commits: BTreeMap::new(),
             delayed_offset_deletes: BTreeMap::new(),
             group_writes: BTreeMap::new(),
@@ -116,7 +114,7 @@ impl GroupCoordinator {
             self.expire_offsets(replicas, now);
             self.recount_offset_bytes();
             self.update_unassigned(replicas.metadata(), now);
-            self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
+            self.retention_check_at = now + self.settings.retention_check_interval;
         }
         let due = self.tick_groups(replicas, clients, now);
         self.tick_consumer_groups(replicas, now);

@@ -11,6 +11,7 @@ use super::records::{CommittedOffset, Offsets, append_as, await_commit, offset_r
 use crate::Millis;
 use crate::clients::{Clients, RequestContext, RequestId};
 use crate::dedup::dedup_by_key;
+use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::replica_manager::ReplicaManager;
 
 /// `offset.metadata.max.bytes`.
@@ -117,6 +118,12 @@ impl GroupCoordinator {
             return commit.respond(clients);
         }
         let (group, request_id) = (&commit.group, commit.call.request_id);
+        // An expiry during the replication would write its tombstones after these offsets.
+        if let Some(active_at) = self.group_active_at.get_mut(group)
+            && !planted!(ExpiryOvertakesCommit)
+        {
+            *active_at = now;
+        }
         let stamp = commit.transaction.unwrap_or(ProducerStamp::NONE);
         let waits = append_as(
             stamp,

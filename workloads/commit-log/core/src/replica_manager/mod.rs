@@ -9,6 +9,7 @@ mod catch_up;
 mod cleaner;
 mod delete_records;
 mod fetch;
+mod free_space;
 mod list_offsets;
 mod produce;
 mod read_job;
@@ -28,7 +29,7 @@ use crate::clients::{Frame, RequestContext, RequestId};
 use crate::cluster::{ClusterMetadata, LogEnd, Message, PartitionId, PartitionLogEnd};
 use crate::log::{Flush, Log};
 use crate::partition::{Acks, Partition, ResponseSlot};
-use crate::settings::{RETENTION_CHECK_INTERVAL, Settings};
+use crate::settings::Settings;
 use crate::{Millis, Offset};
 
 pub use browse::{PageEnd, RecordPage};
@@ -92,6 +93,7 @@ pub struct ReplicaManager {
     /// The deadlines of all delayed operations.
     deadlines: BTreeSet<(Millis, RequestId)>,
     retention_check_at: Millis,
+    free_space: free_space::FreeSpace,
     /// Partitions whose active segment is still to be checked against `segment.ms`.
     to_roll: BTreeSet<PartitionId>,
     /// The partition that was compacted last.
@@ -110,6 +112,8 @@ impl ReplicaManager {
         now: Millis,
     ) -> Result<Self, LogError> {
         let mut replicas = Self {
+            retention_check_at: now + settings.retention_check_interval,
+            free_space: free_space::FreeSpace::new(Arc::clone(&disk)),
             disk,
             settings,
             metadata: Arc::default(),
@@ -132,7 +136,6 @@ impl ReplicaManager {
             fetch_budget: usize::MAX,
             delayed_delete_records: BTreeMap::new(),
             deadlines: BTreeSet::new(),
-            retention_check_at: now + RETENTION_CHECK_INTERVAL,
             to_roll: BTreeSet::new(),
             last_cleaned: None,
             scrubbing: scrub::ScrubProgress::new(session),
@@ -140,6 +143,7 @@ impl ReplicaManager {
             effects: VecDeque::new(),
         };
         replicas.open_partitions(now)?;
+        replicas.update_reserve();
         Ok(replicas)
     }
 
@@ -219,7 +223,9 @@ impl ReplicaManager {
         batch: &[u8],
         now: Millis,
     ) -> Result<Offset, ErrorCode> {
+        let fits = self.free_space.take(batch.len(), || true);
         let (id, partition) = self.partition(topic, index)?;
+        fits?;
         let appended = partition.append(batch, Acks::All, now);
         self.on_append(id);
         appended.map(|(_, end)| end)
@@ -325,11 +331,13 @@ impl ReplicaManager {
 
     /// Runs the periodic work that is due. Returns when more is due.
     pub fn tick(&mut self, now: Millis) -> Millis {
+        self.free_space.invalidate();
         self.resend_positions(now);
         if self.retention_check_at <= now {
             self.apply_retention(now);
             self.repairing.clear();
-            self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
+            self.retention_check_at = now + self.settings.retention_check_interval;
+            self.update_reserve();
         }
         self.roll_segments(now);
         match self.has_missing_logs || !self.to_roll.is_empty() {

@@ -203,8 +203,9 @@ impl ReplicaManager {
                 verdict.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?,
             )?;
         }
+        let fits = self.free_space.take(records.len(), || false);
         let (id, partition) = self.partition(topic, batch.index)?;
-        partition.check_limits(records, clocks)?;
+        partition.check_limits(records, clocks).and(fits)?;
         let appended = partition.append(records, acks, now);
         let is_unflushed = partition.is_unflushed();
         self.on_append(id);

@@ -128,13 +128,20 @@ impl ReplicaManager {
         if response.request == 0 || leader.request == response.request {
             leader.request = 0;
         }
-        for data in response.partitions {
+        for mut data in response.partitions {
             let id = PartitionId {
                 topic: data.topic,
                 index: data.index,
             };
+            let fits = self.has_space_for(&data);
+            if !fits {
+                // The log start offset still applies, and frees space. The next resend fetches the batches again.
+                data.action = ReplicaAction::Append(Default::default());
+            }
             let partition = self.partitions.get_mut(&id);
-            if partition.is_some_and(|partition| partition.apply_from_leader(from, data, now)) {
+            if partition.is_some_and(|partition| partition.apply_from_leader(from, data, now))
+                && fits
+            {
                 self.dirty.insert(id);
                 self.schedule_replication(id);
             }

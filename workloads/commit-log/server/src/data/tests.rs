@@ -46,6 +46,8 @@ impl Member {
             move_bytes_per_second: 1 << 20,
             initial_rebalance_delay: 0,
             scrub_interval: 1000,
+            retention_check_interval: quorate_commit_log_core::RETENTION_CHECK_INTERVAL,
+            offsets_retention: quorate_commit_log_core::OFFSETS_RETENTION,
             topic: TopicSettings::default(),
             boot_id: 1,
             seed: 1,

@@ -9,7 +9,6 @@ use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
 use crate::cluster::{AlterTopic, Command, Outcome, Topic};
 use crate::dedup::dedup_by_key;
-use crate::group_coordinator::OFFSETS_RETENTION;
 use crate::settings::{DEFAULT_REPLICATION_FACTOR, TopicSettings};
 use crate::transaction_coordinator::MAX_TRANSACTION_TIMEOUT_MS;
 use crate::{Millis, internal_topics, offsets_topic};
@@ -235,7 +234,7 @@ fn settings_of_broker(broker: &Broker, name: &str) -> Result<Vec<DescribedConfig
         ("node.id", own.broker.to_string()),
         (
             "offsets.retention.minutes",
-            (OFFSETS_RETENTION / 60_000).to_string(),
+            (own.offsets_retention / 60_000).to_string(),
         ),
         ("offsets.topic.replication.factor", replicas.to_string()),
         (

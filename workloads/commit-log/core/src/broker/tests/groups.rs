@@ -413,3 +413,62 @@ fn a_commit_in_flight_does_not_outlive_its_topic() {
     );
     assert_eq!(lab.broker.committed_offsets().count(), 0);
 }
+
+#[test]
+fn a_commit_in_flight_keeps_its_group_from_expiring() {
+    let (mut lab, client) = Harness::with_groups();
+    let request = |offset| OffsetCommitRequest {
+        group: "g".into(),
+        topics: vec![CommitTopic {
+            name: "t".into(),
+            partitions: vec![CommitPartition {
+                offset,
+                ..CommitPartition::default()
+            }],
+        }],
+        ..OffsetCommitRequest::default()
+    };
+    lab.request(client, 8, &request(1));
+    lab.advance(crate::RETENTION_CHECK_INTERVAL);
+    lab.now += crate::OFFSETS_RETENTION;
+    lab.send(client, 8, &request(2));
+    lab.advance(1);
+    lab.flush();
+    let mut lab = lab.restart();
+    lab.flush();
+    assert_eq!(
+        Vec::from_iter(lab.broker.committed_offsets()),
+        [("g", "t", 0, 2)]
+    );
+}
+
+#[test]
+fn producers_reach_the_free_space_reserve_before_offset_commits_do() {
+    let (mut lab, client) = Harness::with_groups();
+    for (free_mib, produces, commits) in [
+        (129, true, true),
+        (128, false, true),
+        (96, false, false),
+        (129, true, true),
+    ] {
+        lab.disk.set_available(free_mib << 20);
+        lab.advance(1);
+        let produced = lab
+            .request(client, 9, &produce("a", ProducerStamp::NONE))
+            .topics[0]
+            .partitions[0]
+            .error;
+        assert_eq!(
+            produced,
+            if produces {
+                ErrorCode::NONE
+            } else {
+                ErrorCode::KAFKA_STORAGE_ERROR
+            }
+        );
+        assert_eq!(
+            commit(&mut lab, client, "g", 1, 0) == ErrorCode::NONE,
+            commits
+        );
+    }
+}
