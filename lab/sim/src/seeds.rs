@@ -6,10 +6,13 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, Once, PoisonError};
+use std::sync::{Mutex, Once, PoisonError, mpsc};
+use std::time::Duration;
 
 /// One in this many seeds runs twice, and both runs must have the same trace.
 pub(crate) const DETERMINISM_CHECK_INTERVAL: u64 = 50;
+/// A seed that runs for this long is reported. It does not fail, because the machine may be busy.
+const SLOW_SEED: Duration = Duration::from_secs(60);
 
 /// A seed that violated a property.
 #[derive(Clone, Debug)]
@@ -128,6 +131,7 @@ pub(crate) fn catch_failure<T>(
     run: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     keep_panics_quiet();
+    let _running = warn_if_slow(seed);
     QUIET.set(!print);
     let outcome = catch_unwind(AssertUnwindSafe(run));
     QUIET.set(false);
@@ -135,6 +139,19 @@ pub(crate) fn catch_failure<T>(
         let what = PANIC.take().unwrap_or_else(|| text(panic.as_ref()));
         Err(Failure { seed, what })
     })
+}
+
+/// Names a seed that may be in an endless loop, unless the result is dropped in time.
+fn warn_if_slow(seed: u64) -> mpsc::Sender<()> {
+    let (running, finished) = mpsc::channel();
+    std::thread::spawn(move || {
+        if finished.recv_timeout(SLOW_SEED) == Err(mpsc::RecvTimeoutError::Timeout) {
+            eprintln!(
+                "seed {seed} has been running for {SLOW_SEED:?}: `--seed {seed} --trace` shows whether it advances"
+            );
+        }
+    });
+    running
 }
 
 thread_local! {

@@ -118,22 +118,16 @@ impl Kind for Cache {
         IN_SYNC_CHANGE,
     ];
     const GUARANTEES: &[Guarantee] = &[
-        ("Memory", Some("memory checks after evictions")),
-        ("Reads", Some("reads")),
-        ("Expiry", Some("reads of keys with a TTL")),
-        ("Upgrades", Some("graceful shutdowns")),
-        ("`Replica`", Some("durability checks")),
-        ("`Primary`", Some("primaries isolated after a lease grant")),
-        ("A primary fails", Some("failovers")),
-        ("A primary is stopped", Some("graceful shutdowns")),
-        (
-            "All members of a shard fail",
-            Some("shards that restarted empty"),
-        ),
-        (
-            "Two of the first three",
-            Some("requests refused without a lease"),
-        ),
+        ("Memory", "memory checks after evictions"),
+        ("Reads", "reads"),
+        ("Expiry", "reads of keys with a TTL"),
+        ("Upgrades", "graceful shutdowns"),
+        ("`Replica`", "durability checks"),
+        ("`Primary`", "primaries isolated after a lease grant"),
+        ("A primary fails", "failovers"),
+        ("A primary is stopped", "graceful shutdowns"),
+        ("All members of a shard fail", "shards that restarted empty"),
+        ("Two of the first three", "requests refused without a lease"),
     ];
     type Process = Process;
     type Message = Envelope;

@@ -97,15 +97,23 @@ impl World {
         );
     }
 
-    /// A volume runs full, usually in the middle of a write.
+    /// A volume fills up to the broker's reserve, or completely and in the middle of a write.
     pub(super) fn fill_volume(&mut self, at: usize) {
         self.counters.add("full volumes");
         let duration = self.rng.u64(..self.nemesis.max_pause);
         self.trace.event(self.now(), &[12, at as u64], || {
             format!("the volume of n-{at} is full for {} ms", duration / 1000)
         });
-        self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500)));
+        match self.rng.bool() {
+            true => self.nodes[at].disk.fs.set_available(0),
+            false => self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500))),
+        }
         self.after(duration, Event::FreeSpace { at });
+    }
+
+    /// Whether a volume has no room for records.
+    pub(super) fn is_full(&self, at: usize) -> bool {
+        matches!(self.nodes[at].disk.fs.available(), Ok(0))
     }
 
     /// A controlled shutdown, cut short by a kill after a random grace period.

@@ -14,6 +14,9 @@ use crate::queue::{Time, ms};
 const CONSUMERS: usize = 3;
 /// The consumers' connections are numbered from here. The administrator's follows them.
 pub const FIRST_CONNECTION: usize = bulk::CONNECTION - CONSUMERS - 1;
+/// The consumer that subscribes to a pattern, and the static member.
+const WITH_PATTERN: usize = 1;
+const STATIC: usize = 2;
 const GROUP: &str = "consumers";
 /// The administrator's topic and group.
 const EPHEMERAL: &str = "ephemeral";
@@ -23,8 +26,12 @@ pub type Consumers = [Consumer; CONSUMERS];
 
 #[derive(Default)]
 pub struct Consumer {
-    /// 0 to join, and -1 to leave.
+    /// 0 to join, -1 to leave, and -2 to leave for a restart.
     epoch: i32,
+    /// Each restart of the static member has a new member id.
+    restarts: u32,
+    /// The partitions that wait for the static member's return.
+    reserved: Vec<TopicIdPartitions>,
     owned: Vec<TopicIdPartitions>,
     correlation_id: i32,
     busy_until: Time,
@@ -41,6 +48,7 @@ impl World {
     pub(super) fn step_group_clients(&mut self) {
         let pause = self.rng.u64(..ms(40));
         self.after(pause, Event::GroupClients);
+        self.step_classic_group();
         let client = self.rng.usize(..=CONSUMERS);
         let request = match client {
             CONSUMERS => self.next_admin_request(),
@@ -52,7 +60,7 @@ impl World {
     }
 
     /// A group's coordinator, if it can store records. Otherwise a group continues without them, and may rebalance later.
-    fn coordinator(&self, group: &str) -> Option<usize> {
+    pub(super) fn coordinator(&self, group: &str) -> Option<usize> {
         let index = coordinator_partition(group);
         let at = usize::try_from(
             self.kind
@@ -80,17 +88,24 @@ impl World {
             return None;
         }
         if self.phase == Phase::Faults && self.rng.u8(..12) == 0 {
-            (consumer.epoch, consumer.owned) = (-1, Vec::new());
+            consumer.reserved.append(&mut consumer.owned);
+            consumer.epoch = if client == STATIC { -2 } else { -1 };
+        }
+        if consumer.epoch != -2 {
+            consumer.reserved.clear();
         }
         consumer.correlation_id += 1;
         consumer.attempts += 1;
         consumer.busy_until = now + REQUEST_TIMEOUT;
         let request = ConsumerGroupHeartbeatRequest {
             group: GROUP.into(),
-            member: client.to_string(),
+            member: format!("{client}-{}", consumer.restarts),
+            instance: (client == STATIC).then(|| "static".into()),
             epoch: consumer.epoch,
             rebalance_timeout_ms: 60_000,
-            topics: Some(vec![TOPIC.into()]),
+            topics: (client != WITH_PATTERN).then(|| vec![TOPIC.into()]),
+            // Other topics' names contain a match, too.
+            regex: (client == WITH_PATTERN).then(|| format!("[e{TOPIC}]")),
             assignor: ["range", "uniform"]
                 .get(client)
                 .map(|name| name.to_string()),
@@ -124,8 +139,16 @@ impl World {
         consumer.busy_until = 0;
         match response.error {
             ErrorCode::NONE => {
+                consumer.restarts += u32::from(response.epoch == -2);
                 (consumer.epoch, consumer.attempts) = (response.epoch.max(0), 0);
                 if let Some(assignment) = response.assignment.0 {
+                    assert!(
+                        assignment
+                            .topics
+                            .iter()
+                            .all(|it| it.topic == self.kind.metadata.topics[TOPIC].id),
+                        "groups: consumer {client} gets a topic without a subscription"
+                    );
                     consumer.owned = assignment.topics;
                 }
                 self.counters.add("consumer group heartbeats");
@@ -150,7 +173,11 @@ impl World {
     }
 
     fn owned_partitions(&self) -> Vec<i32> {
-        let topics = self.kind.consumers.iter().flat_map(|it| &it.owned);
+        let topics = self
+            .kind
+            .consumers
+            .iter()
+            .flat_map(|it| it.owned.iter().chain(&it.reserved));
         let mut owned: Vec<_> = topics.flat_map(|it| &it.partitions).copied().collect();
         owned.sort_unstable();
         owned
@@ -205,13 +232,24 @@ impl World {
         Some((at, frame))
     }
 
-    /// The liveness condition: every partition has a consumer, and no offset of a deleted topic is left.
+    /// The liveness condition: the consumers share all partitions evenly, and no offset of a deleted topic is left.
     pub(super) fn unsettled_groups(&self) -> Option<String> {
         let owned = self.owned_partitions();
         if self.kind.parameters.group_clients
             && owned.len() < self.kind.parameters.partitions as usize
         {
             return Some(format!("only the partitions {owned:?} have a consumer"));
+        }
+        let shares = self
+            .kind
+            .consumers
+            .each_ref()
+            .map(|it| it.owned.iter().flat_map(|topic| &topic.partitions).count());
+        if shares
+            .iter()
+            .any(|share| *share > owned.len().div_ceil(CONSUMERS))
+        {
+            return Some(format!("the consumers have {shares:?} partitions"));
         }
         let expected = self
             .kind

@@ -26,7 +26,8 @@ impl World {
             _ => self
                 .not_at_rest()
                 .or(self.unfinished_transactions())
-                .or_else(|| self.unsettled_groups()),
+                .or_else(|| self.unsettled_groups())
+                .or_else(|| self.unsettled_classic_group()),
         }
     }
 
@@ -37,7 +38,8 @@ impl World {
                 return Some(format!("partition {partition} acknowledges no writes"));
             }
         }
-        None
+        (self.kind.parameters.transactions && !self.kind.metadata.has_transactions)
+            .then(|| "transactions are not enabled".into())
     }
 
     pub(super) fn under_replicated(&self) -> Option<String> {

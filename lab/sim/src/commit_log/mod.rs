@@ -8,7 +8,8 @@
 //! | `metadata` | its controller, and the committed metadata |
 //! | `client` | producers, consumers and an offset committer |
 //! | `bulk` | an `acks=1` producer that also deletes records |
-//! | `groups` | a consumer group, and the deletion of topics with committed offsets |
+//! | `classic_group` | a consumer group of the classic protocol |
+//! | `groups` | a KIP-848 consumer group, and the deletion of topics with committed offsets |
 //! | `transactions` | transactional producers, their consumer and their invariants |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
 //! | `failover` | outages and delayed ISR expansions that aim at leader election |
@@ -17,6 +18,7 @@
 //! | `liveness` | the recovery check after faults end |
 
 mod bulk;
+mod classic_group;
 mod client;
 mod failover;
 mod faults;
@@ -74,6 +76,7 @@ pub struct CommitLog {
     faults: FaultState,
     bulk: bulk::BulkClient,
     consumers: groups::Consumers,
+    classic_group: classic_group::ClassicGroup,
     transactions: transactions::Transactions,
 }
 
@@ -185,6 +188,8 @@ impl Kind for CommitLog {
         "partitions compacted",
         "leader crashes during an ISR expansion",
         "preferred leader elections",
+        "static member restarts",
+        "starts on a full volume",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -196,38 +201,38 @@ impl Kind for CommitLog {
         RECORD_DELETION,
     ];
     const GUARANTEES: &[Guarantee] = &[
-        ("`acks=all`, `brokers: 3`", Some("durability checks")),
-        ("`acks=all`, `flush", Some("power losses without fsync")),
-        ("`acks=1`", Some("batches acknowledged with acks=1")),
-        ("`brokers: 1`", Some("damaged tails of an only replica")),
-        ("Ordering", Some("records read")),
-        ("Consumer groups", Some("offsets read")),
+        ("`acks=all`, `brokers: 3`", "durability checks"),
+        ("`acks=all`, `flush", "power losses without fsync"),
+        ("`acks=1`", "batches acknowledged with acks=1"),
+        ("`brokers: 1`", "damaged tails of an only replica"),
+        ("Ordering", "records read"),
+        ("Consumer groups", "coordinator moves without a rebalance"),
+        ("`group.protocol=consumer`", "consumer group heartbeats"),
+        ("Group expiry", "expired offsets read"),
+        ("Compaction", "partitions compacted"),
+        ("A replica that was down", "full follower truncations"),
+        ("Topic deletion", "topic deletions"),
+        ("`DeleteRecords`", "record deletions acknowledged"),
+        ("Placement", "placements checked"),
+        ("Clocks", "starts with a skewed clock"),
+        ("Commit", "transactions committed"),
+        ("Late batches", "late transactional requests"),
+        ("Clients with KIP-890", "late transactional requests"),
+        ("Older clients", "transactions committed without KIP-890"),
+        ("Timeout", "transactions timed out"),
         (
-            "`group.protocol=consumer`",
-            Some("consumer group heartbeats"),
+            "Compaction and retention",
+            "open transactions checked against retention",
         ),
-        ("Group expiry", None),
-        ("Compaction", Some("partitions compacted")),
-        ("A replica that was down", Some("full follower truncations")),
-        ("Topic deletion", Some("topic deletions")),
-        ("`DeleteRecords`", Some("record deletions acknowledged")),
-        ("Placement", Some("placements checked")),
-        ("Clocks", Some("restarts")),
-        ("Commit", Some("transactions committed")),
-        ("Late batches", Some("late transactional requests")),
-        ("Clients with KIP-890", Some("late transactional requests")),
-        ("Older clients", Some("transactions aborted")),
-        ("Timeout", Some("transactions aborted")),
-        ("Compaction and retention", Some("partitions compacted")),
-        ("`quorate kafka`", Some("transactions aborted")),
-        ("Upgrades", None),
-        ("A broker dies", Some("partition leader changes")),
-        ("A broker is partitioned", Some("partitions")),
-        ("The ISR is below", Some("batches refused")),
-        ("A volume is full", Some("full volumes")),
-        ("Restart or upgrade", Some("controlled shutdowns")),
-        ("A partition has no leader", Some("leaderless partitions")),
-        ("Corrupt data", Some("corruptions found by scrubbing")),
+        ("`quorate kafka`", "committed transactions browsed"),
+        ("Upgrades", "metadata checked before an upgrade"),
+        ("A broker dies", "partition leader changes"),
+        ("A broker is partitioned", "partitions"),
+        ("The ISR is below", "batches refused"),
+        ("A volume is full", "records read from a full volume"),
+        ("Restart or upgrade", "controlled shutdowns"),
+        ("A partition has no leader", "leaderless partitions"),
+        ("Corrupt data", "corruptions found by scrubbing"),
     ];
     type Process = Process;
     type Message = Envelope;
@@ -272,6 +277,7 @@ impl Kind for CommitLog {
             },
             group: Some(GroupConfig {
                 feature_level: FEATURE_LEVEL,
+                upgrade_at: parameters.upgrade_at,
                 network: parameters.raft_network,
                 ..GroupConfig::new(parameters.voters(), MetadataMachine)
             }),
@@ -286,6 +292,7 @@ impl Kind for CommitLog {
             faults: FaultState::default(),
             bulk: Default::default(),
             consumers: Default::default(),
+            classic_group: Default::default(),
             transactions: Default::default(),
             parameters,
         };
@@ -366,6 +373,11 @@ impl Kind for CommitLog {
                 frame,
                 ..
             } => world.on_group_response(connection, frame),
+            Event::Response {
+                client: connection @ classic_group::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.on_classic_response(connection, frame),
             Event::GroupClients => world.step_group_clients(),
             Event::Client { client } => world.step_client(client),
             Event::Request {
@@ -396,7 +408,7 @@ impl Kind for CommitLog {
             Event::Scrub { at, until } => world.scrub_until(at, until),
             Event::Restore(damaged) => world.restore(&damaged),
             Event::Bulk => world.step_bulk_client(),
-            Event::FreeSpace { at } => world.nodes[at].disk.fs.fail_after(None),
+            Event::FreeSpace { at } => world.nodes[at].disk.free_space(),
         }
     }
 

@@ -11,6 +11,7 @@ use super::World;
 use super::client::{TOPIC, key_of, value_of};
 use super::files::{durable_end, log_dir};
 use crate::harness::Phase;
+use crate::queue::Time;
 
 /// More than any simulated log holds.
 const MAX_LOG_BYTES: usize = 1 << 30;
@@ -20,7 +21,14 @@ const MAX_LOG_BYTES: usize = 1 << 30;
 pub struct Oracle {
     records: LogChecker,
     /// The group's last acknowledged offset commit.
-    pub committed: i64,
+    pub committed: OffsetCommit,
+}
+
+/// An offset, and when its commit was sent.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OffsetCommit {
+    pub offset: i64,
+    pub sent_at: Time,
 }
 
 fn assert_ok(verdict: Result<(), Anomaly>) {
@@ -31,7 +39,7 @@ impl Oracle {
     pub fn new(compacts: bool) -> Self {
         Self {
             records: LogChecker::new(compacts),
-            committed: 0,
+            committed: OffsetCommit::default(),
         }
     }
 
@@ -142,7 +150,7 @@ impl World {
         }
     }
 
-    /// Unlike [`Self::check_durability`], this covers the internal topics too.
+    /// Unlike [`Self::check_durability`], this covers every client's topic.
     fn check_high_watermarks(&self, at: usize) {
         let Some(process) = &self.nodes[at].process else {
             return;
@@ -185,6 +193,17 @@ impl World {
             verdict.unwrap_or_else(|anomaly| panic!("durability: on broker {broker}: {anomaly}"));
         }
         self.counters.add("durability checks");
+    }
+
+    /// Checks that the previous version could read the metadata until the upgrade is complete.
+    pub(super) fn check_feature_level(&mut self, metadata: &ClusterMetadata) {
+        if self.now() < self.kind.parameters.upgrade_at {
+            assert!(
+                metadata.moving_partitions() == 0 && !metadata.has_transactions,
+                "upgrade: the metadata uses a feature level that is not enabled"
+            );
+            self.counters.add("metadata checked before an upgrade");
+        }
     }
 
     /// Checks that the partitions of new topics span as many zones as the live brokers allow.

@@ -73,6 +73,14 @@ pub struct Parameters {
     pub full_volumes: bool,
     /// Consumers form a group, and a topic is deleted again and again.
     pub group_clients: bool,
+    /// The members of the classic group restart.
+    pub member_restarts: bool,
+    /// Set if offsets expire within a run.
+    pub offsets_retention: Option<Time>,
+    /// Retention deletes the records of transactions as early as it may.
+    pub expires_transactions: bool,
+    /// When the latest feature level is enabled.
+    pub upgrade_at: Time,
 }
 
 impl Parameters {
@@ -111,6 +119,7 @@ impl Parameters {
         let full_volumes = slow_disks && !waits && rng.bool();
         let (partitions, min_isr) = (rng.i32(1..=3), rng.i32(1..=2));
         let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && variant >= 10;
+        let transactions = rng.bool();
         let mut parameters = Parameters {
             brokers,
             partitions,
@@ -140,11 +149,19 @@ impl Parameters {
             delayed_isr_expansions,
             is_unflushed,
             clock_skew: rng.bool(),
-            transactions: rng.bool(),
+            transactions,
             bulk_client: shape.is_large || rng.u8(..4) == 0,
             full_volumes,
             // A coordinator on a full volume continues without storing its groups.
             group_clients: !full_volumes && rng.u8(..3) == 0,
+            member_restarts: rng.u8(..4) > 0,
+            offsets_retention: (!transactions && rng.bool()).then(|| ms(rng.u64(300..1000))),
+            expires_transactions: transactions && rng.u8(..5) == 0,
+            upgrade_at: if rng.u8(..5) == 0 {
+                ms(rng.u64(700..2200))
+            } else {
+                0
+            },
         };
         // A follower copies one segment per round trip, which must be much faster than the producers write.
         parameters.segment_bytes = parameters

@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{Command, Envelope, Message, ReplicaAction};
-use quorate_commit_log_core::{Broker, ClientId, Flushes, Millis, Settings, TopicSettings};
+use quorate_commit_log_core::{
+    Broker, ClientId, Flushes, Millis, OFFSETS_RETENTION, Settings, TopicSettings,
+};
 use quorate_group_core::metadata::Driver;
 use quorate_kafka::Batch;
 
@@ -52,6 +54,10 @@ impl World {
             move_bytes_per_second: 200_000,
             initial_rebalance_delay: 0,
             scrub_interval: 200,
+            retention_check_interval: 100,
+            offsets_retention: parameters
+                .offsets_retention
+                .map_or(OFFSETS_RETENTION, |time| (time / ms(1)) as Millis),
             topic: TopicSettings {
                 segment_bytes: parameters.segment_bytes,
                 min_isr: parameters.min_isr,
@@ -63,9 +69,22 @@ impl World {
             boot_id: u128::from(disk.power_losses) + 1,
             seed,
         };
-        // A start on a full volume is not simulated.
-        disk.fs.fail_after(None);
-        let opened = Broker::open(Arc::new(disk.fs.clone()), settings, self.broker_time(at));
+        self.counters
+            .add_if("starts on a full volume", self.is_full(at));
+        self.counters
+            .add_if("starts with a skewed clock", parameters.clock_skew);
+        let open = || {
+            Broker::open(
+                Arc::new(disk.fs.clone()),
+                settings.clone(),
+                self.broker_time(at),
+            )
+        };
+        // Without even its reserve, a broker may exit until the volume is enlarged.
+        let opened = open().or_else(|_| {
+            disk.fs.fail_after(None);
+            open()
+        });
         let session_timeout = Duration::from_micros(parameters.session_timeout);
         let controller = Controller::new(at as i32, session_timeout, self.clock(at));
         Process {

@@ -57,15 +57,15 @@ impl Kind for GeoStore {
     ];
     const OPERATIONS: &[&str] = &[HANDOFF, RECOVERY, WRITE];
     const GUARANTEES: &[Guarantee] = &[
-        ("Convergence", Some("regions cut off")),
-        ("`write=one`", Some("durability checks")),
-        ("`read=one`", Some("quorum reads")),
-        ("Deletes", Some("quorum removals")),
-        ("Other regions", Some("regions lost and removed")),
-        ("Session token", Some("session timeouts")),
-        ("Idempotency key", Some("increments retried")),
-        ("Errors", Some("requests refused as unavailable")),
-        ("Expiry", Some("reads of keys with an expiry")),
+        ("Convergence", "regions cut off"),
+        ("`write=one`", "durability checks"),
+        ("`read=one`", "quorum reads"),
+        ("Deletes", "quorum removals"),
+        ("Other regions", "regions lost and removed"),
+        ("Session token", "session timeouts"),
+        ("Idempotency key", "increments retried"),
+        ("Errors", "requests refused as unavailable"),
+        ("Expiry", "reads of keys with an expiry"),
     ];
     type Process = Process;
     type Message = Bytes;

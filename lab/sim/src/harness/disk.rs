@@ -56,11 +56,17 @@ impl Disk {
         self.raft.fs.fail_syncs(fails.into());
     }
 
+    /// Makes room on a full volume.
+    pub fn free_space(&self) {
+        self.fs.fail_after(None);
+        self.fs.set_available(1 << 40);
+    }
+
     /// Ends all temporary faults.
     pub fn heal(&mut self) {
         (self.sync_stalled_until, self.state_stalled_until) = (0, 0);
         self.slow_until = 0;
-        self.fs.fail_after(None);
+        self.free_space();
         self.fail_next_sync(false);
     }
 }

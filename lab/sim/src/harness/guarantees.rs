@@ -1,8 +1,7 @@
 //! Links each row of a kind's documented guarantees to the simulation.
 
-/// The beginning of a row's first cell, and the coverage counter that shows that a run has put the row to the test. `None` marks
-/// a row that is not simulated.
-pub type Guarantee = (&'static str, Option<&'static str>);
+/// The beginning of a row's first cell, and the coverage counter that shows that a run has put the row to the test.
+pub type Guarantee = (&'static str, &'static str);
 
 #[cfg(test)]
 mod tests {

@@ -81,11 +81,11 @@ impl Kind for JobQueue {
     ];
     const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TAKEOVER, START, STOP];
     const GUARANTEES: &[Guarantee] = &[
-        ("An acknowledged job", Some("takeovers")),
-        ("A repeated submission", Some("submissions repeated")),
-        ("At most one attempt", Some("attempts lost")),
-        ("Quotas", Some("attempts preempted")),
-        ("Each attempt", Some("usage records checked")),
+        ("An acknowledged job", "takeovers"),
+        ("A repeated submission", "submissions repeated"),
+        ("At most one attempt", "attempts lost"),
+        ("Quotas", "attempts preempted"),
+        ("Each attempt", "usage records checked"),
     ];
 
     type Process = Process;

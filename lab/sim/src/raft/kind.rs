@@ -101,23 +101,23 @@ impl Kind for Raft {
     const COVERAGE: &[&str] = super::counters::COVERAGE;
     const OPERATIONS: &[&str] = &[ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER];
     const GUARANTEES: &[Guarantee] = &[
-        ("Acknowledged write", Some("disks lost")),
-        ("Read", Some("stale reads with a bound")),
+        ("Acknowledged write", "disks lost"),
+        ("Read", "stale reads with a bound"),
         (
             "Write without a response",
-            Some("session writes retried and answered from the session cache"),
+            "session writes retried and answered from the session cache",
         ),
-        ("Crashed or partitioned", Some("long partial partitions")),
+        ("Crashed or partitioned", "long partial partitions"),
         (
             "Lost quorum",
-            Some("leaders that stepped down through check quorum"),
+            "leaders that stepped down through check quorum",
         ),
         (
             "Full, slow or stalled",
-            Some("leaders replaced after a gray failure"),
+            "leaders replaced after a gray failure",
         ),
-        ("Checksum failure", Some("members that reported damage")),
-        ("Clock skew", Some("clocks that jumped ahead")),
+        ("Checksum failure", "members that reported damage"),
+        ("Clock skew", "clocks that jumped ahead"),
     ];
     type Process = QuorumChecker;
     type Message = Infallible;

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use quorate_rate_limiter_core::{Checkpoint, CounterOp, DecisionMode, Sharing};
 
 use super::simulation::{Event, World};
-use crate::harness::Phase;
 use crate::queue::ms;
 
 #[derive(Default)]
@@ -88,12 +87,10 @@ impl World {
         Checkpoint::new(Arc::new(self.nodes[at].disk.fs.clone()))
     }
 
-    /// Does nothing while clients run, because the oracle takes every new process to be empty.
     pub(super) fn write_checkpoint(&mut self, at: usize) {
         let (time, file) = (self.time(at), self.checkpoint(at));
-        if self.phase == Phase::Draining
-            && let Some(process) = &mut self.nodes[at].process
-        {
+        if let Some(process) = &mut self.nodes[at].process {
+            self.kind.oracle.on_checkpoint(process.id());
             let chunk = (time, process.counters.snapshot(0..usize::MAX, time));
             file.write([chunk].into_iter())
                 .expect("the disk has no faults");

@@ -39,6 +39,17 @@ pub struct KnownUsage {
     is_replicated: bool,
 }
 
+impl KnownUsage {
+    /// What a replica or a checkpoint holds. Outstanding leases are left out: they are counted when they end.
+    fn backup(&self) -> Self {
+        Self {
+            leases: BTreeSet::new(),
+            is_inherited: true,
+            ..self.clone()
+        }
+    }
+}
+
 /// The usage that a message carries between members, by counter.
 pub type UsageInFlight = Vec<(u128, KnownUsage)>;
 
@@ -64,6 +75,8 @@ pub struct Oracle {
     peers_since: BTreeMap<(u64, u64), Time>,
     /// Hits allowed by local fallback, by member, counter and member count.
     fallback_usage: BTreeMap<(u64, u128, u32), Vec<(Time, u32)>>,
+    /// The usage in each member's checkpoint, by its name.
+    checkpoints: BTreeMap<String, UsageInFlight>,
     reservations: ReservationChecker,
     pub losses: LossChecker,
 }
@@ -293,8 +306,7 @@ impl Oracle {
         carried
     }
 
-    /// An owner replicates its long-window counters (window over an hour). Outstanding leases are left out: they are counted when
-    /// they end.
+    /// An owner replicates its long-window counters (window over an hour).
     pub fn on_replication(
         &mut self,
         id: &ProcessId,
@@ -311,16 +323,34 @@ impl Oracle {
             if let Some(recipient) = ring.backup(&id.name, known.shard_key)
                 && !known.taken.is_empty()
             {
-                let known = KnownUsage {
-                    leases: BTreeSet::new(),
-                    is_inherited: true,
-                    ..known.clone()
-                };
                 let recipient_usage = carried.entry(recipient.to_owned()).or_default();
-                recipient_usage.push((*key, known));
+                recipient_usage.push((*key, known.backup()));
             }
         }
         carried
+    }
+
+    /// A member writes its long-window counters to disk.
+    pub fn on_checkpoint(&mut self, id: &ProcessId) {
+        let own = self
+            .known
+            .range((id.incarnation, 0)..=(id.incarnation, u128::MAX));
+        let saved =
+            own.filter(|((_, key), known)| is_replicated_key(*key) && !known.taken.is_empty());
+        self.checkpoints.insert(
+            id.name.clone(),
+            saved
+                .map(|((_, key), known)| (*key, known.backup()))
+                .collect(),
+        );
+    }
+
+    /// A member starts from its checkpoint. Returns whether that has any usage.
+    pub fn on_start(&mut self, id: &ProcessId) -> bool {
+        let saved = self.checkpoints.get(&id.name).cloned().unwrap_or_default();
+        let has_usage = !saved.is_empty();
+        self.on_received(id, saved);
+        has_usage
     }
 
     /// Usage arrived at a member. Of two copies of a replicated counter, the one with more usage wins.

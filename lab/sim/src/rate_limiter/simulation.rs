@@ -132,6 +132,7 @@ pub(crate) enum Frame {
 impl Kind for RateLimiter {
     const NAME: &str = "limits";
     const COVERAGE: &[&str] = &[
+        "checkpoints restored under load",
         "allowed by the owner",
         "refused by the owner",
         "refused because the counter table was full",
@@ -169,16 +170,16 @@ impl Kind for RateLimiter {
     ];
     const OPERATIONS: &[&str] = &[ELECTION, HANDOVER, LEASE, RESERVATION];
     const GUARANTEES: &[Guarantee] = &[
-        ("`Owner`", Some("refused by the owner")),
-        ("`Lease`", Some("allowed from a lease")),
-        ("`Gossip`", Some("allowed by gossip")),
-        ("Planned restart", Some("counters handed over")),
-        ("An owner dies", Some("counters replicated")),
-        ("All members are stopped", Some("all members stopped")),
-        ("All members are killed", Some("all members killed")),
-        ("`Deny`", Some("refused in doubt")),
-        ("`Local`", Some("allowed in doubt")),
-        ("`Allow`", Some("allowed in doubt")),
+        ("`Owner`", "refused by the owner"),
+        ("`Lease`", "allowed from a lease"),
+        ("`Gossip`", "allowed by gossip"),
+        ("Planned restart", "counters handed over"),
+        ("An owner dies", "counters replicated"),
+        ("All members are stopped", "all members stopped"),
+        ("All members are killed", "all members killed"),
+        ("`Deny`", "refused in doubt"),
+        ("`Local`", "allowed in doubt"),
+        ("`Allow`", "allowed in doubt"),
     ];
     type Process = Process;
     type Message = Frame;
@@ -234,6 +235,11 @@ impl Kind for RateLimiter {
             name: world.nodes[at].name.to_string(),
             incarnation: world.rng.u64(1..),
         };
+        let has_usage = world.kind.oracle.on_start(&id);
+        world.counters.add_if(
+            "checkpoints restored under load",
+            has_usage && world.phase < Phase::Draining,
+        );
         let wall = world.nodes[at].clock.wall(world.now());
         Process::new(
             id,
@@ -290,7 +296,12 @@ impl Kind for RateLimiter {
                 world.hand_over(at);
                 world.write_checkpoint(at);
             }
-            Event::Replicate { at } => world.replicate(at),
+            Event::Replicate { at } => {
+                world.replicate(at);
+                if world.rng.bool() {
+                    world.write_checkpoint(at);
+                }
+            }
             Event::Tick { at } => world.tick(at),
             Event::Leave { at } => world.leave_ring(at),
             Event::Exit { at } => {

@@ -17,6 +17,7 @@ pub use responses::read;
 
 use keys::with_key;
 
+use super::oracle::OffsetCommit;
 use super::parameters::Parameters;
 use super::{Event, World};
 use crate::harness::{DataShape, Phase};
@@ -36,9 +37,9 @@ enum RequestKind {
     Produce,
     Fetch(i32),
     Coordinator,
-    Commit(i64),
+    Commit(OffsetCommit),
     /// An OffsetFetch, with the lowest offset that it may return.
-    OffsetFetch(i64),
+    OffsetFetch(OffsetCommit),
 }
 
 /// A client's role and its state.
@@ -151,9 +152,12 @@ impl Client {
             let Some(coordinator) = *coordinator else {
                 return Some((any_broker, RequestKind::Coordinator));
             };
-            let kind = match ends || rng.u8(..3) == 0 {
+            let kind = match ends || rng.u64(..world.fetches + 2) < world.fetches {
                 true => RequestKind::OffsetFetch(world.committed),
-                false => RequestKind::Commit(*next),
+                false => RequestKind::Commit(OffsetCommit {
+                    offset: *next,
+                    sent_at: world.age,
+                }),
             };
             *next += 1;
             return (!self.is_done).then_some((coordinator as usize, kind));
@@ -217,7 +221,9 @@ struct ClientView {
     brokers: usize,
     phase: Phase,
     age: Time,
-    committed: i64,
+    committed: OffsetCommit,
+    /// The mean number of OffsetFetch requests per two commits.
+    fetches: u64,
 }
 
 impl World {
@@ -228,6 +234,12 @@ impl World {
             phase: self.phase,
             age: self.now(),
             committed: self.kind.oracle.committed,
+            // A group that can expire commits about once per retention period.
+            fetches: self
+                .kind
+                .parameters
+                .offsets_retention
+                .map_or(1, |retention| retention / self.kind.parameters.think_time),
         };
         let is_quiet = self.kind.clients.iter().all(Client::is_quiet);
         let state = &mut self.kind.clients[client];

@@ -5,7 +5,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{NewRecord, ProducerStamp, Request, build_batch, encode_request};
 
 use super::keys::key_of;
-use super::{Client, GROUP, RequestKind, Role, TOPIC};
+use super::{Client, GROUP, OffsetCommit, RequestKind, Role, TOPIC};
 
 /// Encodes a request without its length prefix.
 pub fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> Bytes {
@@ -32,7 +32,7 @@ impl Client {
                     ..FindCoordinatorRequest::default()
                 },
             ),
-            RequestKind::Commit(offset) => {
+            RequestKind::Commit(OffsetCommit { offset, .. }) => {
                 let partition = CommitPartition {
                     offset,
                     ..CommitPartition::default()

@@ -5,7 +5,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, Reader, Request, read_response};
 
 use super::keys::{key_of, value_of};
-use super::{RequestKind, Role, TOPIC};
+use super::{OffsetCommit, RequestKind, Role, TOPIC};
 use crate::commit_log::World;
 use crate::harness::Phase;
 
@@ -118,6 +118,7 @@ impl World {
         let partition_state = topic.and_then(|topic| topic.partitions.get(partition as usize));
         let leads =
             partition_state.is_some_and(|partition_state| partition_state.leader == at as i32);
+        let is_full = self.is_full(at);
         let (now, ends) = (self.now(), self.phase >= Phase::Draining);
         let state = &mut self.kind.clients[client];
         let response = &response.topics[0].partitions[0];
@@ -172,6 +173,8 @@ impl World {
                     latest.insert((partition, key_of(value)), offset);
                 }
                 self.counters.add("records read");
+                self.counters
+                    .add_if("records read from a full volume", is_full);
             }
             *position = (*position).max(batch.header.last_offset() + 1);
             let length = batch.bytes.len();
@@ -191,7 +194,7 @@ impl World {
         }
     }
 
-    fn on_offset_commit(&mut self, client: usize, offset: i64, error: ErrorCode) {
+    fn on_offset_commit(&mut self, client: usize, offset: OffsetCommit, error: ErrorCode) {
         if error == ErrorCode::NONE {
             self.kind.oracle.committed = offset;
             self.counters.add("offsets committed");
@@ -203,10 +206,13 @@ impl World {
     fn on_offset_fetch(
         &mut self,
         client: usize,
-        floor: i64,
+        floor: OffsetCommit,
         response: &OffsetFetchResponse,
         is_leader: bool,
     ) {
+        let retention = self.kind.parameters.offsets_retention;
+        let may_have_expired =
+            retention.is_some_and(|retention| self.now() >= floor.sent_at + retention);
         let state = &mut self.kind.clients[client];
         let Role::Member { coordinator, .. } = &mut state.role else {
             return;
@@ -218,11 +224,17 @@ impl World {
         let offset = response.topics[0].partitions[0].offset;
         // A deposed coordinator that does not know it yet may serve a stale offset.
         assert!(
-            !is_leader || offset.max(0) >= floor,
-            "offsets: OffsetFetch returned {offset}, but {floor} was committed"
+            !is_leader || offset.max(0) >= floor.offset || offset < 0 && may_have_expired,
+            "offsets: OffsetFetch returned {offset}, but {floor:?} was committed"
         );
         self.counters.add("offsets read");
-        state.is_done = is_leader && self.phase >= Phase::Draining;
+        self.counters.add_if(
+            "expired offsets read",
+            is_leader && offset < 0 && floor.offset > 0,
+        );
+        // The timestamp of a clock that was ahead delays the expiry.
+        let must_expire = retention.is_some() && offset >= 0 && !self.kind.parameters.clock_skew;
+        state.is_done = is_leader && !must_expire && self.phase >= Phase::Draining;
         if !is_leader {
             *coordinator = None;
         }

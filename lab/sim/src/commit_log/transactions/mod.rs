@@ -1,6 +1,7 @@
 //! Transactions in the CommitLog simulation: producers of both protocols, and a `read_committed` consumer. Every request has
 //! its own connection and follows the metadata of a random broker. Some arrive after their client has moved on.
 
+mod expiry;
 mod producer;
 
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use quorate_check::commit_log::TransactionChecker;
 use quorate_commit_log_core::coordinator_partition;
 use quorate_kafka::apis::*;
-use quorate_kafka::{AbortedFilter, Batch, READ_COMMITTED};
+use quorate_kafka::{AbortedFilter, Batch, ErrorCode, READ_COMMITTED};
 
 use super::client::{encode, read, value_of};
 use super::{Event, World};
@@ -120,9 +121,8 @@ impl World {
         };
         if let Some(producer) = state.producers.get_mut(client) {
             let step = producer.steps[0];
-            if producer.on_response(step, frame)
-                && let Step::End(commits) = step
-            {
+            let has_succeeded = producer.on_response(step, frame);
+            if has_succeeded && let Step::End(commits) = step {
                 self.counters.add(if commits {
                     "transactions committed"
                 } else {
@@ -130,8 +130,11 @@ impl World {
                 });
                 if commits {
                     state.checker.committed(producer.transaction);
+                    self.counters
+                        .add_if("transactions committed without KIP-890", !producer.bumps);
                 }
             }
+            self.check_not_expired_early(client, step, has_succeeded);
         } else {
             state.on_fetch(read::<FetchRequest>(frame, 12));
         }
@@ -150,11 +153,18 @@ impl World {
         }
         (self.kind.parameters.transactions && now < *since + SETTLE_TIME)
             .then(|| "a transaction hangs".into())
+            .or_else(|| self.unexpired_records())
     }
 
     /// Checks the leaders' records and the groups' offsets at the end of a run.
     pub(super) fn check_transactions(&mut self) {
-        let Some(topic) = self.kind.metadata.topics.get(TOPIC) else {
+        let Some(topic) = self
+            .kind
+            .metadata
+            .topics
+            .get(TOPIC)
+            .filter(|_| !self.kind.parameters.expires_transactions)
+        else {
             return;
         };
         let mut values = Vec::new();
@@ -177,6 +187,8 @@ impl World {
             .checker
             .check_all(values)
             .unwrap_or_else(|anomaly| panic!("{anomaly}"));
+        self.counters
+            .add_if("committed transactions browsed", !visible.is_empty());
         let expected: BTreeMap<_, _> = visible
             .iter()
             .map(|number| (state.groups[*number as usize].as_str(), *number as i64))
@@ -214,6 +226,7 @@ impl World {
             .clone();
         if !metadata.has_transactions || !metadata.topics.contains_key(TOPIC) {
             let frame = match metadata.has_transactions {
+                true if self.kind.parameters.expires_transactions => expiry::create_topic(),
                 true => encode(
                     0,
                     9,
@@ -244,6 +257,7 @@ impl World {
             return None;
         }
         let leader = |topic, index| usize::try_from(metadata.partition(topic, index)?.leader).ok();
+        let now = self.now();
         let (state, partitions) = (&mut self.kind.transactions, self.kind.parameters.partitions);
         let Some(producer) = state.producers.get_mut(client) else {
             let index = self.rng.i32(0..partitions);
@@ -256,7 +270,7 @@ impl World {
             (..25, Some(Step::Produce(..))) => producer.give_up(),
             (_, Some(_)) => {}
             (_, None) => {
-                producer.begin(state.groups.len() as u64, partitions, &mut self.rng);
+                producer.begin(state.groups.len() as u64, partitions, &mut self.rng, now);
                 state.groups.push(producer.name.clone());
             }
         }
@@ -309,6 +323,9 @@ impl Transactions {
 
     fn on_fetch(&mut self, mut response: FetchResponse) {
         let found = response.topics.remove(0).partitions.remove(0);
+        if found.error == ErrorCode::OFFSET_OUT_OF_RANGE {
+            *self.positions.entry(found.index).or_default() = found.log_start.max(0);
+        }
         let mut aborted = AbortedFilter::new(found.aborted.unwrap_or_default());
         for batch in Batch::all(&found.records.unwrap_or_default()) {
             self.positions

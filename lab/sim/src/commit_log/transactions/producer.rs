@@ -8,10 +8,12 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_transactional_batch};
 
 use crate::commit_log::client::{encode, read};
+use crate::queue::Time;
 
 /// The topic of all transactions.
 pub const TOPIC: &str = "x";
-const TIMEOUT_MS: i32 = 1000;
+/// `transaction.timeout.ms`.
+pub const TIMEOUT_MS: i32 = 1000;
 
 /// One request of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,9 @@ pub struct Producer {
     pub steps: VecDeque<Step>,
     pub transaction: u64,
     pub values: Vec<u64>,
+    pub begun_at: Time,
+    /// The partition and offset of each acknowledged batch of the transaction.
+    pub written: Vec<(i32, i64)>,
     identity: (i64, i16),
     sequences: BTreeMap<i32, i32>,
 }
@@ -49,8 +54,8 @@ impl Producer {
     }
 
     /// Plans the next transaction.
-    pub fn begin(&mut self, transaction: u64, partitions: i32, rng: &mut Rng) {
-        self.transaction = transaction;
+    pub fn begin(&mut self, transaction: u64, partitions: i32, rng: &mut Rng, now: Time) {
+        (self.transaction, self.begun_at, self.written) = (transaction, now, Vec::new());
         self.values = (0..rng.u64(1..4)).map(|at| transaction * 10 + at).collect();
         for value in &self.values {
             let partition = rng.i32(0..partitions);
@@ -199,8 +204,12 @@ impl Producer {
             Step::AddPartition(_) => {
                 read::<AddPartitionsToTxnRequest>(frame, version).topics[0].partitions[0].error
             }
-            Step::Produce(..) => {
-                read::<ProduceRequest>(frame, version).topics[0].partitions[0].error
+            Step::Produce(index, _) => {
+                let response = &read::<ProduceRequest>(frame, version).topics[0].partitions[0];
+                self.written.extend(
+                    (response.error == ErrorCode::NONE).then_some((index, response.base_offset)),
+                );
+                response.error
             }
             Step::AddOffsets => read::<AddOffsetsToTxnRequest>(frame, version).error,
             Step::CommitOffset => {

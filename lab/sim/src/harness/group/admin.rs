@@ -48,17 +48,21 @@ impl<K: Kind> World<K> {
     }
 
     pub(in crate::harness) fn reconcile_group(&mut self) {
-        let group = self.group();
+        let (now, group) = (self.now(), self.group());
         group.admin.is_scheduled = false;
-        let (members, level) = (group.config.members, group.config.feature_level);
+        let is_upgrading = now < group.config.upgrade_at;
+        let (members, level) = (
+            group.config.members,
+            group.config.feature_level - u32::from(is_upgrading),
+        );
         let step = match group.led_term {
             0 => self.bootstrap_step(),
             _ => self.membership_step(members, level),
         };
         match step.unwrap_or(Step::Wait) {
             Step::Send(at, request) => self.admin_request(at, request),
-            Step::Wait => {}
-            Step::Done => return,
+            Step::Done if !is_upgrading => return,
+            Step::Wait | Step::Done => {}
         }
         self.schedule_reconcile();
     }

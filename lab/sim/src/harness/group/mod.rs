@@ -32,6 +32,7 @@ use machine::RecordingMachine;
 pub(super) use member::{Member, MemberEvent};
 
 use super::{FaultRates, Kind, World};
+use crate::queue::Time;
 
 /// The Raft group of a seed. [`Kind::configure_member`] sets timeouts and limits.
 pub struct GroupConfig {
@@ -40,6 +41,8 @@ pub struct GroupConfig {
     pub machine: Arc<dyn StateMachine>,
     /// The members' feature level.
     pub feature_level: u32,
+    /// Until this time the group stays one level lower, as during a rolling upgrade.
+    pub upgrade_at: Time,
     /// The fault rates of Raft messages.
     pub network: FaultRates,
     /// Whether the harness bootstraps the group, makes all members voters and raises the feature level.
@@ -57,6 +60,7 @@ impl GroupConfig {
             members,
             machine: Arc::new(machine),
             feature_level: quorate_group_core::FIRST_LEVEL,
+            upgrade_at: 0,
             network: FaultRates::default(),
             is_managed: true,
             crashes_in_tasks: false,
