@@ -286,6 +286,36 @@ fn a_busy_member_is_drained_before_removal() {
 }
 
 #[test]
+fn no_member_is_drained_while_another_is_missing() {
+    let decided = running_herd(&[Starts, Serves, Busy])
+        .with_spec(herd(2, "1"))
+        .decide();
+    assert_eq!(
+        (decided.acts(), decided.refusals()),
+        (vec![], vec![Refusal::MembersMissing])
+    );
+}
+
+#[test]
+fn one_insecure_member_makes_the_resource_insecure() {
+    for insecure_members in 0..2 {
+        let mut scenario = running_herd(&[Serves, Serves, Serves]);
+        for (ordinal, response) in scenario.observed.members.values_mut().enumerate() {
+            response.status.as_mut().unwrap().insecure = ordinal < insecure_members;
+        }
+        assert_eq!(
+            scenario
+                .desired()
+                .decide(&scenario.observed, NOW)
+                .status
+                .common()
+                .insecure,
+            insecure_members > 0
+        );
+    }
+}
+
+#[test]
 fn an_unreachable_member_counts_as_busy_unless_it_cannot_run() {
     let silent = running_herd(&[Serves, Serves, Silent]).with_spec(herd(2, "1"));
     let decided = silent.decide();
