@@ -31,6 +31,8 @@ pub struct ClassicGroup {
     /// In a seed without restarts, the coordinator of the complete group.
     settled_on: Option<usize>,
     has_committed: bool,
+    /// The first member that still runs. A scale-in removes the dynamic one.
+    first: usize,
 }
 
 #[derive(Debug, Default)]
@@ -193,10 +195,14 @@ impl World {
             return;
         };
         let (client, restarts) = (
-            self.rng.usize(..MEMBERS),
+            self.rng.usize(self.kind.classic_group.first..MEMBERS),
             self.kind.parameters.member_restarts,
         );
         if restarts && self.phase == Phase::Faults && self.rng.u8(..16) == 0 {
+            if self.rng.u8(..12) == 0 {
+                self.kind.classic_group.first = 1;
+                return (0..MEMBERS).for_each(|client| self.restart_member(client, at));
+            }
             return self.restart_member(client, at);
         }
         let group = &mut self.kind.classic_group;
@@ -324,7 +330,7 @@ impl ClassicGroup {
             .copied()
             .collect();
         owned.sort_unstable();
-        self.members
+        self.members[self.first..]
             .iter()
             .all(|it| it.is_stable && it.assignment == self.newest)
             && owned.into_iter().eq(0..PARTITIONS)
