@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::Snapshot;
 use crate::backoff::{Backoff, RESYNC_INTERVAL, Schedule};
-use crate::volatile::without_volatile;
+use crate::volatile::is_equivalent;
 
 /// The minimum interval between status writes that change only volatile fields.
 const STATUS_INTERVAL: Duration = Duration::from_secs(30);
@@ -241,7 +241,7 @@ impl Expectations {
         let due = self
             .status_written
             .is_none_or(|written| now.duration_since(written).unsigned_abs() >= STATUS_INTERVAL);
-        due || without_volatile(old, volatile) != without_volatile(status, volatile)
+        due || !is_equivalent(old, status, volatile)
     }
 
     pub(crate) fn record_rules_applied(&mut self, generation: Option<i64>, now: Timestamp) {

@@ -18,3 +18,28 @@ pub(crate) fn without_volatile(status: &Value, volatile: &[&str]) -> Value {
         other => other.clone(),
     }
 }
+
+/// Whether two statuses differ at most in volatile fields.
+pub(crate) fn is_equivalent(old: &Value, new: &Value, volatile: &[&str]) -> bool {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            let is_stable = |name: &&String| !volatile.contains(&name.as_str());
+            old.keys().filter(is_stable).count() == new.keys().filter(is_stable).count()
+                && old
+                    .iter()
+                    .filter(|(name, _)| is_stable(name))
+                    .all(|(name, old)| {
+                        new.get(name)
+                            .is_some_and(|new| is_equivalent(old, new, volatile))
+                    })
+        }
+        (Value::Array(old), Value::Array(new)) => {
+            old.len() == new.len()
+                && old
+                    .iter()
+                    .zip(new)
+                    .all(|(old, new)| is_equivalent(old, new, volatile))
+        }
+        _ => old == new,
+    }
+}

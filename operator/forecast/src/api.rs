@@ -151,7 +151,14 @@ impl FakeApi {
         let is_own = |pod: &String, _: &mut Pod| ordinal(name, pod).is_some();
         let mut pods = self.pods.extract_if(.., is_own).collect();
         let revisions = self.revisions.entry(name.to_owned()).or_default();
-        let outcome = sync(self.rules, set, revisions, &pods, &self.claims, now);
+        let outcome = sync(
+            self.rules,
+            set,
+            std::mem::take(revisions),
+            &pods,
+            &self.claims,
+            now,
+        );
         self.pods.append(&mut pods);
         let outcome = outcome.map_err(|error| error.to_string())?;
         *revisions = outcome.revisions;

@@ -52,7 +52,7 @@ fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
     let outcome = quorate_model::sync(
         FeatureGates::default(),
         &set,
-        &revisions,
+        revisions.clone(),
         &pods,
         &claims,
         Timestamp::now(),

@@ -63,13 +63,12 @@ pub struct Unsupported {
 pub fn sync(
     rules: FeatureGates,
     set: &StatefulSet,
-    revisions: &[ControllerRevision],
+    mut revisions: Vec<ControllerRevision>,
     pods: &BTreeMap<String, Pod>,
     claims: &BTreeMap<String, PersistentVolumeClaim>,
     now: Timestamp,
 ) -> Result<Outcome, Unsupported> {
     let spec = supported(set)?;
-    let mut revisions = revisions.to_vec();
     let update = revision::update(set, &mut revisions);
     let known = set
         .status
@@ -506,7 +505,7 @@ mod tests {
         let refused = sync(
             OLD,
             &wanted,
-            &[],
+            Vec::new(),
             &BTreeMap::new(),
             &BTreeMap::new(),
             Timestamp::UNIX_EPOCH,

@@ -99,7 +99,7 @@ impl World {
             claims,
         } = &mut self.objects;
         let now = Timestamp::from_second(self.now).unwrap();
-        let outcome = sync(self.rules, set, revisions, pods, claims, now).unwrap();
+        let outcome = sync(self.rules, set, revisions.clone(), pods, claims, now).unwrap();
         let moved = !outcome.changes.is_empty() || set.status.as_ref() != Some(&outcome.status);
         *revisions = outcome.revisions;
         set.status = Some(outcome.status);
