@@ -25,6 +25,8 @@ pub(crate) mod tests;
 #[cfg(test)]
 mod tier_tests;
 mod transaction;
+#[cfg(test)]
+mod transcript_tests;
 mod write_through;
 
 use std::collections::BTreeMap;

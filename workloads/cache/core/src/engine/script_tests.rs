@@ -1,4 +1,4 @@
-//! Tests of the sandbox and the limits of scripts. Redis's own suite covers their interface.
+//! Tests of the sandbox and the limits of scripts. The transcripts cover their interface.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Tests of the Cache's commands from a client's point of view. They skip what Redis's own test suite covers.
+//! Tests of the Cache's commands from a client's point of view. The transcripts have the comparisons with Redis.
 
 use std::collections::BTreeMap;
 
