@@ -242,7 +242,7 @@ pub(super) static COMMANDS: &[Command] = &[
     engine("type", 2, READ_FAST, Keys::ONE, "generic", "Returns a value's type", keys::kind),
     engine("unlink", -2, WRITE_FAST, Keys::ALL, "generic", "Deletes keys", keys::del),
     engine("unsubscribe", -1, SUBSCRIBE, Keys::NONE, "pubsub", "Leaves channels", pubsub::unsubscribe),
-    engine("unwatch", 1, TRANSACTION, Keys::NONE, "transactions", "Forgets all watched keys", transactions::unwatch),
+    engine("unwatch", 1, NO_SCRIPT.and(Flags::FAST), Keys::NONE, "transactions", "Forgets all watched keys", transactions::unwatch),
     engine("wait", 3, ADMIN, Keys::NONE, "generic", "Waits until replicas have the client's writes", connection::wait),
     engine("watch", -2, TRANSACTION, Keys::ALL, "transactions", "Aborts the next EXEC if one of these keys changes", transactions::watch),
     engine("zadd", -4, GROW_FAST, Keys::ONE, "sorted-set", "Adds members or sets their scores", sorted_sets::zadd),
