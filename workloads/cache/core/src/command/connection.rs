@@ -199,7 +199,11 @@ pub(super) fn client(call: &mut Call<'_>) -> Done {
             call.reply.ok();
         }
         (b"reply", 3) if call.arg_is(2, "off") => call.session.reply_mode = ReplyMode::Off,
-        (b"reply", 3) if call.arg_is(2, "skip") => call.session.reply_mode = ReplyMode::SkipNext,
+        (b"reply", 3) if call.arg_is(2, "skip") => {
+            if call.session.reply_mode != ReplyMode::Off {
+                call.session.reply_mode = ReplyMode::SkipNext;
+            }
+        }
         (b"reply" | b"no-evict" | b"no-touch", 3) => return Err(CommandError::Syntax.into()),
         (b"list" | b"info" | b"kill" | b"unblock", _) => {
             return Err(Stop::Server(call.command));
