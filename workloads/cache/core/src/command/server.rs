@@ -36,7 +36,7 @@ pub(super) fn command(call: &mut Call<'_>) -> Done {
             for name in names.iter() {
                 match find(name) {
                     Some(command) => describe(command, &mut call.reply),
-                    None => call.reply.null_array(),
+                    None => call.reply.null(),
                 }
             }
         }
