@@ -44,7 +44,7 @@ pub(super) fn incrbyfloat(call: &mut Call<'_>) -> Done {
     let old = found.map_or(&b"0"[..], |addr| call.keyspace.entry(addr).value());
     let new = sum(old, call.arg(2), CommandError::NotFloat)?;
     let expires = found.and_then(|addr| call.entry(addr).expires());
-    call.keyspace.set(&key, new.as_bytes(), expires)?;
+    call.keyspace.put_string(&key, new.as_bytes(), expires)?;
     call.reply.bulk(new.as_bytes());
     Ok(())
 }

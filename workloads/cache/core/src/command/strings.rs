@@ -74,7 +74,10 @@ pub(super) fn set(call: &mut Call<'_>) -> Done {
     if is_wanted {
         let kept = found.filter(|_| options.keeps_expiry);
         let kept = kept.and_then(|addr| call.entry(addr).expires());
-        call.keyspace.set(&key, value, options.expires.or(kept))?;
+        match kept {
+            Some(_) => call.keyspace.put_string(&key, value, kept)?,
+            None => call.keyspace.set(&key, value, options.expires)?,
+        };
     }
     Ok(())
 }

@@ -294,6 +294,20 @@ impl Keyspace {
         value: &[u8],
         expires: Option<Millis>,
     ) -> Result<EntryAddr, WriteError> {
+        let addr = self.put_string(key, value, expires)?;
+        if expires.is_some() {
+            self.events.record(key, Cause::ExpirySet);
+        }
+        Ok(addr)
+    }
+
+    /// [`Self::set`] without an `expire` event, for a write that keeps the key's TTL.
+    pub fn put_string(
+        &mut self,
+        key: &Key<'_>,
+        value: &[u8],
+        expires: Option<Millis>,
+    ) -> Result<EntryAddr, WriteError> {
         let layout = EntryLayout {
             kind: Kind::String,
             database: key.database,
@@ -301,11 +315,7 @@ impl Keyspace {
             value: value.len(),
             expires,
         };
-        let addr = self.put(key, layout, |to| to.copy_from_slice(value))?;
-        if expires.is_some() {
-            self.events.record(key, Cause::ExpirySet);
-        }
-        Ok(addr)
+        self.put(key, layout, |to| to.copy_from_slice(value))
     }
 
     fn store(
