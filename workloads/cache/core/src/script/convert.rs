@@ -74,7 +74,6 @@ pub(super) fn read_reply(lua: &Lua, input: &mut &[u8]) -> Result<Value> {
             String::from_utf8_lossy(line).parse::<f64>().ok(),
         ),
         b'_' => Ok(Value::Nil),
-        b'#' => Ok(Value::Boolean(line == b"t")),
         _ if count < 0 => Ok(Value::Boolean(false)),
         b'$' | b'=' => {
             let (text, rest) = input.split_at(count as usize);
