@@ -1,24 +1,34 @@
 //! The Cache's storage engine: executes Redis requests one at a time, each to completion.
 
+#[cfg(test)]
+mod accounting_tests;
 mod backends;
 mod clients;
 #[cfg(test)]
 mod collection_tests;
 #[cfg(test)]
 mod cost_tests;
+#[cfg(test)]
+mod demotion_tests;
 mod dispatch;
 mod events;
 mod info;
 #[cfg(test)]
+mod journal_tests;
+#[cfg(test)]
 mod limit_tests;
 #[cfg(test)]
 mod model_tests;
+#[cfg(test)]
+mod origin_tests;
 mod prefetch;
 mod reply;
 mod route;
 #[cfg(test)]
 mod script_tests;
 mod scripting;
+#[cfg(test)]
+mod server_interface_tests;
 mod snapshot;
 #[cfg(test)]
 pub(crate) mod tests;
