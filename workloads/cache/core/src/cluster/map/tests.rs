@@ -181,3 +181,78 @@ fn the_map_round_trips() {
     let map = one_shard();
     assert_eq!(decode(encode(&map)), Ok(map));
 }
+
+#[test]
+fn resharding_commands_are_refused_unless_they_fit_the_map() {
+    let (mut map, controller_epoch) = (one_shard(), 1);
+    let remove = || Command::RemoveShard { controller_epoch };
+    let start = |shard, to| Command::StartMigration {
+        controller_epoch,
+        shard,
+        to,
+        slots: (0..10).collect(),
+    };
+    let set_layout = |generation, shards| Command::SetLayout {
+        controller_epoch,
+        layout: Layout {
+            generation,
+            shards,
+            replicas: 0,
+        },
+    };
+    for (command, is_accepted) in [
+        (set_layout(2, 2), true),
+        (set_layout(2, 2), false),
+        (set_layout(1, 3), false),
+        (set_layout(3, 0), false),
+        (set_layout(2, 3), true),
+        (
+            Command::CreateShards {
+                controller_epoch,
+                shards: Vec::new(),
+            },
+            false,
+        ),
+        (remove(), false),
+        (
+            Command::AddShards {
+                controller_epoch,
+                shards: 3,
+            },
+            true,
+        ),
+        (remove(), true),
+        (start(0, 2), false),
+        (start(0, 0), false),
+        (start(1, 0), false),
+        (start(0, 1), true),
+        (start(0, 1), false),
+        (remove(), false),
+    ] {
+        let before = map.clone();
+        assert_eq!(map.apply(command.clone()), is_accepted, "{command:?}");
+        assert_eq!(map != before, is_accepted, "{command:?}");
+    }
+}
+
+#[test]
+fn a_forgotten_node_leaves_its_shard_incomplete() {
+    assert!(!ClusterMap::default().has_all_members());
+    let mut map = one_shard();
+    map.layout.replicas = 2;
+    assert!(map.has_all_members());
+    assert!(map.apply(Command::Forget {
+        controller_epoch: 1,
+        name: "c".into()
+    }));
+    assert!(!map.has_all_members());
+}
+
+#[test]
+fn an_unassigned_node_may_stay_in_sync_but_not_join() {
+    let mut map = one_shard();
+    assert!(map.apply(sync(1, 1, &[("a", 1), ("b", 1)])));
+    map.shards[0].members = ["a".into()].into();
+    assert!(!map.apply(sync(1, 2, &[("a", 1), ("c", 1)])));
+    assert!(map.apply(sync(1, 2, &[("a", 1), ("b", 1)])));
+}

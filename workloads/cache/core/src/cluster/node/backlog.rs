@@ -184,6 +184,13 @@ mod tests {
     }
 
     #[test]
+    fn the_overhead_of_blocks_may_reach_the_limit() {
+        let mut backlog = Backlog::new(MIN_OVERHEAD_LIMIT);
+        (0..=MIN_OVERHEAD_LIMIT / OVERHEAD).for_each(|_| backlog.push(Bytes::from_static(b"a")));
+        assert!(!backlog.covers(0) && backlog.covers(1));
+    }
+
+    #[test]
     fn changed_slots_are_tracked_beyond_the_backlog() {
         let mut backlog = Backlog::new(1);
         backlog.restart(10);

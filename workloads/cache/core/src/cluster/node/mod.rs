@@ -12,6 +12,8 @@ mod primary;
 mod primary_round;
 mod replica;
 mod replica_link;
+#[cfg(test)]
+mod replica_link_tests;
 mod role;
 mod shutdown;
 #[cfg(test)]
