@@ -24,6 +24,8 @@
 //!    in its epoch. The high watermark is then at least its predecessor's.
 
 mod controller;
+#[cfg(test)]
+mod controller_tests;
 mod machine;
 mod message;
 mod state;

@@ -532,3 +532,78 @@ fn a_crash_during_truncation_leaves_a_valid_prefix() {
         assert_eq!(found, whole[..found.len()], "seed {seed}");
     }
 }
+
+/// Three segments of one record each.
+fn three_segments(disk: &MemFs) -> Log {
+    let mut log = create(disk, 100);
+    for _ in 0..3 {
+        append(&mut log, 1, 100).unwrap();
+        flush(&mut log).unwrap();
+    }
+    log
+}
+
+#[test]
+fn retention_is_exact_at_its_limits_and_writes_nothing_when_idle() {
+    let segment = three_segments(&MemFs::default()).bytes() / 3;
+    for (age, bytes, limit, start) in [
+        (Some(10), None, 3, 0),
+        (Some(9), None, 3, 1),
+        (Some(7), None, 3, 3),
+        (Some(7), None, 1, 1),
+        (None, Some(2 * segment), 3, 1),
+        (None, Some(2 * segment + 1), 3, 0),
+    ] {
+        let disk = MemFs::default();
+        let mut log = three_segments(&disk);
+        let before = disk.counters().written;
+        log.delete_old_segments(Retention { age, bytes }, limit, 10)
+            .unwrap();
+        assert_eq!(
+            (log.start_offset(), log.bytes()),
+            (start, (3 - start as u64) * segment)
+        );
+        assert_eq!(disk.counters().written == before, start == 0);
+        assert_eq!(open_with(&disk, 100).unwrap().0.start_offset(), start);
+    }
+}
+
+#[test]
+fn the_audit_finds_state_that_differs_from_the_segments() {
+    fn foreign_header() -> quorate_kafka::BatchHeader {
+        let stamp = ProducerStamp {
+            producer: 1,
+            epoch: 0,
+            sequence: 0,
+        };
+        quorate_kafka::BatchHeader::read(&quorate_kafka::build_transactional_batch(
+            &[NewRecord::default()],
+            stamp,
+        ))
+        .unwrap()
+    }
+    type Damage = fn(&mut Log);
+    #[rustfmt::skip]
+    let cases: [(Damage, _); 5] = [
+        (|log| log.tail.end += 1, "the end offset"),
+        (|log| log.tail.segment.index.max_timestamp += 1, "the offset index"),
+        (|log| log.tail.epochs = Tail::new(0).epochs, "the leader epoch of offset 0"),
+        (|log| log.tail.transactions.write(&foreign_header()), "the open transactions"),
+        (|log| {
+            let mut other = Tail::new(0);
+            other.append(&foreign_header(), None, 0);
+            log.tail.producers = other.producers;
+        }, "the producer state"),
+    ];
+    for (damage, expected) in cases {
+        let mut log = three_segments(&MemFs::default());
+        log.audit();
+        damage(&mut log);
+        let panic =
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| log.audit())).unwrap_err();
+        assert!(
+            panic.downcast_ref::<String>().unwrap().contains(expected),
+            "{expected}"
+        );
+    }
+}

@@ -4,6 +4,10 @@
 pub mod acls;
 mod alter;
 mod apply;
+#[cfg(test)]
+mod balance_tests;
+#[cfg(test)]
+mod command_tests;
 mod level;
 mod moves;
 mod outcome;
