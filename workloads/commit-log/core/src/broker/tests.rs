@@ -1,18 +1,34 @@
 //! The CommitLog broker's test harness, and tests of the basic produce, fetch and topic paths.
 
+mod acls;
 mod admin;
+mod authorization;
 mod browse;
+mod classic_protocol;
 mod cold_reads;
+mod config_apis;
 mod configs;
+mod consumer_heartbeat;
 mod consumer_protocol;
 mod external_listener;
 mod fetch;
+mod group_coordinator;
 mod groups;
 mod isolation;
+mod peers;
 mod produce;
+mod quotas;
+mod reassignments;
+mod relay;
+mod requests;
+mod sasl;
 mod scrub;
 mod security;
 mod static_members;
+mod status;
+mod timeouts;
+mod topics;
+mod transaction_apis;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +42,7 @@ use quorate_kafka::{
 };
 use quorate_store::{FileSystem, MemFs};
 
+use self::requests::*;
 use super::*;
 use crate::{Offset, StandaloneController, TopicSettings};
 
@@ -107,7 +124,7 @@ impl Harness {
     }
 
     fn send<R: Request>(&mut self, client: ClientId, version: i16, request: &R) {
-        let frame = Bytes::from(encode_request(5, version, "me", request).concat()).slice(4..);
+        let frame = frame(version, request);
         self.broker.request(client, frame, self.now).unwrap();
     }
 
@@ -137,7 +154,7 @@ impl Harness {
         }
         let frame = self.responses.get_mut(&client)?.pop_front()?;
         let (correlation, response) =
-            read_response::<R>(&mut Reader::new(frame, 1000), version).unwrap();
+            read_response::<R>(&mut Reader::new(frame, 10_000), version).unwrap();
         assert_eq!(correlation, 5);
         Some(response)
     }

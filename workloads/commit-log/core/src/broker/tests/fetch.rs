@@ -155,3 +155,102 @@ fn topics_are_described_fetched_and_deleted_by_id() {
     ];
     assert_eq!(errors, [ErrorCode::UNKNOWN_TOPIC_ID; 3]);
 }
+
+#[test]
+fn a_leader_epoch_ends_where_the_next_begins_and_fences_other_epochs() {
+    let (mut lab, _) = Harness::with_topic();
+    let [first, second, own] = [2, 1, 0].map(|records| {
+        lab = lab.restart();
+        for _ in 0..records {
+            lab.succeed(&produce("a", ProducerStamp::NONE));
+        }
+        lab.succeed(&metadata_of("t")).topics[0].partitions[0].leader_epoch
+    });
+    for (epoch, expected) in [
+        (first, (first, 2)),
+        (second, (second, 3)),
+        (own, (own, 3)),
+        (own + 1, (-1, -1)),
+    ] {
+        let found = &lab.succeed(&end_of_epoch(-1, epoch)).topics[0].partitions[0];
+        assert_eq!((found.epoch, found.end), expected);
+    }
+    for (epoch, expected) in [
+        (own - 1, ErrorCode::FENCED_LEADER_EPOCH),
+        (own, ErrorCode::NONE),
+        (own + 1, ErrorCode::UNKNOWN_LEADER_EPOCH),
+    ] {
+        let read = edited(fetch(0, 0), |it| {
+            it.topics[0].partitions[0].leader_epoch = epoch
+        });
+        let list = edited(list_offsets(0), |it| {
+            it.topics[0].partitions[0].leader_epoch = epoch
+        });
+        assert_eq!(
+            [
+                error_of(&lab.call(12, &read)),
+                lab.error(&list),
+                lab.error(&end_of_epoch(epoch, own))
+            ],
+            [expected; 3]
+        );
+    }
+}
+
+#[test]
+fn a_fetch_waits_only_below_min_bytes_and_without_an_error() {
+    let (mut lab, client) = Harness::with_topic();
+    let bytes = produce::at(3).len() as i32;
+    produce::write(&mut lab, client, produce::at(3));
+    for (offset, min_bytes, session, expected) in [
+        (0, bytes, 0, Some(ErrorCode::NONE)),
+        (0, bytes + 1, 0, None),
+        (2, 1, 0, Some(ErrorCode::OFFSET_OUT_OF_RANGE)),
+        (0, 1, 1, Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)),
+    ] {
+        let client = lab.begin(
+            12,
+            &FetchRequest {
+                min_bytes,
+                session,
+                ..fetch(offset, 1000)
+            },
+        );
+        assert_eq!(
+            lab.next_response::<FetchRequest>(client, 12)
+                .as_ref()
+                .map(error_of),
+            expected
+        );
+    }
+}
+
+#[test]
+fn only_the_first_batch_of_a_fetch_may_exceed_its_limits() {
+    let (mut lab, _) = Harness::with_topic();
+    let batch = produce::at(3);
+    for index in [0, 0, 1, 1] {
+        lab.succeed(&ProduceRequest::single("t", index, batch.clone(), 100));
+    }
+    let size = batch.len() as i32;
+    for (total, max_bytes, expected) in [
+        (1, 1000, [1, 0]),
+        (1000, size, [1, 1]),
+        (3 * size - 1, 1000, [2, 0]),
+        (3 * size, 1000, [2, 1]),
+    ] {
+        let mut request = edited(fetch(0, 0), |it| it.max_bytes = total);
+        request.topics[0].partitions = [0, 1]
+            .map(|index| FetchPartition {
+                index,
+                max_bytes,
+                ..Default::default()
+            })
+            .into();
+        let found = lab.call(12, &request).topics.remove(0).partitions;
+        assert_eq!(
+            [0, 1].map(|at| values(found[at].records.as_ref().unwrap()).len()),
+            expected
+        );
+    }
+}

@@ -197,3 +197,61 @@ fn a_failed_acks0_produce_closes_the_connection_and_is_counted() {
         (Some(ErrorCode::NOT_LEADER_OR_FOLLOWER), false)
     );
 }
+
+#[test]
+fn a_produce_needs_valid_acks_and_one_intact_batch_within_the_size_limit() {
+    let (mut lab, client) = Harness::with_topic();
+    set(
+        &mut lab,
+        client,
+        "max.message.bytes",
+        &at(3).len().to_string(),
+    );
+    #[rustfmt::skip]
+    let cases: &[(Edit<Vec<u8>>, _)] = &[
+        (|_| (), ErrorCode::NONE),
+        (|it| it.extend(at(3)), ErrorCode::INVALID_RECORD),
+        // The magic byte, and the checksum.
+        (|it| it[16] = 1, ErrorCode::INVALID_RECORD),
+        (|it| it[17] ^= 1, ErrorCode::CORRUPT_MESSAGE),
+    ];
+    for (edit, expected) in cases {
+        let result = write(&mut lab, client, edited(at(3), edit));
+        assert_eq!((result.error, result.record_errors), (*expected, vec![]));
+    }
+    assert_eq!(
+        lab.error(&produce("ab", ProducerStamp::NONE)),
+        ErrorCode::MESSAGE_TOO_LARGE
+    );
+    assert_eq!(
+        lab.error(&edited(produce("a", ProducerStamp::NONE), |it| it.acks = 2)),
+        ErrorCode::INVALID_REQUIRED_ACKS
+    );
+}
+
+#[test]
+fn timestamp_limits_allow_for_the_skew_of_the_wall_clock() {
+    let (mut lab, client) = Harness::with_topic();
+    for name in [
+        "message.timestamp.before.max.ms",
+        "message.timestamp.after.max.ms",
+    ] {
+        set(&mut lab, client, name, "10");
+    }
+    lab.advance(100);
+    for (skew, first, last) in [(0, 90, 110), (5, 90, 115), (-5, 85, 110)] {
+        lab.broker.set_clock_skew(skew);
+        let accepted = [-1, first - 1, first, last, last + 1]
+            .map(|time| write(&mut lab, client, at(time)).error == ErrorCode::NONE);
+        assert_eq!(accepted, [true, false, true, true, false]);
+    }
+}
+
+#[test]
+fn producer_ids_are_taken_from_one_block() {
+    let mut lab = Harness::new();
+    assert_eq!(
+        [(); 3].map(|()| lab.succeed(&InitProducerIdRequest::default()).producer),
+        [0, 1, 2]
+    );
+}

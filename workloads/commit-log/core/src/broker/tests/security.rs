@@ -5,21 +5,25 @@ use quorate_kafka::Float64;
 use super::*;
 use crate::cluster::acls::{ALLOW, DENY, LITERAL, Operation, PREFIXED, Resource};
 
-fn users(password: &str) -> Users {
+pub(super) fn users(password: &str) -> Users {
     Users::new([1; 32]).with_passwords(&[("alice".into(), password.into())].into())
 }
 
 impl Harness {
-    fn secured() -> Self {
+    pub(super) fn secured() -> Self {
         let (mut lab, _) = Self::with_groups();
-        lab.broker.require_authentication(Policy {
-            super_users: ["admin".into()].into(),
-            allows_without_acl: false,
-        });
+        lab.secure();
         lab
     }
 
-    fn connect_as(&mut self, user: &str) -> ClientId {
+    pub(super) fn secure(&mut self) {
+        self.broker.require_authentication(Policy {
+            super_users: ["admin".into()].into(),
+            allows_without_acl: false,
+        });
+    }
+
+    pub(super) fn connect_as(&mut self, user: &str) -> ClientId {
         self.broker.connect_from(
             Identity {
                 user: Some(user.into()),

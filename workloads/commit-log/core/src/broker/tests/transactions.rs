@@ -4,13 +4,13 @@ use quorate_kafka::{AbortedFilter, READ_COMMITTED, build_transactional_batch};
 
 use super::*;
 
-const TIMEOUT_MS: i32 = 100_000;
+pub(super) const TIMEOUT_MS: i32 = 100_000;
 
 /// A transactional producer that uses the KIP-890 protocol.
 #[derive(Clone, Copy)]
-struct Producer {
+pub(super) struct Producer {
     name: &'static str,
-    stamp: ProducerStamp,
+    pub(super) stamp: ProducerStamp,
 }
 
 impl Harness {
@@ -41,7 +41,7 @@ impl Harness {
         lab
     }
 
-    fn init(&mut self, name: &'static str) -> Producer {
+    pub(super) fn init(&mut self, name: &'static str) -> Producer {
         self.call(
             3,
             &FindCoordinatorRequest {
@@ -83,11 +83,15 @@ impl Harness {
         outcome(&self.call(version, &request)).0
     }
 
-    fn write(&mut self, producer: &mut Producer, text: &str) {
+    pub(super) fn write(&mut self, producer: &mut Producer, text: &str) {
         assert_eq!(self.write_in(12, producer, text), ErrorCode::NONE);
     }
 
-    fn end(&mut self, Producer { name, stamp }: &mut Producer, commits: bool) -> ErrorCode {
+    pub(super) fn end(
+        &mut self,
+        Producer { name, stamp }: &mut Producer,
+        commits: bool,
+    ) -> ErrorCode {
         let ended = self.call(
             5,
             &EndTxnRequest {

@@ -1,0 +1,114 @@
+//! Tests of which broker serves a group, and of how it lists groups and offsets.
+
+use super::*;
+use crate::offsets_topic;
+
+#[test]
+fn only_a_loaded_coordinator_serves_a_group() {
+    let loading = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+    for (leader, expected, of_list) in [
+        (7, loading, loading),
+        (8, ErrorCode::NOT_COORDINATOR, ErrorCode::NONE),
+    ] {
+        let (mut lab, _) = Harness::with_groups();
+        lab.succeed(&offset_commit("", -1));
+        lab.succeed(&consumer_join("a"));
+        lab.elect(offsets_topic::NAME, leader);
+        let found = [
+            lab.error(&join_group("", "p")),
+            lab.error(&sync_group("a", 1)),
+            lab.error(&consumer_join("a")),
+            lab.error(&offset_commit("", -1)),
+            lab.error(&offset_fetch(None)),
+            lab.error(&offset_delete("t")),
+            lab.error(&DeleteGroupsRequest { groups: words("g") }),
+            lab.error(&DescribeGroupsRequest {
+                groups: words("g"),
+                ..Default::default()
+            }),
+            lab.error(&ConsumerGroupDescribeRequest {
+                groups: words("g"),
+                ..Default::default()
+            }),
+            lab.broker.group_overview("g").err().unwrap(),
+        ];
+        assert_eq!(found, [expected; 10]);
+        let listed = lab.call(5, &ListGroupsRequest::default());
+        assert_eq!((listed.error, listed.groups), (of_list, vec![]));
+    }
+}
+
+#[test]
+fn groups_are_listed_by_state_and_type() {
+    let (mut lab, _) = Harness::with_groups();
+    lab.succeed(&edited(offset_commit("", -1), |it| it.group = "e".into()));
+    let epoch = lab.succeed(&consumer_join("a")).epoch;
+    for (states, types, expected) in [
+        ("", "", "e g"),
+        ("stable", "", "g"),
+        ("", "Classic", "e"),
+        ("Empty Stable", "consumer", "g"),
+        ("Empty", "consumer", ""),
+    ] {
+        let listed = lab.succeed(&ListGroupsRequest {
+            states: words(states),
+            types: words(types),
+        });
+        assert_eq!(
+            Vec::from_iter(listed.groups.into_iter().map(|it| it.group)),
+            words(expected)
+        );
+        lab.succeed(&offset_commit("a", epoch));
+    }
+}
+
+#[test]
+fn offsets_are_validated_grouped_by_topic_and_deleted_one_by_one() {
+    let (mut lab, _) = Harness::with_groups();
+    lab.succeed(&metadata_of("u"));
+    assert_eq!(
+        lab.error(&offset_commit("", 0)),
+        ErrorCode::UNKNOWN_MEMBER_ID
+    );
+    for (topic, index, bytes, expected) in [
+        ("t", 0, 0, ErrorCode::NONE),
+        ("t", 1, 0, ErrorCode::NONE),
+        ("u", 0, 4096, ErrorCode::NONE),
+        ("u", 1, 4097, ErrorCode::OFFSET_METADATA_TOO_LARGE),
+    ] {
+        let topic = CommitTopic {
+            name: topic.into(),
+            partitions: vec![CommitPartition {
+                index,
+                metadata: Some("m".repeat(bytes)),
+                ..Default::default()
+            }],
+        };
+        assert_eq!(
+            lab.error(&edited(offset_commit("", -1), |it| it.topics = vec![topic])),
+            expected
+        );
+    }
+    for expected in [[("t", 2), ("u", 1)], [("t", 1), ("u", 1)]] {
+        let topics = lab.call(7, &offset_fetch(None)).topics;
+        assert_eq!(
+            Vec::from_iter(topics.iter().map(|it| (&*it.name, it.partitions.len()))),
+            expected
+        );
+        lab.succeed(&offset_delete("t"));
+    }
+}
+
+#[test]
+fn a_deletion_that_cannot_be_stored_keeps_the_offsets() {
+    let (mut lab, _) = Harness::with_groups();
+    lab.succeed(&offset_commit("", -1));
+    lab.disk.set_available(0);
+    lab.advance(1);
+    let found = [
+        lab.error(&offset_delete("t")),
+        lab.error(&DeleteGroupsRequest { groups: words("g") }),
+    ];
+    assert_eq!(found, [ErrorCode::COORDINATOR_NOT_AVAILABLE; 2]);
+    assert_eq!(lab.broker.committed_offsets().count(), 1);
+}

@@ -1,0 +1,160 @@
+//! Tests of how topics are validated, created, grown and deleted.
+
+use super::*;
+use crate::internal_topics::TRANSACTION_STATE;
+use crate::{SCHEMAS_TOPIC, offsets_topic};
+
+fn replicas(lab: &mut Harness, topic: &str) -> Vec<Vec<i32>> {
+    let found = lab.succeed(&metadata_of(topic)).topics.remove(0).partitions;
+    found.into_iter().map(|it| it.replicas).collect()
+}
+
+#[test]
+fn validate_only_checks_a_new_topic_and_creates_nothing() {
+    let mut lab = Harness::with_peers(&[&[7]]);
+    #[rustfmt::skip]
+    let cases: &[(Edit<NewTopic>, _)] = &[
+        (|it| it.name = "a".repeat(249), ErrorCode::NONE),
+        (|it| it.name = "a".repeat(250), ErrorCode::INVALID_TOPIC),
+        (|it| it.name = "A.9_-".into(), ErrorCode::NONE),
+        (|it| it.name.clear(), ErrorCode::INVALID_TOPIC),
+        (|it| it.name = ".".into(), ErrorCode::INVALID_TOPIC),
+        (|it| it.name = "..".into(), ErrorCode::INVALID_TOPIC),
+        (|it| it.name = "t".into(), ErrorCode::TOPIC_ALREADY_EXISTS),
+        (|it| it.name = TRANSACTION_STATE.into(), ErrorCode::INVALID_REQUEST),
+        (|it| it.partitions = 2, ErrorCode::INVALID_REQUEST),
+        (|it| it.replicas = 1, ErrorCode::INVALID_REQUEST),
+        (|it| it.assignments[1].partition = 2, ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (|it| it.assignments[1].brokers = vec![7, 8], ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (|it| it.assignments[1].brokers = vec![1], ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (|it| (it.assignments, it.replicas) = (vec![], 0), ErrorCode::INVALID_REPLICATION_FACTOR),
+        (|it| (it.assignments, it.replicas) = (vec![], 3), ErrorCode::NONE),
+        (|it| (it.assignments, it.replicas) = (vec![], 4), ErrorCode::INVALID_REPLICATION_FACTOR),
+        (|it| (it.assignments, it.partitions) = (vec![], 0), ErrorCode::INVALID_PARTITIONS),
+        (|it| (it.assignments, it.partitions) = (vec![], 49), ErrorCode::NONE),
+        (|it| (it.assignments, it.partitions) = (vec![], 50), ErrorCode::INVALID_PARTITIONS),
+        (|it| it.settings = entries("max.message.bytes=4194304"), ErrorCode::NONE),
+        (|it| it.settings = entries("max.message.bytes=4194305"), ErrorCode::INVALID_CONFIG),
+        (|it| it.settings = entries("unknown=1"), ErrorCode::INVALID_CONFIG),
+    ];
+    for (edit, expected) in cases {
+        let mut request = create_topic("u", &[&[7], &[8]]);
+        request.validate_only = true;
+        edit(&mut request.topics[0]);
+        let result = lab.call(7, &request).topics.remove(0);
+        assert_eq!((result.error, result.id), (*expected, 0), "{request:?}");
+    }
+    assert_eq!(lab.broker.size().0, 1);
+}
+
+#[test]
+fn partitions_get_the_replicas_that_the_request_assigns() {
+    let mut lab = Harness::with_peers(&[&[7]]);
+    lab.broker.settings.max_partitions = 2;
+    lab.succeed(&edited(create_topic("u", &[&[9], &[8]]), |it| {
+        it.topics[0].assignments.reverse()
+    }));
+    #[rustfmt::skip]
+    let cases = [
+        (3, vec![], true, ErrorCode::NONE),
+        (2, vec![], false, ErrorCode::INVALID_PARTITIONS),
+        (4, vec![vec![9]], false, ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (3, vec![vec![8, 9]], false, ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (4, vec![vec![9], vec![9]], false, ErrorCode::INVALID_PARTITIONS),
+        (3, vec![vec![9]], false, ErrorCode::NONE),
+    ];
+    for (count, assigned, validate_only, expected) in cases {
+        let mut request = create_partitions("u", count);
+        request.validate_only = validate_only;
+        request.topics[0].assignments = Some(
+            assigned
+                .into_iter()
+                .map(|brokers| CreatePartitionsAssignment { brokers })
+                .collect(),
+        );
+        assert_eq!(lab.error(&request), expected, "{request:?}");
+    }
+    assert_eq!(replicas(&mut lab, "u"), [[9], [8], [9]]);
+    assert_eq!(
+        lab.error(&create_partitions("v", 3)),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
+}
+
+#[test]
+fn auto_creation_gives_internal_topics_their_own_settings() {
+    let mut lab = Harness::new();
+    for (name, count, compacts) in [
+        ("t", 2, false),
+        (SCHEMAS_TOPIC, 1, true),
+        (offsets_topic::NAME, 8, true),
+    ] {
+        assert_eq!(replicas(&mut lab, name).len(), count);
+        let settings = &lab.broker.cluster_metadata().topics[name].settings;
+        assert_eq!(
+            settings.starts_with(&entries("cleanup.policy=compact")),
+            compacts
+        );
+    }
+    for (name, creates, expected) in [
+        ("u", false, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        (
+            TRANSACTION_STATE,
+            true,
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ),
+        ("a b", true, ErrorCode::INVALID_TOPIC),
+    ] {
+        assert_eq!(
+            lab.error(&edited(metadata_of(name), |it| it
+                .allow_auto_topic_creation =
+                creates)),
+            expected
+        );
+    }
+    let none = MetadataRequest {
+        topics: Some(Vec::new()),
+        ..Default::default()
+    };
+    assert_eq!(
+        [0, 1].map(|version| lab.call(version, &none).topics.len()),
+        [3, 0]
+    );
+}
+
+#[test]
+fn clients_cannot_change_internal_topics() {
+    let (mut lab, _) = Harness::with_topic();
+    lab.init("a");
+    for name in [offsets_topic::NAME, TRANSACTION_STATE] {
+        assert_eq!(
+            lab.error(&create_partitions(name, 9)),
+            ErrorCode::INVALID_PARTITIONS
+        );
+        assert_eq!(
+            lab.error(&delete_records(name, 0)),
+            ErrorCode::POLICY_VIOLATION
+        );
+        assert_eq!(
+            lab.error(&ProduceRequest::single(name, 0, produce::at(3), 100)),
+            ErrorCode::INVALID_TOPIC
+        );
+    }
+    for (name, id, expected) in [
+        (TRANSACTION_STATE, 0, ErrorCode::POLICY_VIOLATION),
+        ("t", 1, ErrorCode::INVALID_REQUEST),
+        ("t", 0, ErrorCode::NONE),
+    ] {
+        let topics = vec![DeleteTopic {
+            name: Some(name.into()),
+            id,
+        }];
+        assert_eq!(
+            lab.error(&DeleteTopicsRequest {
+                topics,
+                ..Default::default()
+            }),
+            expected
+        );
+    }
+}
