@@ -375,12 +375,15 @@ impl Group {
             let response = sync_error(ErrorCode::REBALANCE_IN_PROGRESS);
             return vec![Reply::Sync(call.clone(), response)];
         }
-        if let Some(member) = self.members.get_mut(member) {
-            member.pending_sync = Some(call.clone());
-        }
+        let earlier = self
+            .members
+            .get_mut(member)
+            .and_then(|member| member.pending_sync.replace(call.clone()));
         if self.state == GroupState::CompletingRebalance {
             if *member != self.leader {
-                return Replies::new();
+                // Only this case delays a SyncGroup, so no other can have replaced one.
+                let response = sync_error(ErrorCode::REBALANCE_IN_PROGRESS);
+                return Vec::from_iter(earlier.map(|call| Reply::Sync(call, response)));
             }
             self.state = GroupState::Stable;
             self.members
@@ -442,7 +445,11 @@ impl Group {
         };
         let was_pending = self.pending_members.remove(&name).is_some();
         match self.members.remove(&name) {
-            Some(_) => Ok(self.on_member_removed(now)),
+            Some(member) => {
+                let mut replies = fail_delayed(member, ErrorCode::UNKNOWN_MEMBER_ID);
+                replies.extend(self.on_member_removed(now));
+                Ok(replies)
+            }
             None if was_pending => Ok(self.try_complete_join(now)),
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
         }
@@ -468,15 +475,10 @@ impl Group {
 
     /// Unloads the group: delayed requests fail with `NOT_COORDINATOR`.
     pub fn unload(self) -> Replies {
-        let error = ErrorCode::NOT_COORDINATOR;
-        let waiting = self.members.into_values().flat_map(|member| {
-            let joins = member.pending_join.map(|call| join_error(call, error));
-            let syncs = member
-                .pending_sync
-                .map(|call| Reply::Sync(call, sync_error(error)));
-            joins.into_iter().chain(syncs)
-        });
-        waiting.collect()
+        self.members
+            .into_values()
+            .flat_map(|member| fail_delayed(member, ErrorCode::NOT_COORDINATOR))
+            .collect()
     }
 
     /// Expires sessions, pending members and the rebalance timeout.
@@ -577,4 +579,13 @@ fn sync_error(error: ErrorCode) -> SyncGroupResponse {
         error,
         ..SyncGroupResponse::default()
     }
+}
+
+/// Fails the delayed JoinGroup and SyncGroup of a removed member.
+fn fail_delayed(member: Member, error: ErrorCode) -> Replies {
+    let joins = member.pending_join.map(|call| join_error(call, error));
+    let syncs = member
+        .pending_sync
+        .map(|call| Reply::Sync(call, sync_error(error)));
+    joins.into_iter().chain(syncs).collect()
 }

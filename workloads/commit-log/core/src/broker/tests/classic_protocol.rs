@@ -180,3 +180,34 @@ fn a_coordinator_move_fails_delayed_syncs() {
         );
     }
 }
+
+#[test]
+fn a_member_that_leaves_gets_its_delayed_responses() {
+    let (mut lab, [_, b, c]) = completing(["p"; 3]);
+    let sync = lab.begin(3, &sync_group(&b, 1));
+    lab.succeed(&leave_group(&b));
+    let join = lab.begin(3, &join_group(&c, "p"));
+    lab.succeed(&leave_group(&c));
+    let found = [
+        delayed::<SyncGroupRequest>(&mut lab, sync),
+        delayed::<JoinGroupRequest>(&mut lab, join),
+    ];
+    assert_eq!(found, [Some(ErrorCode::UNKNOWN_MEMBER_ID); 2]);
+}
+
+#[test]
+fn a_second_sync_completes_the_first() {
+    let (mut lab, [a, b]) = completing(["p"; 2]);
+    let clients = [&b, &b, &a].map(|member| lab.begin(3, &sync_group(member, 1)));
+    lab.flush();
+    let found = clients.map(|it| delayed::<SyncGroupRequest>(&mut lab, it));
+    assert_eq!(
+        found,
+        [
+            ErrorCode::REBALANCE_IN_PROGRESS,
+            ErrorCode::NONE,
+            ErrorCode::NONE
+        ]
+        .map(Some)
+    );
+}
