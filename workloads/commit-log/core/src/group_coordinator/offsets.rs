@@ -156,7 +156,24 @@ impl GroupCoordinator {
         call: &RequestContext,
     ) -> OffsetFetchResponse {
         let mut response = OffsetFetchResponse::default();
-        if call.version < 8 {
+        if call.version < 2
+            && let Err(error) = self.check_coordinator(replicas, &request.group)
+        {
+            // Version 1 has no top-level error, and an empty response would mean that nothing is committed.
+            for TopicPartitions { name, partitions } in request.topics.into_iter().flatten() {
+                let partitions = partitions
+                    .into_iter()
+                    .map(|index| OffsetFetchPartitionResult {
+                        index,
+                        error,
+                        ..Default::default()
+                    });
+                response.topics.push(OffsetFetchTopicResult {
+                    name,
+                    partitions: partitions.collect(),
+                });
+            }
+        } else if call.version < 8 {
             let found =
                 self.fetch_offsets(replicas, request.group, request.topics, request.is_stable);
             (response.topics, response.error) = (found.topics, found.error);

@@ -112,3 +112,18 @@ fn a_deletion_that_cannot_be_stored_keeps_the_offsets() {
     assert_eq!(found, [ErrorCode::COORDINATOR_NOT_AVAILABLE; 2]);
     assert_eq!(lab.broker.committed_offsets().count(), 1);
 }
+
+#[test]
+fn offset_fetch_v1_reports_a_coordinator_error_for_each_partition() {
+    let (mut lab, _) = Harness::with_topic();
+    let request = offset_fetch(Some(partitions("t", &[0, 1])));
+    assert_eq!(
+        errors(&lab.call(1, &request)),
+        [ErrorCode::NOT_COORDINATOR; 2]
+    );
+    let newer = lab.call(2, &request);
+    assert_eq!(
+        (newer.error, newer.topics),
+        (ErrorCode::NOT_COORDINATOR, vec![])
+    );
+}
