@@ -116,6 +116,12 @@ impl GroupCoordinator {
         call: &RequestContext,
         now: Millis,
     ) -> LeaveGroupResponse {
+        if let Err(error) = self.check_coordinator(replicas, &request.group) {
+            return LeaveGroupResponse {
+                error,
+                ..LeaveGroupResponse::default()
+            };
+        }
         let mut members = request.members;
         if call.version < 3 {
             members.push(LeavingMember {

@@ -127,3 +127,12 @@ fn offset_fetch_v1_reports_a_coordinator_error_for_each_partition() {
         (ErrorCode::NOT_COORDINATOR, vec![])
     );
 }
+
+#[test]
+fn leave_group_reports_a_coordinator_error_for_the_whole_request() {
+    let (mut lab, _) = Harness::with_topic();
+    assert_eq!(
+        [2, 3].map(|version| lab.call(version, &leave_group("a")).error),
+        [ErrorCode::NOT_COORDINATOR; 2]
+    );
+}
