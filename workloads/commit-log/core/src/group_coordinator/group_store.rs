@@ -51,7 +51,6 @@ impl GroupCoordinator {
             .groups
             .get(name)
             .filter(|group| group.needs_storing())?;
-        i16::try_from(name.len()).ok()?;
         let value = group.metadata(|request_id| clients.host(request_id), now);
         let key = GroupKey {
             version: KEY_VERSION,

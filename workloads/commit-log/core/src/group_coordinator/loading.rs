@@ -65,6 +65,8 @@ impl GroupCoordinator {
         replicas: &ReplicaManager,
         group: &str,
     ) -> Result<(), ErrorCode> {
+        // Record keys store the id with a 16-bit length. A longer one could be loaded as the key of another group.
+        i16::try_from(group.len()).map_err(|_| ErrorCode::INVALID_GROUP_ID)?;
         let partition = replicas.replica(offsets_topic::NAME, partition_for(group));
         let partition = partition.ok_or(ErrorCode::NOT_COORDINATOR)?;
         let leads = partition.epoch();

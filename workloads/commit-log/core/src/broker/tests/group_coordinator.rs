@@ -136,3 +136,17 @@ fn leave_group_reports_a_coordinator_error_for_the_whole_request() {
         [ErrorCode::NOT_COORDINATOR; 2]
     );
 }
+
+#[test]
+fn a_group_id_too_long_for_the_offsets_topic_is_refused() {
+    let (mut lab, _) = Harness::with_groups();
+    for (bytes, expected) in [
+        (32_767, ErrorCode::NONE),
+        (32_768, ErrorCode::INVALID_GROUP_ID),
+    ] {
+        assert_eq!(
+            lab.error(&edited(offset_commit("", -1), |it| it.group = "g".repeat(bytes))),
+            expected
+        );
+    }
+}
