@@ -150,3 +150,39 @@ fn a_group_id_too_long_for_the_offsets_topic_is_refused() {
         );
     }
 }
+
+#[test]
+fn a_coordinator_move_fails_uncommitted_writes() {
+    let (mut lab, _) = Harness::with_groups();
+    lab.succeed(&offset_commit("", -1));
+    let commit = lab.begin(9, &offset_commit("", -1));
+    let delete = lab.begin(0, &offset_delete("t"));
+    let join = lab.begin(1, &consumer_join("a"));
+    let unchanged = lab.begin(1, &edited(consumer_join("a"), |it| it.epoch = 1));
+    lab.elect(offsets_topic::NAME, 8);
+    let found = [
+        error_of(&lab.next_response::<OffsetCommitRequest>(commit, 9)),
+        error_of(&lab.next_response::<OffsetDeleteRequest>(delete, 0)),
+        error_of(&lab.next_response::<ConsumerGroupHeartbeatRequest>(join, 1)),
+        error_of(&lab.next_response::<ConsumerGroupHeartbeatRequest>(unchanged, 1)),
+    ];
+    assert_eq!(found, [ErrorCode::NOT_COORDINATOR; 4]);
+}
+
+#[test]
+fn offsets_are_retained_from_the_time_the_group_was_last_in_use() {
+    let (mut lab, _) = Harness::with_groups();
+    lab.succeed(&offset_commit("", -1));
+    lab.advance(crate::OFFSETS_RETENTION);
+    lab.succeed(&consumer_join("a"));
+    // The member's session expires in the first step.
+    for (time, kept) in [
+        (45_000, 1),
+        (crate::OFFSETS_RETENTION, 1),
+        (29_999, 1),
+        (1, 0),
+    ] {
+        lab.advance(time);
+        assert_eq!(lab.broker.committed_offsets().count(), kept);
+    }
+}

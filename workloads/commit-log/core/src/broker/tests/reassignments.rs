@@ -1,7 +1,7 @@
 //! Tests of the APIs that move replicas and leaders.
 
 use super::*;
-use crate::cluster::{Command, TargetSize};
+use crate::cluster::{Command, Message, ReplicaFetch, ReplicaPosition, TargetSize};
 
 fn reassign(index: i32, replicas: Option<Vec<i32>>) -> AlterPartitionReassignmentsRequest {
     let topic = ReassignableTopic {
@@ -144,4 +144,38 @@ fn an_election_of_all_partitions_reports_only_those_that_need_one() {
         }),
         ErrorCode::INVALID_REQUEST
     );
+}
+
+#[test]
+fn a_move_is_copied_at_the_configured_rate() {
+    let mut lab = Harness::with_peers(&[&[7]]);
+    lab.succeed(&produce(&"a".repeat(10_000), ProducerStamp::NONE));
+    lab.succeed(&reassign(0, Some(vec![8])));
+    let topic = &lab.broker.cluster_metadata().topics["t"];
+    let position = ReplicaPosition {
+        topic: topic.id,
+        epoch: topic.partitions[0].epoch,
+        last_epoch: -1,
+        ..Default::default()
+    };
+    // The batch takes 10 ms at 1 MiB/s.
+    for (time, expected) in [(0, vec![8]), (9, vec![]), (1, vec![8])] {
+        lab.advance(time);
+        let fetch = ReplicaFetch {
+            request: 1,
+            positions: vec![position.clone()],
+        };
+        lab.broker
+            .replicas
+            .handle_replica_fetch(8, 1, fetch, lab.now);
+        assert!(lab.broker.take_messages().is_empty());
+        while let Some(mut job) = lab.broker.begin_read(lab.now) {
+            job.run();
+            lab.broker.end_read(job, lab.now);
+        }
+        assert_eq!(
+            lab.recipients(|it| matches!(it, Message::ReplicaFetchResponse(_))),
+            expected
+        );
+    }
 }

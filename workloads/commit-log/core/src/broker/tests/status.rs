@@ -210,3 +210,11 @@ fn log_dirs_report_the_size_of_the_requested_partitions() {
         );
     }
 }
+
+#[test]
+fn a_controlled_shutdown_fences_the_broker_at_once() {
+    let mut lab = Harness::new();
+    lab.broker.begin_controlled_shutdown(lab.now);
+    lab.advance(0);
+    assert!(lab.broker.lifecycle().is_fenced());
+}

@@ -386,3 +386,25 @@ fn transactional_offsets_are_fenced_with_the_consumer_that_they_name() {
         -1
     );
 }
+
+#[test]
+fn a_commit_waits_200_ms_for_its_markers_and_a_deleted_topic_needs_none() {
+    let (mut lab, a) = ongoing();
+    lab.elect("t", -1);
+    let client = lab.begin(5, &end(a.stamp, true));
+    lab.flush();
+    for (time, in_flight) in [(199, 1), (1, 0)] {
+        lab.advance(time);
+        assert_eq!(lab.broker.in_flight(client), in_flight);
+    }
+    let next = edited(a.stamp, |it| it.epoch += 1);
+    let held = [lab.begin(5, &init()), lab.begin(5, &end(next, false))];
+    lab.publish(|it| drop(it.topics.remove("t")));
+    lab.advance(200);
+    assert_eq!(describe(&mut lab).state, "CompleteCommit");
+    let found = [
+        error_of(&lab.next_response::<InitProducerIdRequest>(held[0], 5)),
+        error_of(&lab.next_response::<EndTxnRequest>(held[1], 5)),
+    ];
+    assert_eq!(found, [ErrorCode::CONCURRENT_TRANSACTIONS; 2]);
+}
