@@ -192,7 +192,7 @@ impl TopicSettings {
                     with.retention.bytes = or_all(number(-1)?).map(|bytes| bytes as u64);
                 }
                 "segment.bytes" => with.segment_bytes = number(1024)? as u64,
-                "min.insync.replicas" => with.min_isr = number(1)? as i32,
+                "min.insync.replicas" => with.min_isr = number(1)?.try_into().unwrap_or(i32::MAX),
                 "max.message.bytes" => with.max_message_bytes = number(0)? as usize,
                 "delete.retention.ms" => with.delete_retention = number(0)?,
                 "cleanup.policy" => {

@@ -101,6 +101,18 @@ fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (ErrorCod
             "the first transactional producer creates this topic".into(),
         ));
     }
+    if topic.name == offsets_topic::NAME
+        && !broker.cluster_metadata().topics.contains_key(&topic.name)
+        && topic.partitions.max(topic.assignments.len() as i32) < offsets_topic::PARTITIONS
+    {
+        return Err((
+            ErrorCode::INVALID_PARTITIONS,
+            format!(
+                "groups need {} partitions; the first group creates this topic",
+                offsets_topic::PARTITIONS
+            ),
+        ));
+    }
     if !topic.assignments.is_empty() && (topic.partitions, topic.replicas) != (-1, -1) {
         return Err((
             ErrorCode::INVALID_REQUEST,

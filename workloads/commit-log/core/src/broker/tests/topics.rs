@@ -22,6 +22,7 @@ fn validate_only_checks_a_new_topic_and_creates_nothing() {
         (|it| it.name = "..".into(), ErrorCode::INVALID_TOPIC),
         (|it| it.name = "t".into(), ErrorCode::TOPIC_ALREADY_EXISTS),
         (|it| it.name = TRANSACTION_STATE.into(), ErrorCode::INVALID_REQUEST),
+        (|it| it.name = offsets_topic::NAME.into(), ErrorCode::INVALID_PARTITIONS),
         (|it| it.partitions = 2, ErrorCode::INVALID_REQUEST),
         (|it| it.replicas = 1, ErrorCode::INVALID_REQUEST),
         (|it| it.assignments[1].partition = 2, ErrorCode::INVALID_REPLICA_ASSIGNMENT),
