@@ -41,6 +41,8 @@ pub(super) struct Checker {
     /// The image of the last rollback, with the spec generation that requested it.
     rejected: Option<(i64, String)>,
     drains: bool,
+    /// A JobQueue's leader drains workers itself, and those then leave together.
+    leader_drains: bool,
     /// Set when a test edits objects behind the operator's back, so that violations are not the operator's fault.
     pub is_disabled: bool,
 }
@@ -66,6 +68,7 @@ impl Checker {
         self.needed = needed.map(|(name, _)| name.clone()).collect();
         let sets = cluster.kind.set_names(NAME).into_iter();
         self.wanted = sets.zip(cluster.user.members.iter().copied()).collect();
+        self.leader_drains = cluster.kind.names().kind == "JobQueue";
         self.drains = cluster.kind.requests().contains(&"Drain");
         let up = self.serving.iter().filter(|pod| members.is_grouped(pod));
         self.healthy = up.filter_map(|pod| members.id_of(pod)).collect();
@@ -143,7 +146,7 @@ impl Checker {
                 .filter(|pod| self.serving.contains(*pod))
                 .count()
         };
-        if !grouped && serve(&leaving) > 1 {
+        if !grouped && !self.leader_drains && serve(&leaving) > 1 {
             return Err(format!("{leaving:?} are scaled in at once"));
         }
         let update = api.update_revision(live);
@@ -175,6 +178,9 @@ impl Checker {
             return Err(format!(
                 "{set} loses a member while the group has no leader"
             ));
+        }
+        if self.leader_drains && serve(&granted) == 0 {
+            return Ok(());
         }
         let mut others = (0..replicas(live)).map(|o| pod_name(&set, o));
         let is_missing = |pod: &String| self.is_wanted(pod) && !self.serving.contains(pod);
