@@ -12,11 +12,12 @@ use crate::pool::{
 };
 
 impl Group<'_> {
-    /// Scales first if there are two voters, because neither could restart without losing the quorum.
+    /// Scales first if there are two voters, because neither could restart without losing the quorum. An unwanted learner also
+    /// leaves first: it would become the canary, and it serves no requests.
     pub fn scale_before_upgrading(&self) -> Step {
         let lead = self.leader_view.as_ref();
         let cannot_spare = lead.is_some_and(|lead| lead.voters().count() == 2);
-        if cannot_spare && !self.view.has_new_template {
+        if (cannot_spare || self.unwanted_learner().is_some()) && !self.view.has_new_template {
             self.scale()
         } else {
             Step::default()
@@ -32,11 +33,7 @@ impl Group<'_> {
         let (members, voters, wanted) = (self.min_replicas(), self.voters(), view.wanted());
         if members > voters {
             // Remove learners first: they block joins, and the last voter may have no successor for leadership.
-            let learners = self.configured().filter(|(ordinal, member)| {
-                *ordinal >= voters && member.suffrage == Suffrage::Learner
-            });
-            let learner = learners.map(|(ordinal, _)| ordinal).max();
-            return self.scale_in(learner.unwrap_or(members - 1));
+            return self.scale_in(self.unwanted_learner().unwrap_or(members - 1));
         }
         let replicas = view.replicas().unwrap_or(wanted);
         if replicas > wanted {
@@ -61,6 +58,14 @@ impl Group<'_> {
             return Step::waits(Reason::SCALING, "waiting for the new member to respond");
         }
         Step::default()
+    }
+
+    /// The last learner that will not be promoted.
+    fn unwanted_learner(&self) -> Option<i32> {
+        let learners = self.configured().filter(|(ordinal, member)| {
+            *ordinal >= self.voters() && member.suffrage == Suffrage::Learner
+        });
+        learners.map(|(ordinal, _)| ordinal).max()
     }
 
     /// Removes pods that are certainly outside the configuration and hold no other data.

@@ -474,17 +474,16 @@ fn a_restart_blocker_delays_the_removal_of_a_voter() {
 }
 
 #[test]
-fn a_restart_blocker_delays_the_restart_of_a_learner() {
+fn an_unwanted_learner_leaves_before_an_upgrade() {
     let mut situation = Scenario::formed(5);
     situation.resource["spec"]["members"] = json!(3);
     situation.become_learner(4, "id-4", false);
     situation.outdate([0, 1, 2, 3, 4]);
     situation.set_partition(5);
-    situation.block(4, "CatchingUp");
-    assert_eq!(situation.step(), "replicas 5 partition 5");
-    assert_eq!(situation.refusals()[0], Refusal::RestartBlocked);
-    situation.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
-    assert_eq!(situation.step(), "replicas 5 partition 4");
+    assert_eq!(
+        situation.step(),
+        "replicas 5 partition 5, mark data-demo-rcl-4, Remove by demo-rcl-0"
+    );
 }
 
 #[test]
