@@ -233,7 +233,7 @@ impl Checker {
         let leaves = ordinal(set_of(pod), pod).is_none_or(|ordinal| ordinal >= beyond);
         // Removing a surplus Raft member is no disruption. Other surplus pods must leave one at a time.
         let missed = if leaves {
-            !members.is_grouped(pod)
+            !members.is_grouped(pod) && !self.leader_drains
         } else {
             self.is_wanted(pod)
         };

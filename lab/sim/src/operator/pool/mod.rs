@@ -161,8 +161,11 @@ impl Members for Pool {
 
     fn observe(&mut self, cluster: &mut Cluster, seen: &mut Snapshot, _: i64) {
         self.checker.observe(cluster, &self.members, &seen.observed);
-        // Failing requests burn the error budget. The user is paged and reverts, unless the operator rolls back.
-        let burns = cluster.processes.values().any(Process::is_faulty) && cluster.user.is_bad();
+        // Failing requests burn the error budget. A user who moves on to another version overrides that gate.
+        let burns = cluster
+            .processes
+            .values()
+            .any(|it| it.is_faulty() && it.version == cluster.user.version);
         seen.observed.budget = Some(ErrorBudget {
             remaining: Some(0.5),
             is_burning: Some(burns),
