@@ -1,5 +1,15 @@
 //! Scenarios for the leader's state, with one scripted worker. After every step, a state loaded from the store must be equal.
 
+mod attempts;
+mod crons;
+mod explanations;
+mod history;
+mod pods;
+mod queries;
+mod validation;
+mod workers;
+mod workflows;
+
 use quorate_store::{Batch, BatchWrite, MapStore, StateStore};
 use serde_json::{Value, from_value, json};
 
@@ -31,15 +41,72 @@ fn with_command(mut fields: Value) -> Value {
     fields
 }
 
+/// Tenants `a` and `b`, and a pool of one or two workers, unless `settings` says otherwise.
+fn policy(settings: Value) -> Arc<Policy> {
+    let mut policy = json!({
+        "tenants": [{ "name": "a" }, { "name": "b" }],
+        "workerPools": [{ "name": "w", "minReplicas": 1, "maxReplicas": 2, "capacity": { "cpu": 8 } }],
+    });
+    for (name, value) in settings.as_object().unwrap() {
+        policy[name] = value.clone();
+    }
+    Arc::new(from_value(policy).unwrap())
+}
+
+fn tenant(name: &str) -> Caller {
+    Caller::Tenant(name.into())
+}
+
+fn submission(fields: Value) -> Request {
+    Request::SubmitJob(from_value(with_command(fields)).unwrap(), None)
+}
+
+fn exited(code: i32) -> Exit {
+    Exit {
+        code: Some(code),
+        ..Exit::default()
+    }
+}
+
+/// The timestamp of a second in the fixture's first hour.
+fn time(seconds: u64) -> String {
+    format!("1970-01-01T00:{:02}:{:02}.000Z", seconds / 60, seconds % 60)
+}
+
+/// One field of each item.
+fn column(items: &Value, field: &str) -> Value {
+    items
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item[field].clone())
+        .collect()
+}
+
+/// Compares only the fields that `expected` has.
+#[track_caller]
+fn assert_fields(document: &Value, expected: Value) {
+    for (name, value) in expected.as_object().unwrap() {
+        assert_eq!(document.get(name), Some(value), "{name} in {document}");
+    }
+}
+
+/// The field that a request was refused for, or `None` if it succeeded.
+#[track_caller]
+fn invalid_field<T>(result: Result<T>) -> Option<String> {
+    match result.err()? {
+        Error::Invalid { field, .. } => Some(field),
+        other => panic!("{other:?}"),
+    }
+}
+
 impl Fixture {
     fn new() -> Self {
-        let policy = json!({
-            "tenants": [{ "name": "a" }, { "name": "b" }],
-            "workerPools": [{ "name": "w", "minReplicas": 1, "maxReplicas": 2, "capacity": { "cpu": 8 } }],
-            "maxFinishedJobs": 3,
-            "maxRecords": 4,
-        });
-        let mut state = State::new(Rows::default(), Arc::new(from_value(policy).unwrap()), 0);
+        Self::with(json!({ "maxFinishedJobs": 3, "maxRecords": 4 }))
+    }
+
+    fn with(settings: Value) -> Self {
+        let mut state = State::new(Rows::default(), policy(settings), 0);
         state.sync_worker(sync_request(1, Vec::new())).unwrap();
         Self {
             state,
@@ -88,19 +155,49 @@ impl Fixture {
         );
     }
 
-    fn call(&mut self, request: Request) -> Result<Value> {
-        let response = self.state.handle(&Caller::Tenant("a".into()), request);
+    fn call_as(&mut self, caller: &Caller, request: Request) -> Result<Value> {
+        let response = self.state.handle(caller, request);
         self.wait(0);
         response
     }
 
+    fn call(&mut self, request: Request) -> Result<Value> {
+        self.call_as(&tenant("a"), request)
+    }
+
+    fn items(&mut self, request: Request) -> Value {
+        self.call(request).unwrap()["items"].take()
+    }
+
+    fn change(&mut self, id: u64, verb: Verb) -> Result<Value> {
+        self.call(Request::ChangeJob(id, verb))
+    }
+
     fn submit(&mut self, fields: Value) -> Result<u64> {
-        Ok(self.call(Request::SubmitJob(
-            from_value(with_command(fields)).unwrap(),
-            None,
-        ))?["id"]
-            .as_u64()
-            .unwrap())
+        Ok(self.call(submission(fields))?["id"].as_u64().unwrap())
+    }
+
+    fn records(&self, journal: Journal) -> Value {
+        read_records(&self.store, journal, "a", 0, 100)
+            .unwrap()
+            .into()
+    }
+
+    /// Ends the running process at this index.
+    fn end(&mut self, index: usize, exit: Exit) {
+        let report = proto::Report {
+            exit: Some(exit),
+            ..Default::default()
+        };
+        self.report(self.running()[index].0, report);
+    }
+
+    fn checkpoint(&mut self, index: usize, token: &str) {
+        let report = proto::Report {
+            checkpoint: Some(token.into()),
+            ..Default::default()
+        };
+        self.report(self.running()[index].0, report);
     }
 
     fn workflow(&mut self, to: Option<u64>, tasks: Value) -> Result<u64> {

@@ -1,0 +1,217 @@
+//! Kubernetes nodes, jobs with an image, and Pods that other clients create.
+
+use super::*;
+use crate::pods::{ExternalPod, PodGroup, PodSource, PodSync};
+use crate::scheduler::{Backend, Node, Requirements};
+
+fn node(number: usize) -> Node {
+    let capacity = || "cpu=4,pods=2".parse().unwrap();
+    Node {
+        name: format!("node/{number}"),
+        backend: Backend::Kubernetes,
+        capacity: capacity(),
+        available: capacity(),
+        is_schedulable: true,
+        ..Node::default()
+    }
+}
+
+/// A gang with a Pod for each number of CPUs.
+fn group(queue: &str, cpus: &[u32]) -> PodGroup {
+    let pods = cpus.iter().enumerate().map(|(at, cpu)| ExternalPod {
+        name: format!("pod{at}"),
+        uid: format!("uid{at}"),
+        requirements: Requirements {
+            backend: Backend::Kubernetes,
+            resources: format!("cpu={cpu}").parse().unwrap(),
+            ..Requirements::default()
+        },
+    });
+    PodGroup {
+        tenant: "a".into(),
+        name: "gang".into(),
+        queue: queue.into(),
+        priority: 5,
+        pods: pods.collect(),
+    }
+}
+
+impl Fixture {
+    fn on_kubernetes() -> Self {
+        let mut fixture =
+            Self::with(json!({ "tenants": [{ "name": "a", "namespace": "ns" }, { "name": "b" }] }));
+        fixture.observe(|it| it.nodes = Some(vec![node(0)]));
+        fixture
+    }
+
+    fn observe(&mut self, fill: impl FnOnce(&mut PodSync)) {
+        let mut sync = PodSync::default();
+        fill(&mut sync);
+        self.state.sync_pods(sync);
+        self.state.schedule(0);
+        self.state.audit_indexes();
+    }
+
+    fn end_pod(&mut self, id: ProcessId, exit: Exit) {
+        let report = proto::Report {
+            id: Some(id),
+            exit: Some(exit),
+            ..Default::default()
+        };
+        self.observe(|it| it.reports.push(report));
+    }
+}
+
+#[test]
+fn a_gang_binds_once_each_rank_has_its_first_pod() {
+    let mut fixture = Fixture::on_kubernetes();
+    fixture
+        .submit(json!({ "image": "x", "replicas": 2 }))
+        .unwrap();
+    let pods = fixture.state.pod_assignments();
+    assert_eq!([&pods[1].namespace, &pods[1].node], ["ns", "node/0"]);
+    assert!(matches!(&pods[1].source, PodSource::Create(_, env) if env["QUORATE_RANK"] == "1"));
+    for (rank, uid, second) in [(0, "x", None), (0, "y", None), (1, "z", Some("z"))] {
+        fixture.observe(|it| it.created.push((pods[rank].id, uid.into())));
+        let pods = fixture.state.pod_assignments();
+        assert_eq!([pods[0].uid(), pods[1].uid()], [Some("x"), second]);
+        assert_eq!(pods[0].may_bind, second.is_some());
+    }
+}
+
+#[test]
+fn a_pod_that_cannot_start_stops_only_its_own_attempt() {
+    let mut fixture = Fixture::on_kubernetes();
+    let job = fixture.submit(json!({ "image": "x" })).unwrap();
+    for (attempt, stop) in [(0, None), (1, Some("no image"))] {
+        let id = ProcessId {
+            job,
+            attempt,
+            rank: 0,
+        };
+        fixture.observe(|it| it.failing.push((id, "no image".into())));
+        assert_eq!(fixture.state.pod_assignments()[0].stop.as_deref(), stop);
+    }
+}
+
+#[test]
+fn the_backend_neither_sees_nor_ends_a_workers_process() {
+    let mut fixture = Fixture::on_kubernetes();
+    let id = fixture.submit(json!({})).unwrap();
+    assert!(fixture.state.pod_assignments().is_empty());
+    fixture.end_pod(fixture.running()[0].0, exited(0));
+    assert_eq!(fixture.job(id)["state"], "Running");
+}
+
+#[test]
+fn a_pod_beyond_a_nodes_count_starts_as_soon_as_a_node_joins() {
+    let mut fixture = Fixture::on_kubernetes();
+    assert!(matches!(
+        fixture.submit(json!({ "image": "x", "replicas": 3 })),
+        Err(Error::Unschedulable(_))
+    ));
+    for _ in 0..3 {
+        fixture.submit(json!({ "image": "x" })).unwrap();
+    }
+    assert_eq!(fixture.state.pod_assignments().len(), 2);
+    fixture.observe(|it| it.nodes = Some(vec![node(0), node(1)]));
+    assert_eq!(fixture.state.pod_assignments().len(), 3);
+}
+
+#[test]
+fn only_tenants_with_a_namespace_see_kubernetes_nodes() {
+    let mut fixture = Fixture::on_kubernetes();
+    let cordoned = Node {
+        is_schedulable: false,
+        ..node(1)
+    };
+    fixture.observe(|it| it.nodes = Some(vec![cordoned]));
+    let both = json!(["Ready", "Unschedulable"]);
+    for (caller, states) in [
+        (tenant("a"), &both),
+        (Caller::Admin(None), &both),
+        (tenant("b"), &json!(["Ready"])),
+    ] {
+        let nodes = fixture.call_as(&caller, Request::ListNodes).unwrap();
+        assert_eq!(column(&nodes["items"], "state"), *states);
+    }
+}
+
+#[test]
+fn removed_nodes_are_dropped_from_the_snapshot_only_in_bulk() {
+    // A worker and one node remain, which allows for 1,004 entries.
+    for (nodes, entries) in [(1003, 1004), (1004, 2)] {
+        let mut fixture = Fixture::on_kubernetes();
+        fixture.observe(|it| it.nodes = Some((0..nodes).map(node).collect()));
+        fixture.observe(|it| it.nodes = Some(vec![node(0)]));
+        fixture.wait(0);
+        assert_eq!(fixture.state.snapshot.nodes().len(), entries);
+    }
+}
+
+#[test]
+fn external_pods_are_one_job_that_only_their_owner_stops_or_retries() {
+    let mut fixture = Fixture::on_kubernetes();
+    for _ in 0..2 {
+        fixture.observe(|it| it.groups.push(group("default", &[1, 2])));
+    }
+    assert_fields(
+        &fixture.job(1),
+        json!({ "name": "gang", "priority": 5, "replicas": 2 }),
+    );
+    assert_eq!(
+        fixture.items(Request::ListTenants)[0]["used"],
+        json!({ "cpu": "3" })
+    );
+    assert_eq!(
+        column(&fixture.records(Journal::Audit), "actor"),
+        json!(["kubernetes"])
+    );
+    assert!(matches!(
+        fixture.change(1, Verb::Cancel),
+        Err(Error::Conflict(_))
+    ));
+    for uid in ["uid0", "uid1"] {
+        let pod = fixture.state.pod_assignments().remove(0);
+        assert_eq!(
+            (pod.uid(), pod.may_bind, &pod.stop),
+            (Some(uid), true, &None)
+        );
+        fixture.end_pod(pod.id, exited(1));
+    }
+    assert_eq!(fixture.job(1)["state"], "Failed");
+}
+
+#[test]
+fn preempted_external_pods_are_not_placed_again() {
+    let mut fixture = Fixture::on_kubernetes();
+    fixture.observe(|it| it.groups.push(group("default", &[4])));
+    fixture
+        .submit(json!({ "image": "x", "priorityClass": "high" }))
+        .unwrap();
+    fixture.wait(30_000);
+    fixture.end_pod(
+        fixture.state.pod_assignments()[0].id,
+        Exit::interrupted("deleted"),
+    );
+    assert_fields(
+        &fixture.job(1),
+        json!({ "state": "Failed", "message": "it was preempted by job 2" }),
+    );
+}
+
+#[test]
+fn a_pending_group_is_replaced_when_it_changes() {
+    for (next, state, jobs) in [
+        (Some(group("default", &[9])), "Pending", 1),
+        (Some(group("default", &[9, 9])), "Cancelled", 2),
+        (Some(group("other", &[9])), "Cancelled", 2),
+        (None, "Cancelled", 1),
+    ] {
+        let mut fixture = Fixture::on_kubernetes();
+        fixture.observe(|it| it.groups.push(group("default", &[9])));
+        fixture.observe(|it| it.groups.extend(next));
+        assert_eq!(fixture.job(1)["state"], state);
+        assert_eq!(fixture.state.rows().jobs.len(), jobs);
+    }
+}
