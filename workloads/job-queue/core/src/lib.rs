@@ -11,6 +11,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod agent;
+#[cfg(test)]
+mod agent_tests;
 pub mod api;
 pub mod controller;
 pub mod error;

@@ -4,6 +4,8 @@
 mod leader;
 mod messages;
 mod sessions;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,0 +1,287 @@
+//! The controller's replies and timers, against a scripted Raft member.
+
+use serde_json::{Value, from_value, json};
+
+use super::*;
+use crate::api::{Caller, Request, Verb};
+use crate::error::Result;
+use crate::proto::{Report, SyncRequest};
+
+const EPOCH: u64 = 7;
+
+struct Host {
+    controller: JobController<u32>,
+    now: Duration,
+    version: Version,
+    /// The proposals and reads that wait for a result.
+    requests: Effects<u32>,
+    replies: Vec<(u32, Result<Reply>)>,
+    /// For each report, whether it had figures.
+    reports: Vec<bool>,
+}
+
+fn api(request: Request) -> Call {
+    Call::Api(Caller::Tenant("a".into()), request)
+}
+
+fn submission() -> Call {
+    api(Request::SubmitJob(
+        from_value(json!({ "command": ["true"] })).unwrap(),
+        None,
+    ))
+}
+
+fn poll(sequence: u64, reports: Vec<Report>) -> Call {
+    Call::Agent(SyncRequest {
+        pool: "w".into(),
+        session: vec![1; 16].into(),
+        capacity: "cpu=1".into(),
+        address: "127.0.0.1".into(),
+        wait: true,
+        sequence,
+        reports,
+        ..SyncRequest::default()
+    })
+}
+
+impl Host {
+    /// It has committed its epoch.
+    fn loading() -> Self {
+        let mut host = Self {
+            controller: JobController::new("s".into(), Arc::default(), 0, Duration::ZERO, 0),
+            now: Duration::ZERO,
+            version: Version {
+                epoch: EPOCH,
+                sequence: 0,
+            },
+            requests: Vec::new(),
+            replies: Vec::new(),
+            reports: Vec::new(),
+        };
+        let policy = json!({
+            "tenants": [{ "name": "a" }],
+            "workerPools": [{ "name": "w", "minReplicas": 1, "maxReplicas": 1, "capacity": { "cpu": 1 } }],
+        });
+        host.step(Input::Leader(Some("s".into())));
+        host.event(Event::Policy(Arc::new(from_value(policy).unwrap())));
+        host.commit();
+        host
+    }
+
+    fn leading() -> Self {
+        let mut host = Self::loading();
+        host.event(Event::Loaded(Some((host.version, Default::default()))));
+        host
+    }
+
+    fn step(&mut self, input: Input<Version, Event<u32>>) {
+        let mut out = Vec::new();
+        self.controller.step(input, self.now, &mut out);
+        for effect in out {
+            match effect {
+                Effect::Output(Output::Reply(to, reply)) => self.replies.push((to, reply)),
+                Effect::Output(Output::Report(report)) => self.reports.push(report.is_some()),
+                Effect::Output(_) => {}
+                request => self.requests.push(request),
+            }
+        }
+    }
+
+    fn event(&mut self, event: Event<u32>) {
+        self.step(Input::Event(event));
+    }
+
+    fn tick(&mut self, millis: u64) {
+        self.now = Duration::from_millis(millis);
+        self.step(Input::Tick);
+    }
+
+    /// Lets all requests succeed, and takes the replies.
+    fn commit(&mut self) -> Vec<(u32, Result<Reply>)> {
+        while let Some(request) = self.requests.pop() {
+            if let Effect::Propose { id, .. } = request {
+                self.version.sequence += u64::from(id == EPOCH);
+                let outcome = Outcome::Applied(self.version.encode_to_vec().into());
+                self.step(Input::Proposed { id, outcome });
+            } else {
+                self.step(Input::Read {
+                    id: EPOCH,
+                    state: Some(self.version.into()),
+                });
+            }
+        }
+        std::mem::take(&mut self.replies)
+    }
+
+    fn call(&mut self, from: u32, call: Call) -> Vec<(u32, Result<Reply>)> {
+        self.event(Event::Call(from, call));
+        self.commit()
+    }
+
+    fn document(&mut self, call: Call) -> Value {
+        match self.call(0, call).remove(0) {
+            (0, Ok(Reply::Api(document))) => document,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn only_a_raft_leader_that_loads_its_own_epoch_takes_over() {
+    for (leader, epoch, leads) in [
+        ("s", EPOCH, true),
+        ("s", EPOCH + 1, false),
+        ("t", EPOCH, false),
+    ] {
+        let mut host = Host::loading();
+        host.step(Input::Leader(Some(leader.into())));
+        host.event(Event::Loaded(Some((
+            Version { epoch, sequence: 0 },
+            Default::default(),
+        ))));
+        assert_eq!(
+            host.call(0, submission()).remove(0).1.err(),
+            (!leads).then_some(Error::NotLeader)
+        );
+        host.tick(100);
+        assert_eq!(
+            host.requests.len(),
+            usize::from(!leads && leader == "s"),
+            "further takeovers"
+        );
+    }
+}
+
+#[test]
+fn after_a_resignation_only_proposed_changes_have_an_unknown_outcome() {
+    for (first, error) in [
+        (submission(), Error::OutcomeUnknown),
+        (api(Request::GetUsage), Error::NotLeader),
+    ] {
+        let mut host = Host::leading();
+        for (from, call) in (0..).zip([
+            first,
+            submission(),
+            Call::Pods(Default::default()),
+            poll(1, vec![]),
+        ]) {
+            host.event(Event::Call(from, call));
+        }
+        assert!(host.replies.is_empty());
+        host.step(Input::Leader(None));
+        let errors = Vec::from_iter(
+            host.replies
+                .into_iter()
+                .map(|(_, reply)| reply.unwrap_err()),
+        );
+        assert_eq!(
+            errors,
+            [error, Error::NotLeader, Error::NotLeader, Error::NotLeader]
+        );
+        assert_eq!(host.reports, [true, false]);
+    }
+}
+
+#[test]
+fn a_failed_read_is_repeated_and_a_newer_epoch_deposes_the_leader() {
+    let mut host = Host::leading();
+    host.event(Event::Call(0, api(Request::GetUsage)));
+    for (id, millis, requests) in [(EPOCH - 1, 100, 1), (EPOCH, 199, 1), (EPOCH, 200, 2)] {
+        host.step(Input::Read { id, state: None });
+        host.tick(millis);
+        assert_eq!(host.requests.len(), requests);
+    }
+    host.version.epoch += 1;
+    assert!(matches!(host.commit()[..], [(0, Err(Error::NotLeader))]));
+}
+
+#[test]
+fn under_overload_the_api_is_refused_before_the_backends() {
+    let mut host = Host::leading();
+    host.event(Event::Call(0, submission()));
+    for call in [api(Request::GetUsage), Call::Pods(Default::default())] {
+        for from in 0..=2048 {
+            host.event(Event::Call(from, call.clone()));
+        }
+        assert!(matches!(
+            host.replies[..],
+            [(2048, Err(Error::LimitReached(_)))]
+        ));
+        host.replies.clear();
+    }
+    assert_eq!(host.commit().len(), 1 + 4096);
+}
+
+#[test]
+fn a_poll_returns_when_it_is_replaced_times_out_or_has_news() {
+    let mut host = Host::leading();
+    assert!(host.call(1, poll(1, vec![])).is_empty());
+    assert!(matches!(
+        host.call(9, poll(1, vec![]))[..],
+        [(9, Err(Error::Conflict(_)))]
+    ));
+    assert!(matches!(
+        host.call(2, poll(2, vec![]))[..],
+        [(1, Err(Error::Conflict(_)))]
+    ));
+    for (millis, replies) in [(400, 0), (500, 1)] {
+        host.tick(millis);
+        assert_eq!(
+            (host.commit().len(), host.reports.len()),
+            (replies, 1 + replies)
+        );
+    }
+    let mut reports = Vec::new();
+    for (sequence, news) in [
+        (3, submission()),
+        (4, api(Request::ChangeJob(1, Verb::Cancel))),
+    ] {
+        assert!(host.call(1, poll(sequence, reports)).is_empty());
+        let Some((1, Ok(Reply::Agent(response)))) = host.call(0, news).pop() else {
+            panic!("the poll still waits")
+        };
+        let assignment = &response.assignments[0];
+        reports = vec![Report {
+            id: assignment.id,
+            stopping: assignment.stop,
+            ..Report::default()
+        }];
+    }
+    assert!(reports[0].stopping);
+    assert!(host.call(1, poll(5, reports)).is_empty());
+}
+
+#[test]
+fn a_silent_worker_is_avoided_and_then_removed_after_its_lease_and_a_margin() {
+    for (millis, state) in [
+        (2500, Some("Ready")),
+        (2501, Some("Unreachable")),
+        (21_500, Some("Unreachable")),
+        (21_501, None),
+    ] {
+        let mut host = Host::leading();
+        host.call(1, poll(1, vec![]));
+        host.tick(millis);
+        host.commit();
+        assert_eq!(
+            host.document(api(Request::ListNodes))["items"][0]["state"].as_str(),
+            state
+        );
+    }
+}
+
+#[test]
+fn a_leader_follows_the_wall_clock_and_the_policy() {
+    let mut host = Host::leading();
+    host.event(Event::WallClock(60_000));
+    host.tick(250);
+    assert_eq!(
+        host.document(submission())["submittedAt"],
+        "1970-01-01T00:01:00.250Z"
+    );
+    host.event(Event::Policy(Arc::default()));
+    assert!(matches!(
+        host.call(0, submission())[..],
+        [(0, Err(Error::Conflict(_)))]
+    ));
+}
