@@ -1,5 +1,11 @@
 //! Scheduling scenarios in simulated time.
 
+mod autoscaling;
+mod explanations;
+mod placement;
+mod preemption;
+mod reservations;
+
 use serde_json::{Value, json};
 
 use super::*;
