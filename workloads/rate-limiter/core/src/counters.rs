@@ -5,9 +5,13 @@ mod bit_set;
 mod handover;
 mod leases;
 mod overflow;
+#[cfg(test)]
+mod replication_tests;
 mod reservations;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod withheld_tests;
 
 use hashbrown::HashTable;
 use serde::Serialize;

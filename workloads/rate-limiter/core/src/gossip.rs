@@ -9,6 +9,8 @@
 //! within [`MAX_LAG`].
 
 #[cfg(test)]
+mod message_tests;
+#[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -6,6 +6,8 @@
 //! since its last request. Unspent hits are returned at expiry.
 
 #[cfg(test)]
+mod cache_tests;
+#[cfg(test)]
 mod tests;
 
 use foldhash::fast::FixedState;

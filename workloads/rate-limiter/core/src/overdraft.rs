@@ -188,4 +188,42 @@ mod tests {
         );
         assert_eq!(gossip.next_messages(NOW)[0].1.batches[0].1[0].count, 1200);
     }
+
+    #[test]
+    fn a_rule_that_allowed_the_request_reports_its_reset_but_no_retry_time() {
+        let rules = vec![
+            rule("requests", Algorithm::FixedWindow, 10, false),
+            rule("tokens", Algorithm::FixedWindow, 1000, true),
+        ];
+        let decision = request(&mut Counters::new(9), &Rules::new(rules, (1, 2)), 600, NOW);
+        let tokens = decision.results[1];
+        assert_eq!((tokens.retry_after, tokens.reset_after), (Some(0), HOUR));
+    }
+
+    #[test]
+    fn only_a_cost_that_was_not_consumed_needs_a_second_round() {
+        let rules = Rules::new(
+            vec![rule("tokens", Algorithm::FixedWindow, 9, true)],
+            (1, 2),
+        );
+        for (action, cost, is_allowed, fits, expected) in [
+            (Action::Consume, 1, true, true, false),
+            (Action::Consume, 1, true, false, true),
+            (Action::Consume, 0, false, false, false),
+            (Action::Refund, 1, false, true, false),
+        ] {
+            let mut ops = ops(&rules, cost);
+            ops[0].action = action;
+            let results = vec![crate::OpResult::without_counter(fits, 0, 0)];
+            let overdraft = Overdraft::of(
+                &rules,
+                &ops,
+                &Decision {
+                    is_allowed,
+                    results,
+                },
+            );
+            assert_eq!(overdraft.is_some(), expected);
+        }
+    }
 }

@@ -2,7 +2,9 @@
 
 use proptest::prelude::*;
 
-use crate::{Action, Algorithm, CounterOp, Micros, OnPartition, Quota, Sharing, Unit, Window};
+use crate::{
+    Action, Algorithm, CounterOp, Micros, OnPartition, Quota, Sharing, Unit, Usage, Window,
+};
 
 /// How one message is delivered.
 #[derive(Clone, Copy, Debug)]
@@ -93,5 +95,15 @@ pub fn op(algorithm: Algorithm, limit: u32, seconds: u32, cost: u32) -> CounterO
         sharing: Sharing::Owner,
         reserved: 0,
         on_partition: OnPartition::Local,
+    }
+}
+
+/// This many hits on the operation's counter.
+pub fn usage(op: &CounterOp, count: u32) -> Usage {
+    Usage {
+        key: op.key,
+        shard_key: op.shard_key,
+        quota: op.quota,
+        count,
     }
 }

@@ -4,6 +4,8 @@
 mod bucket;
 mod fixed_window;
 #[cfg(test)]
+mod merge_tests;
+#[cfg(test)]
 mod reference;
 mod sliding_log;
 mod sliding_window;
