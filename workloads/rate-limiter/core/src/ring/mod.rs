@@ -27,6 +27,8 @@ mod forward;
 mod loss_tracker;
 mod machine;
 mod membership;
+#[cfg(test)]
+mod membership_tests;
 mod message;
 mod notification;
 mod ownership_lease;
