@@ -86,8 +86,9 @@ impl Reservations {
             && let Some((at, usage)) = earliest_fit(snapshot, class, ledger, releases())
         {
             let horizon = now + snapshot.policy.starvation_seconds * 1000;
-            let only_for = (at > horizon
-                && waits_for_own_tenant(snapshot, class, ledger, releases(), horizon))
+            let only_for = (self.waits_for_private(snapshot, class, class.latest_end(at.max(now)))
+                || at > horizon
+                    && waits_for_own_tenant(snapshot, class, ledger, releases(), horizon))
             .then_some(tenant);
             self.tenants_with_gang
                 .extend(class.is_gang().then_some(tenant));
@@ -98,6 +99,15 @@ impl Reservations {
                 only_for,
             });
         }
+    }
+
+    /// Whether a reservation that binds only the job's tenant blocks it. The job's own must then not bind other tenants either.
+    fn waits_for_private(&self, snapshot: &Snapshot, class: &Class, end: Millis) -> bool {
+        self.nodes.iter().any(|it| {
+            it.only_for == Some(class.accounts[0])
+                && it.overlaps(end)
+                && place(snapshot, class, &[&it.usage], Choice::First).is_err()
+        })
     }
 
     fn is_quota_reserved(

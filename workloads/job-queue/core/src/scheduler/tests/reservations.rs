@@ -75,6 +75,8 @@ fn a_reservation_binds_other_tenants_unless_its_own_tenants_long_job_blocks_it()
             HOUR,
         );
         cluster.add(1, "a", json!({ "resources": { "cpu": 4 } }), HOUR);
+        // This job waits behind the reservation, and gets one of its own.
+        cluster.add(1, "a", json!({}), HOUR);
         let later = cluster.add(1, tenant, json!({}), HOUR);
         cluster.run_until(1);
         assert_eq!(
