@@ -37,8 +37,11 @@ impl ClusterMetadata {
             }
             let replicas = self.choose_replicas(given, replicas, max, &mut loads)?;
             let there = replicas.iter().copied().filter(|one| self.is_live(*one));
+            // Without a live replica, the first one to return leads.
+            let is_offline = there.clone().next().is_none();
             Some(PartitionState {
                 isr: there.collect(),
+                elr: replicas.iter().copied().filter(|_| is_offline).collect(),
                 replicas,
                 ..PartitionState::default()
             })

@@ -382,3 +382,29 @@ fn replication_factor_and_min_isr_grow_with_the_cluster() {
     state.apply(Command::Bootstrap(ClusterMetadata::default()));
     assert_eq!(state, known, "a second bootstrap is ignored");
 }
+
+#[test]
+fn a_partition_created_on_fenced_brokers_is_led_by_the_first_to_return() {
+    for (brokers, returns, leader) in [
+        (3, unfence(2), 2),
+        (1, register(0, 1, 2, 1), 0),
+        (1, after_outage(0, 0, 0), 0),
+    ] {
+        let mut state = state(brokers, brokers, 1);
+        for broker in 0..brokers {
+            state.apply(fence(broker));
+        }
+        let create = CreateTopic {
+            id: 8,
+            name: "u".into(),
+            partitions: 1,
+            replicas: brokers,
+            min_isr: 1,
+            max_partitions_per_broker: 100,
+            ..CreateTopic::default()
+        };
+        state.apply(Command::CreateTopic(create));
+        state.apply(returns);
+        assert_eq!(state.topics["u"].partitions[0].leader, leader);
+    }
+}
