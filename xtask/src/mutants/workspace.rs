@@ -39,6 +39,9 @@ pub fn mutants(root: &Path) -> Result<Vec<Mutant>> {
 
 /// Copies the workspace to `tree`, with the sample compiled in. A mutant's number is its position in the sample.
 pub fn write(root: &Path, tree: &Path, sample: &[Mutant]) -> Result<()> {
+    if tree.is_dir() {
+        remove_stale(root, tree)?;
+    }
     for file in files(root)? {
         let mut content = std::fs::read(root.join(&file))?;
         if Target::of(&file).is_some() {
@@ -65,6 +68,20 @@ pub fn write(root: &Path, tree: &Path, sample: &[Mutant]) -> Result<()> {
         if std::fs::read(&path).ok().as_ref() != Some(&content) {
             std::fs::create_dir_all(path.parent().context("no parent folder")?)?;
             std::fs::write(&path, content)?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes what an earlier run copied and the workspace no longer has. A renamed module would otherwise exist twice.
+fn remove_stale(original: &Path, copy: &Path) -> Result<()> {
+    for entry in copy.read_dir()? {
+        let entry = entry?;
+        let original = original.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            remove_stale(&original, &entry.path())?;
+        } else if !original.is_file() {
+            std::fs::remove_file(entry.path())?;
         }
     }
     Ok(())
