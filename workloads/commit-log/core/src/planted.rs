@@ -63,4 +63,6 @@ quorate_planted::bugs! {
     ExpiryOvertakesCommit,
     /// Retention does not stop at the last stable offset.
     RetentionPassesOpenTransaction,
+    /// A replica that could not be created is repaired without its manifest, so the next start deletes it.
+    RepairSkipsManifest,
 }

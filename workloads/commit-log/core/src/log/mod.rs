@@ -393,7 +393,8 @@ fn position(segment: Offset, offset: u64) -> Position {
     Position { segment, offset }
 }
 
-fn is_full(error: &LogError) -> bool {
+/// Whether the disk had no space.
+pub(crate) fn is_full(error: &LogError) -> bool {
     matches!(error, LogError::Io { source, .. } if source.kind() == ErrorKind::StorageFull)
 }
 

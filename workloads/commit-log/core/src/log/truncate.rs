@@ -24,7 +24,8 @@ impl Log {
         let cut = self
             .position_of(from)
             .and_then(|last| self.truncate_files(last));
-        self.has_failed |= cut.is_err();
+        // Only a successful recovery makes the state match the files again.
+        self.has_failed = true;
         cut?;
         let (disk, dir) = (Disk::clone(&self.disk), self.dir.clone());
         (*self, _) = recover::open(disk, dir, self.segment_bytes, now)?;

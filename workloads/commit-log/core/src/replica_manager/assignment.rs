@@ -12,9 +12,10 @@ use quorate_store::LogError;
 use super::replication::Announcements;
 use super::{Effect, ReplicaManager};
 use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, Topic};
-use crate::log::Log;
+use crate::log::{Log, is_full};
 use crate::log_dirs::{TOPICS_DIR, log_dir, topic_dir};
 use crate::partition::Partition;
+use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::settings::TopicSettings;
 use crate::{Millis, document, standalone_metadata};
 
@@ -56,7 +57,11 @@ impl ReplicaManager {
                 let id = PartitionId { topic, index };
                 let segment_bytes = self.settings.topic.segment_bytes;
                 let log = Log::open(Arc::clone(&self.disk), log_dir(id), segment_bytes, now);
-                let partition = Partition::new(log.map(|(log, _)| log));
+                let partition = match log {
+                    // The log is intact. As an offline replica, it would be emptied or wait for a restart.
+                    Err(error) if is_full(&error) => return Err(error),
+                    log => Partition::new(log.map(|(log, _)| log)),
+                };
                 self.partitions.insert(id, partition);
             }
         }
@@ -215,15 +220,28 @@ impl ReplicaManager {
             return self.disk.remove_dir_all(&folder);
         }
         let names: BTreeSet<_> = partitions.iter().map(i32::to_string).collect();
-        let written = document::write(
-            &*self.disk,
-            &folder.join(MANIFEST_FILE),
-            &Manifest { partitions },
-        );
-        written.map_err(std::io::Error::other)?;
+        self.write_manifest(topic).map_err(std::io::Error::other)?;
         let old = self.disk.list(&folder)?.into_iter();
         let mut old = old.filter(|name| name != MANIFEST_FILE && !names.contains(name));
         old.try_for_each(|name| self.disk.remove_dir_all(&folder.join(name)))
+    }
+
+    /// Lists a topic's local partitions durably.
+    fn write_manifest(&self, topic: u128) -> Result<(), LogError> {
+        let partitions = self
+            .partitions
+            .range(PartitionId::all_of(topic))
+            .map(|(id, _)| id.index)
+            .collect();
+        let folder = topic_dir(topic);
+        self.disk
+            .create_dir_all(&folder)
+            .map_err(|error| manifest_error(error.to_string()))?;
+        document::write(
+            &*self.disk,
+            &folder.join(MANIFEST_FILE),
+            &Manifest { partitions },
+        )
     }
 
     /// The offline replicas that have not been reported to the controller. They now count as reported.
@@ -240,7 +258,11 @@ impl ReplicaManager {
     pub fn reset_replica(&mut self, id: PartitionId, now: Millis) -> bool {
         // Allow another report: the log may fail again, or the new metadata may not have arrived yet.
         self.repairing.remove(&id);
-        if self.is_leader_candidate(id) {
+        // The replica may have failed because the manifest was not written. The next start would then delete the new log.
+        if !self.partitions.contains_key(&id)
+            || self.is_leader_candidate(id)
+            || !planted!(RepairSkipsManifest) && self.write_manifest(id.topic).is_err()
+        {
             return false;
         }
         let Some(partition) = self.partitions.get_mut(&id) else {
