@@ -108,7 +108,7 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
 fn retention_frees_a_volume_that_producers_have_filled() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
-    let _disk = CrashFs::mount(&folder.path().join("state/volumes"), 32 << 20)?;
+    let _disk = CrashFs::mount(&folder.path().join("state/volumes"), 160 << 20)?;
     let file = folder.path().join("resource.yaml");
     std::fs::write(
         &file,

@@ -12,6 +12,7 @@ mod consumer_heartbeat;
 mod consumer_protocol;
 mod external_listener;
 mod fetch;
+mod full_volume;
 mod group_coordinator;
 mod groups;
 mod isolation;

@@ -8,6 +8,9 @@ use super::segment::Segment;
 use super::{Log, io_error, recover};
 use crate::{Millis, Offset};
 
+/// A wholly deleted active segment is rolled if it is above one part in this many of `segment.bytes`.
+const MIN_ROLLED_FRACTION: u64 = 128;
+
 /// A log's retention limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
@@ -80,6 +83,12 @@ impl Log {
     pub fn advance_start_offset(&mut self, start: Offset) -> Result<(), LogError> {
         if start <= self.start {
             return Ok(());
+        }
+        // Only closed segments free space. A nearly empty one is not worth a roll.
+        if start == self.tail.end
+            && self.tail.segment.bytes > self.segment_bytes / MIN_ROLLED_FRACTION
+        {
+            self.roll()?;
         }
         // Persist the start offset first. After a crash, recovery deletes the remaining files.
         self.write_bounds(start, self.tail.segment.base)?;

@@ -8,15 +8,17 @@ use super::ReplicaManager;
 use crate::cluster::{PartitionData, ReplicaAction};
 use crate::internal_topics;
 
-/// Twice the metadata group's own reserve. A volume below 1 GiB reserves an eighth of its size.
-const MAX_RESERVE_BYTES: u64 = 128 << 20;
+/// The free bytes that an append must leave. Followers get more room than producers, so that they can copy what their leader has
+/// accepted. Internal topics get the most, so that consumers can commit offsets. All are above the metadata group's own reserve.
+pub const PRODUCER_RESERVE: u64 = 128 << 20;
+const FOLLOWER_RESERVE: u64 = 112 << 20;
+pub const INTERNAL_RESERVE: u64 = 96 << 20;
 /// The free space is measured again after this many bytes, and after each tick.
 const MEASURE_INTERVAL_BYTES: u64 = 1 << 20;
 
 /// An estimate of the volume's free space.
 pub struct FreeSpace {
     disk: Disk,
-    reserve: u64,
     measured: Option<u64>,
     /// The bytes taken since the measurement.
     taken: u64,
@@ -26,7 +28,6 @@ impl FreeSpace {
     pub fn new(disk: Disk) -> Self {
         Self {
             disk,
-            reserve: 0,
             measured: None,
             taken: 0,
         }
@@ -36,18 +37,12 @@ impl FreeSpace {
         (self.measured, self.taken) = (None, 0);
     }
 
-    /// Accounts for an append. Internal topics may use a quarter of the reserve, so that consumers can still commit offsets.
-    pub fn take(
-        &mut self,
-        bytes: usize,
-        is_internal: impl FnOnce() -> bool,
-    ) -> Result<(), ErrorCode> {
+    /// Accounts for an append, if it leaves this reserve.
+    pub fn take(&mut self, bytes: usize, reserve: u64) -> Result<(), ErrorCode> {
         if self.taken >= MEASURE_INTERVAL_BYTES {
             self.invalidate();
         }
-        let left = self.available().saturating_sub(bytes as u64);
-        let fits = left > self.reserve || left > self.reserve / 4 * 3 && is_internal();
-        if !fits {
+        if self.available() < bytes as u64 + reserve {
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
         self.taken += bytes as u64;
@@ -64,19 +59,6 @@ impl FreeSpace {
 }
 
 impl ReplicaManager {
-    /// Adapts the reserve to the size of the volume, which can grow.
-    pub(super) fn update_reserve(&mut self) {
-        let logs = self
-            .partitions
-            .values()
-            .filter_map(|partition| partition.log().ok());
-        let size = self
-            .free_space
-            .available()
-            .saturating_add(logs.map(|log| log.bytes()).sum());
-        self.free_space.reserve = MAX_RESERVE_BYTES.min(size / 8);
-    }
-
     /// Accounts for replicated batches, if they fit.
     pub(super) fn has_space_for(&mut self, data: &PartitionData) -> bool {
         let is_internal = || {
@@ -87,7 +69,14 @@ impl ReplicaManager {
         };
         match &data.action {
             ReplicaAction::Append(batches) if !batches.is_empty() => {
-                self.free_space.take(batches.len(), is_internal).is_ok()
+                self.free_space
+                    .take(batches.len(), FOLLOWER_RESERVE)
+                    .is_ok()
+                    || is_internal()
+                        && self
+                            .free_space
+                            .take(batches.len(), INTERNAL_RESERVE)
+                            .is_ok()
             }
             _ => true,
         }

@@ -143,7 +143,6 @@ impl ReplicaManager {
             effects: VecDeque::new(),
         };
         replicas.open_partitions(now)?;
-        replicas.update_reserve();
         Ok(replicas)
     }
 
@@ -223,7 +222,9 @@ impl ReplicaManager {
         batch: &[u8],
         now: Millis,
     ) -> Result<Offset, ErrorCode> {
-        let fits = self.free_space.take(batch.len(), || true);
+        let fits = self
+            .free_space
+            .take(batch.len(), free_space::INTERNAL_RESERVE);
         let (id, partition) = self.partition(topic, index)?;
         fits?;
         let appended = partition.append(batch, Acks::All, now);
@@ -337,7 +338,6 @@ impl ReplicaManager {
             self.apply_retention(now);
             self.repairing.clear();
             self.retention_check_at = now + self.settings.retention_check_interval;
-            self.update_reserve();
         }
         self.roll_segments(now);
         match self.has_missing_logs || !self.to_roll.is_empty() {

@@ -203,7 +203,9 @@ impl ReplicaManager {
                 verdict.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?,
             )?;
         }
-        let fits = self.free_space.take(records.len(), || false);
+        let fits = self
+            .free_space
+            .take(records.len(), super::free_space::PRODUCER_RESERVE);
         let (id, partition) = self.partition(topic, batch.index)?;
         partition.check_limits(records, clocks).and(fits)?;
         let appended = partition.append(records, acks, now);
