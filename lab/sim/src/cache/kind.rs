@@ -125,7 +125,10 @@ impl Kind for Cache {
         ("`Replica`", "durability checks"),
         ("`Primary`", "primaries isolated after a lease grant"),
         ("A primary fails", "failovers"),
-        ("A primary is stopped", "graceful shutdowns"),
+        (
+            "A primary is stopped",
+            "primaries that handed over before they exited",
+        ),
         ("All members of a shard fail", "shards that restarted empty"),
         ("Two of the first three", "requests refused without a lease"),
     ];

@@ -14,7 +14,7 @@ use super::client::Op;
 use super::kind::{Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC};
 use super::store::{Store, Value};
 use crate::harness::{Phase, metered};
-use crate::queue::ms;
+use crate::queue::{Time, ms};
 use crate::trace::fingerprint;
 
 /// A running process. Its data is lost when it exits.
@@ -23,6 +23,8 @@ pub struct Process {
     pub store: Store,
     pub controller: Option<Driver<Controller>>,
     pub replies: Vec<PendingReply>,
+    /// When it was told to stop, if it was a primary with an in-sync replica then.
+    stopping_since: Option<Time>,
 }
 
 /// A reply that waits for replication and a valid lease.
@@ -69,6 +71,7 @@ impl World {
             ),
             node: Node::new(id, endpoint, settings.clone(), clock),
             replies: Vec::new(),
+            stopping_since: None,
         }
     }
 
@@ -152,6 +155,7 @@ impl World {
                 }
                 Effect::ShutdownComplete => {
                     self.counters.add("graceful shutdowns");
+                    self.check_handover(at);
                     self.kill(at);
                     let delay = ms(self.rng.u64(..100));
                     self.start_after(delay, at);
@@ -250,12 +254,46 @@ impl World {
     /// Fault: a graceful restart, cut short by a kill after the grace period.
     pub(super) fn restart(&mut self, at: usize) {
         let generation = self.nodes[at].generation;
+        let now = self.now();
+        if let Some(process) = self.nodes[at]
+            .process
+            .as_mut()
+            .filter(|it| can_hand_over(&it.node))
+        {
+            process.stopping_since.get_or_insert(now);
+        }
         self.step_node(at, Input::Shutdown);
         self.after(ms(1500), Event::Kill { at, generation });
+    }
+
+    /// Checks that a primary exits only after its handover, or after it has tried for longer than a lease.
+    fn check_handover(&mut self, at: usize) {
+        if let Some(Process {
+            node,
+            stopping_since: Some(since),
+            ..
+        }) = &self.nodes[at].process
+        {
+            let has_timed_out =
+                u128::from(self.now() - since) > self.kind.parameters.settings.lease.as_micros();
+            assert!(
+                has_timed_out || !can_hand_over(node),
+                "handover: n-{at} exits as a primary"
+            );
+            self.counters.add_if(
+                "primaries that handed over before they exited",
+                !has_timed_out && !matches!(node.role(), Role::Primary { .. }),
+            );
+        }
     }
 
     /// Fault: a primary is asked to step down.
     pub(super) fn step_down(&mut self, at: usize) {
         self.step_node(at, Input::StepDown);
     }
+}
+
+fn can_hand_over(node: &Node) -> bool {
+    matches!(node.role(), Role::Primary { .. })
+        && node.shard().is_some_and(|shard| shard.in_sync.len() > 1)
 }

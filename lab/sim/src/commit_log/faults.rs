@@ -33,6 +33,8 @@ pub struct FaultState {
     replaced: Option<(i32, i64)>,
     /// No new fault is injected before this time.
     pub repaired_at: Time,
+    /// Whether a volume has lost even its reserve.
+    pub has_lost_reserve: bool,
     /// Set while an ISR expansion is delayed.
     pub blocked_replication: Option<BlockedReplication>,
 }
@@ -106,7 +108,10 @@ impl World {
         });
         match self.rng.bool() {
             true => self.nodes[at].disk.fs.set_available(0),
-            false => self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500))),
+            false => {
+                self.kind.faults.has_lost_reserve = true;
+                self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500)));
+            }
         }
         self.after(duration, Event::FreeSpace { at });
     }
@@ -178,12 +183,22 @@ impl World {
                 && !raft.is_joint()
                 && identities.all(|id| voters.contains(&id))
         });
+        have_all && all_vote && self.are_all_registered()
+    }
+
+    /// Finds the damage that no read has met, so that it is repaired before the final checks.
+    pub(super) fn scrub_all(&mut self) {
+        let until = self.now() + SCRUB_DURATION;
+        for at in 0..self.nodes.len() {
+            self.after_on(0, at, Event::Scrub { at, until });
+        }
+    }
+
+    pub(super) fn are_all_registered(&self) -> bool {
         let mut processes = self.nodes.iter().map(|node| node.process.as_ref());
-        have_all
-            && all_vote
-            && processes.all(|process| {
-                process.is_some_and(|process| process.broker.lifecycle().is_registered())
-            })
+        processes.all(|process| {
+            process.is_some_and(|process| process.broker.lifecycle().is_registered())
+        })
     }
 
     /// Replaces a disk, with the logs and the Raft data on it.

@@ -57,6 +57,10 @@ impl World {
     }
 
     fn not_at_rest(&self) -> Option<String> {
+        // The repair of a damaged file restarts a broker after the faults have ended.
+        if !self.are_all_registered() {
+            return Some("a broker is not registered".into());
+        }
         if let Some(missing) = self.under_replicated() {
             return Some(missing);
         }

@@ -437,6 +437,9 @@ impl Kind for CommitLog {
 
     fn on_phase(world: &mut World) {
         world.prepare_clients();
+        if world.phase == Phase::Draining && world.kind.parameters.new_disks {
+            world.scrub_all();
+        }
         if world.phase == Phase::Over {
             world.check_replicas();
             world.check_transactions();

@@ -65,9 +65,9 @@ impl World {
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        // The cost of a request or a message depends on its size. A tick does the background work.
+        // The cost of a request depends on its size. Ticks and messages do the background work.
         let result = match input {
-            Input::Tick => metered(|| process.node.step(input, now)),
+            Input::Tick | Input::Message(_) => metered(|| process.node.step(input, now)),
             _ => process.node.step(input, now),
         };
         if let Err(error) = result {

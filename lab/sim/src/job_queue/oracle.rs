@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use k8s_openapi::jiff::Timestamp;
 use prost::Message;
 use quorate_job_queue_core::job::{Job, JobState};
 use quorate_job_queue_core::proto::write::Operation;
@@ -23,6 +24,8 @@ pub(super) struct Oracle {
     /// How processes really ended.
     pub exit_codes: BTreeMap<ProcessId, i32>,
     started: BTreeSet<ProcessId>,
+    /// When the lease of each job and attempt began, in Unix milliseconds.
+    leased_at: BTreeMap<(u64, u64), u64>,
     billed: BTreeSet<(u64, u64)>,
     log_lines: BTreeSet<Vec<u8>>,
 }
@@ -103,7 +106,18 @@ impl Oracle {
                 (billed - cores * seconds).abs() < 0.001,
                 "metering: {cores} cores are billed as {record}"
             );
-            counters.add("usage records checked");
+            if let Some(began) = self.leased_at.get(&key) {
+                let ended: Timestamp = record["finishedAt"]
+                    .as_str()
+                    .and_then(|text| text.parse().ok())
+                    .expect("the record has an end");
+                assert_eq!(
+                    ended.as_millisecond(),
+                    (began + (seconds * 1000.0).round() as u64).cast_signed(),
+                    "metering: a lease since {began} is billed as {record}"
+                );
+                counters.add("usage records checked");
+            }
         }
         for (outcome, counter) in [
             ("Lost", "attempts lost"),
@@ -163,6 +177,8 @@ impl Oracle {
             job.spec.replicas() as usize,
             "gangs: job {id} starts in part"
         );
+        self.leased_at
+            .insert((id, job.attempt.into()), lease.started_at);
         counters.add_if("gangs started", lease.ranks.len() > 1);
         let Some(task) = job.task.as_ref().filter(|task| !task.depends_on.is_empty()) else {
             return;

@@ -284,7 +284,7 @@ impl World {
         };
         let id = process.id().clone();
         process.counters.close_leases(&change, time);
-        let chunks = process.counters.hand_over(0..usize::MAX, &change, time);
+        let chunks = metered(|| process.counters.hand_over(0..usize::MAX, &change, time));
         process
             .counters
             .drop_handed_over(0..usize::MAX, &change, &Default::default());

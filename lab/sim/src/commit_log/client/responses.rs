@@ -84,14 +84,15 @@ impl World {
             return;
         };
         if response.error != ErrorCode::NONE {
-            let is_lost = [
-                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-                ErrorCode::INVALID_PRODUCER_EPOCH,
-                ErrorCode::CORRUPT_MESSAGE,
-                ErrorCode::INVALID_RECORD,
+            let retriable = [
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                ErrorCode::REQUEST_TIMED_OUT,
+                ErrorCode::NOT_ENOUGH_REPLICAS,
+                ErrorCode::KAFKA_STORAGE_ERROR,
             ];
             let error = response.error;
-            assert!(!is_lost.contains(&error), "producers: {error:?}");
+            assert!(retriable.contains(&error), "producers: {error:?}");
             self.counters.add("batches refused");
             state.needs_metadata = true;
             // The outcome is unknown, so only an idempotent producer retries.
@@ -127,6 +128,12 @@ impl World {
             assert!(
                 error != ErrorCode::OFFSET_OUT_OF_RANGE,
                 "readers: {error:?}"
+            );
+            let may_be_offline = self.kind.faults.has_lost_reserve
+                || self.kind.parameters.may_lose_acknowledged_data();
+            assert!(
+                may_be_offline || error != ErrorCode::KAFKA_STORAGE_ERROR,
+                "readers: broker {at} does not serve an intact log"
             );
             let is_newer = error == ErrorCode::UNKNOWN_LEADER_EPOCH;
             self.counters
