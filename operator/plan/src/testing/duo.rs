@@ -117,6 +117,7 @@ const EXAMPLE: Example = Example {
     ],
     extra_spec: "{}",
     voters: Some(GROUP.voters),
+    leader_drains: false,
     limits: &[],
     defaults: defaults::<DuoSpec>,
     cases: r#"

@@ -32,6 +32,8 @@ pub struct Example {
     pub extra_spec: &'static str,
     /// Which members of the first pool vote. `None` if they form no Raft group.
     pub voters: Option<Voters>,
+    /// Whether the leader drains the pods outside its group, so that several may leave at once.
+    pub leader_drains: bool,
     /// The spec's numeric limits.
     pub limits: &'static [Limit],
     /// The default spec. See [`defaults`].

@@ -64,6 +64,7 @@ const EXAMPLE: Example = Example {
     }],
     extra_spec: "{}",
     voters: None,
+    leader_drains: false,
     limits: &[],
     defaults: defaults::<HerdSpec>,
     cases: r#"

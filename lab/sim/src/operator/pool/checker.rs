@@ -41,7 +41,6 @@ pub(super) struct Checker {
     /// The image of the last rollback, with the spec generation that requested it.
     rejected: Option<(i64, String)>,
     drains: bool,
-    /// A JobQueue's leader drains workers itself, and those then leave together.
     leader_drains: bool,
     /// Set when a test edits objects behind the operator's back, so that violations are not the operator's fault.
     pub is_disabled: bool,
@@ -68,7 +67,7 @@ impl Checker {
         self.needed = needed.map(|(name, _)| name.clone()).collect();
         let sets = cluster.kind.set_names(NAME).into_iter();
         self.wanted = sets.zip(cluster.user.members.iter().copied()).collect();
-        self.leader_drains = cluster.kind.names().kind == "JobQueue";
+        self.leader_drains = cluster.user.example.leader_drains;
         self.drains = cluster.kind.requests().contains(&"Drain");
         let up = self.serving.iter().filter(|pod| members.is_grouped(pod));
         self.healthy = up.filter_map(|pod| members.id_of(pod)).collect();

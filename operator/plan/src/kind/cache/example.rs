@@ -14,6 +14,7 @@ pub const EXAMPLE: Example = Example {
     }],
     extra_spec: "{}",
     voters: None,
+    leader_drains: false,
     limits: &LIMITS,
     defaults: defaults::<CacheSpec>,
     cases: CASES,

@@ -15,6 +15,7 @@ pub const EXAMPLE: Example = Example {
     }],
     extra_spec: "{}",
     voters: Some(Voters::First(3)),
+    leader_drains: false,
     limits: &LIMITS,
     defaults: defaults::<CommitLogSpec>,
     cases: CASES,

@@ -23,6 +23,7 @@ pub const EXAMPLE: Example = Example {
     ],
     extra_spec: r#"{"regions": [{"name": "eu", "members": 1}, {"name": "us", "members": 1}, {"name": "ap", "members": 1}]}"#,
     voters: None,
+    leader_drains: false,
     limits: &[],
     defaults: defaults::<GeoStoreSpec>,
     cases: CASES,

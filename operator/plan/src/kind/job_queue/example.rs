@@ -20,6 +20,7 @@ pub const EXAMPLE: Example = Example {
     ],
     extra_spec: r#"{"workerPools": [{"name": "worker", "minReplicas": 1}]}"#,
     voters: Some(GROUP.voters),
+    leader_drains: true,
     limits: &[],
     defaults: defaults::<JobQueueSpec>,
     cases: CASES,

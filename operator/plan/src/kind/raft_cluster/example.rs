@@ -15,6 +15,7 @@ pub const EXAMPLE: Example = Example {
     }],
     extra_spec: "{}",
     voters: Some(Voters::All),
+    leader_drains: false,
     limits: &LIMITS,
     defaults: defaults::<RaftClusterSpec>,
     cases: CASES,

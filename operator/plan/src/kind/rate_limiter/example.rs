@@ -14,6 +14,7 @@ pub const EXAMPLE: Example = Example {
     }],
     extra_spec: r#"{"mode": "PerMember"}"#,
     voters: None,
+    leader_drains: false,
     limits: &LIMITS,
     defaults: defaults::<RateLimiterSpec>,
     cases: CASES,
