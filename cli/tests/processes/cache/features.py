@@ -154,13 +154,7 @@ def origin() -> None:
 def messages_and_replica_reads() -> None:
     everywhere = {host for tag in TAGS for host in hosts(tag)}
     listeners = [subscribe(host, ("PSUBSCRIBE", "n*")) for host in everywhere]
-
-    def reaches_all() -> bool:
-        call("news", "PUBLISH", "news", "hello")
-        return all(it.can_read(timeout=1) for it in listeners)
-
-    # Delivery is at most once, and the link to a restarted member may still be down.
-    eventually(reaches_all)
+    call("news", "PUBLISH", "news", "hello")
     assert [it.read_response()[-1] for it in listeners] == ["hello"] * len(everywhere)
     primary, replica = hosts("hot")
     listener = subscribe(

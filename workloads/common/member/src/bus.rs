@@ -96,19 +96,27 @@ async fn run_connection(
     let _ = disconnected.send(to);
 }
 
-/// Writes the queued messages until the queue is closed or idle.
+/// Writes the queued messages until the queue is closed or idle. Fails as soon as the peer closes the connection: a write to a
+/// closed connection succeeds, so the first message to a restarted peer would otherwise be lost.
 pub(crate) async fn write_all(
     mut stream: PeerStream,
     queue: &mut mpsc::Receiver<Bytes>,
 ) -> io::Result<()> {
-    while let Ok(Some(message)) = timeout(IDLE_TIMEOUT, queue.recv()).await {
+    loop {
+        let next = tokio::select! {
+            biased;
+            next = timeout(IDLE_TIMEOUT, queue.recv()) => next,
+            received = stream.recv() => return received.and(Err(io::Error::other("unexpected message on an outbound connection"))),
+        };
+        let Ok(Some(message)) = next else {
+            return stream.shutdown().await;
+        };
         stream.feed(&message).await?;
         while let Ok(message) = queue.try_recv() {
             stream.feed(&message).await?;
         }
         stream.flush().await?;
     }
-    stream.shutdown().await
 }
 
 /// Passes the messages of an inbound connection to `on_message`, and reads no further while that is pending.

@@ -150,7 +150,12 @@ mod tests {
         failures.recv().await.unwrap();
 
         let (received, mut messages) = mpsc::unbounded_channel();
-        let on_message = move |message| ready(received.send(message).map_err(io::Error::other));
+        let on_message = move |message: Bytes| {
+            ready(match &*message {
+                b"close" => Err(io::Error::other("closed")),
+                _ => received.send(message).map_err(io::Error::other),
+            })
+        };
         let acceptor = config.acceptor(socket.listen(1).unwrap(), 1);
         tokio::spawn(acceptor.run(pending(), move |incoming| {
             read_all(config.clone(), incoming, 100, on_message.clone())
@@ -159,5 +164,12 @@ mod tests {
             assert!(link.send(message.into()));
             assert_eq!(messages.recv().await.unwrap(), message);
         }
+
+        // An idle link notices that the peer has closed it, and loses no later message.
+        assert!(link.send("close".into()));
+        let failure = tokio::time::timeout(Duration::from_secs(20), failures.recv());
+        failure.await.unwrap();
+        assert!(link.send("after".into()));
+        assert_eq!(messages.recv().await.unwrap(), "after");
     }
 }
