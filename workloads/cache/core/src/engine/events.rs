@@ -73,12 +73,20 @@ impl Engine {
         if self.keyspace.events.recorded.is_empty() {
             return;
         }
-        let (events, (command, client)) = (
+        let (mut events, (command, client)) = (
             std::mem::take(&mut self.keyspace.events.recorded),
             source.unzip(),
         );
         // Only the primary notifies: a replica sees effects, and does not know their commands.
         if self.notifies() && !self.keyspace.is_replica {
+            // These write the target before they delete the source. Redis reports the source first.
+            if command.is_some_and(|it| matches!(it.name, "rename" | "renamenx" | "move")) {
+                events.sort_by_key(|event| match event.cause {
+                    Cause::Deleted => 1,
+                    Cause::Written => 2,
+                    _ => 0,
+                });
+            }
             events.iter().for_each(|event| self.notify(event, command));
         }
         self.invalidate(&events, client);
