@@ -375,6 +375,13 @@ impl Group {
             let response = sync_error(ErrorCode::REBALANCE_IN_PROGRESS);
             return vec![Reply::Sync(call.clone(), response)];
         }
+        let differs = |named: &Option<String>, own| named.as_ref().is_some_and(|it| it != own);
+        if differs(&request.protocol_type, &self.protocol_type)
+            || differs(&request.protocol, &self.protocol)
+        {
+            let response = sync_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+            return vec![Reply::Sync(call.clone(), response)];
+        }
         let earlier = self
             .members
             .get_mut(member)

@@ -19,6 +19,8 @@ impl AlterConfigOp {
     pub const DELETE: i8 = 1;
     /// Appends to a list.
     pub const APPEND: i8 = 2;
+    /// Removes items from a list.
+    pub const SUBTRACT: i8 = 3;
 }
 
 crate::message! {

@@ -312,7 +312,9 @@ fn incremental_alter(
         let value = match config_op {
             AlterConfigOp::SET => value,
             AlterConfigOp::DELETE => None,
-            _ if LIST_CONFIGS.contains(&name.as_str()) => {
+            AlterConfigOp::APPEND | AlterConfigOp::SUBTRACT
+                if LIST_CONFIGS.contains(&name.as_str()) =>
+            {
                 let value = value.unwrap_or_default();
                 Some(edit_list(
                     broker,
@@ -322,11 +324,15 @@ fn incremental_alter(
                     &value,
                 )?)
             }
-            _ => {
+            AlterConfigOp::APPEND | AlterConfigOp::SUBTRACT => {
                 return Err((
                     ErrorCode::INVALID_CONFIG,
                     format!("{name} is not a list config"),
                 ));
+            }
+            _ => {
+                let reason = format!("unknown operation {config_op} on {name}");
+                return Err((ErrorCode::INVALID_REQUEST, reason));
             }
         };
         settings.push(ConfigEntry { name, value });

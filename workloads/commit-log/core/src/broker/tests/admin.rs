@@ -365,6 +365,17 @@ fn logs_are_created_in_steps_that_survive_a_crash() {
 }
 
 #[test]
+fn a_topic_name_too_long_for_the_metadata_log_is_refused() {
+    let (mut lab, _) = Harness::with_topic();
+    let name = "t".repeat(65_537);
+    let errors = [
+        lab.error(&create_topic(&name, &[&[7]])),
+        lab.error(&metadata_of(&name)),
+    ];
+    assert_eq!(errors, [ErrorCode::INVALID_TOPIC; 2]);
+}
+
+#[test]
 fn a_config_too_long_for_the_metadata_log_is_refused() {
     let (mut lab, client) = Harness::with_topic();
     let longest = i16::MAX as usize;

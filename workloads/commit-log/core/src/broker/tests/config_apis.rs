@@ -132,6 +132,8 @@ fn append_and_subtract_edit_only_lists() {
         lab.error(&alter(TOPIC, "t", APPEND, "retention.bytes=-1")),
         ErrorCode::INVALID_CONFIG
     );
+    let unknown = alter(TOPIC, "t", 4, &format!("{name}=1:7"));
+    assert_eq!(lab.error(&unknown), ErrorCode::INVALID_REQUEST);
 }
 
 #[test]

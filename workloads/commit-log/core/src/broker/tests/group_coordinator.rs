@@ -186,3 +186,23 @@ fn offsets_are_retained_from_the_time_the_group_was_last_in_use() {
         assert_eq!(lab.broker.committed_offsets().count(), kept);
     }
 }
+
+#[test]
+fn a_sync_must_name_the_protocol_of_its_group() {
+    let (mut lab, client) = Harness::with_groups();
+    lab.send(client, 3, &join_group("", "range"));
+    lab.advance(100);
+    let joined = lab.next_response::<JoinGroupRequest>(client, 3).unwrap();
+    for (protocol_type, protocol, expected) in [
+        ("connect", "range", ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        ("consumer", "sticky", ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        ("consumer", "range", ErrorCode::NONE),
+    ] {
+        let request = SyncGroupRequest {
+            protocol_type: Some(protocol_type.into()),
+            protocol: Some(protocol.into()),
+            ..sync_group(&joined.member, joined.generation)
+        };
+        assert_eq!(lab.error(&request), expected);
+    }
+}
