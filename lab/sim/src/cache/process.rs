@@ -23,7 +23,7 @@ pub struct Process {
     pub store: Store,
     pub controller: Option<Driver<Controller>>,
     pub replies: Vec<PendingReply>,
-    /// When it was told to stop, if it was a primary with an in-sync replica then.
+    /// When its shutdown began, if it was a primary with an in-sync replica then.
     stopping_since: Option<Time>,
 }
 

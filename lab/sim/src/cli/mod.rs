@@ -21,7 +21,7 @@ const MIN_SEEDS_FOR_COVERAGE: u64 = 1000;
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// Number of seeds to run.
-    #[arg(long, default_value_t = 1000)]
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// First seed to run.
     #[arg(long, default_value_t = 0)]

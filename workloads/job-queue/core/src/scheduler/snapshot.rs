@@ -23,7 +23,7 @@ pub struct Running {
     pub started_at: Millis,
     /// How often the job was preempted before.
     pub preemptions: u32,
-    /// Whether it was told to stop.
+    /// Whether a stop was requested.
     pub is_stopping: bool,
 }
 
@@ -319,7 +319,7 @@ impl Snapshot {
             .filter_map(|(id, queue)| Some(([self.accounts[*id].parent?, *id], queue)))
     }
 
-    /// Panics unless the jobs and their allocations equal those of a snapshot that was built anew.
+    /// Panics unless the jobs and their allocations equal those of a rebuilt snapshot.
     pub(crate) fn audit(&self, rebuilt: &Self) {
         assert!(
             self.pending.keys().eq(rebuilt.pending.keys()),

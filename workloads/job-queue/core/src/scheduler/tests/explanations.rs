@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_blocked_job_is_told_how_much_room_there_is() {
+fn a_blocked_job_reports_the_free_capacity() {
     let affinity = "its affinity or antiAffinity excludes the nodes that have room";
     for (fields, blocker, message) in [
         (
