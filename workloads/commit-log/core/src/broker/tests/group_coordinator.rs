@@ -194,9 +194,9 @@ fn a_sync_must_name_the_protocol_of_its_group() {
     lab.advance(100);
     let joined = lab.next_response::<JoinGroupRequest>(client, 3).unwrap();
     for (protocol_type, protocol, expected) in [
-        ("connect", "range", ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
-        ("consumer", "sticky", ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
-        ("consumer", "range", ErrorCode::NONE),
+        ("other", "range", ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        ("connect", "sticky", ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        ("connect", "range", ErrorCode::NONE),
     ] {
         let request = SyncGroupRequest {
             protocol_type: Some(protocol_type.into()),
