@@ -12,6 +12,10 @@ pub trait FileSystem: Send + Sync + 'static {
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>>;
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Box<dyn File>>;
+    /// Opens an existing file for reads that give way to this file system's writes. They may sleep, so keep them off an event loop.
+    fn open_throttled(&self, path: &Path) -> io::Result<Box<dyn File>> {
+        self.open(path)
+    }
     /// Makes a folder and those above it, durably.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// The names in a folder, sorted; empty if the folder does not exist.

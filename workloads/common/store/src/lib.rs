@@ -9,6 +9,7 @@ mod log;
 mod map;
 mod mem;
 mod planted;
+mod read_throttle;
 mod real;
 mod state;
 

@@ -4,13 +4,17 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
 
 use crate::fs::{File, FileSystem};
+use crate::read_throttle::{ReadThrottle, WriteActivity};
 
 /// A file system rooted at a directory.
 #[derive(Clone, Debug)]
 pub struct RealFs {
     root: PathBuf,
+    writes: Arc<WriteActivity>,
 }
 
 impl RealFs {
@@ -18,12 +22,23 @@ impl RealFs {
     pub fn open(root: impl Into<PathBuf>) -> io::Result<Self> {
         let root = root.into();
         fs::create_dir_all(&root)?;
-        Ok(RealFs { root })
+        Ok(RealFs {
+            root,
+            writes: Arc::new(WriteActivity::new(Instant::now())),
+        })
     }
 
     /// The folder.
     pub fn root(&self) -> &Path {
         &self.root
+    }
+
+    fn open_file(&self, path: &Path, options: &mut OpenOptions) -> io::Result<RealFile> {
+        Ok(RealFile {
+            file: options.read(true).write(true).open(self.resolve(path)?)?,
+            writes: Arc::clone(&self.writes),
+            is_throttled: false,
+        })
     }
 
     /// Joins `path` to the root, and rejects paths that would escape it.
@@ -41,21 +56,23 @@ impl RealFs {
 
 impl FileSystem for RealFs {
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(self.resolve(path)?)?;
-        Ok(Box::new(RealFile(file)))
+        Ok(Box::new(
+            self.open_file(path, OpenOptions::new().create_new(true))?,
+        ))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn File>> {
-        Ok(Box::new(RealFile(
-            OpenOptions::new()
-                .read(true)
-                .write(true)
-                .open(self.resolve(path)?)?,
-        )))
+        Ok(Box::new(self.open_file(path, &mut OpenOptions::new())?))
+    }
+
+    fn open_throttled(&self, path: &Path) -> io::Result<Box<dyn File>> {
+        let mut opened = self.open_file(path, &mut OpenOptions::new())?;
+        if self.writes.is_recent(Instant::now()) {
+            // Readahead would turn the small reads into large ones again. Without the advice, reads are still correct.
+            let _ = rustix::fs::fadvise(&opened.file, 0, None, rustix::fs::Advice::Random);
+            opened.is_throttled = true;
+        }
+        Ok(Box::new(opened))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -143,13 +160,17 @@ fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-struct RealFile(fs::File);
+struct RealFile {
+    file: fs::File,
+    writes: Arc<WriteActivity>,
+    is_throttled: bool,
+}
 
-impl File for RealFile {
-    fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+impl RealFile {
+    fn read_fully(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
         let mut done = 0;
         while done < buf.len() {
-            match self.0.read_at(&mut buf[done..], offset + done as u64) {
+            match self.file.read_at(&mut buf[done..], offset + done as u64) {
                 Ok(0) => break,
                 Ok(read) => done += read,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -159,16 +180,40 @@ impl File for RealFile {
         Ok(done)
     }
 
+    fn read_throttled(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        let (mut throttle, mut done) = (ReadThrottle::new(&self.writes), 0);
+        while done < buf.len() {
+            let (step, started) = (throttle.next_step(), Instant::now());
+            let end = buf.len().min(done + step.bytes);
+            done += self.read_fully(offset + done as u64, &mut buf[done..end])?;
+            if done < end {
+                break;
+            }
+            std::thread::sleep(step.pause_after(started.elapsed()));
+        }
+        Ok(done)
+    }
+}
+
+impl File for RealFile {
+    fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        match self.is_throttled {
+            true => self.read_throttled(offset, buf),
+            false => self.read_fully(offset, buf),
+        }
+    }
+
     fn write_at(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(data, offset)
+        self.writes.record(data.len(), Instant::now());
+        self.file.write_all_at(data, offset)
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
@@ -176,13 +221,13 @@ impl File for RealFile {
         if len > now {
             // Allocate the blocks, so that a full disk fails here and not in the middle of an append.
             let flags = rustix::fs::FallocateFlags::empty();
-            match rustix::fs::fallocate(&self.0, flags, now, len - now) {
+            match rustix::fs::fallocate(&self.file, flags, now, len - now) {
                 Ok(()) => return Ok(()),
                 Err(rustix::io::Errno::OPNOTSUPP) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        self.0.set_len(len)
+        self.file.set_len(len)
     }
 }
 
@@ -204,6 +249,25 @@ mod tests {
             );
         }
         assert!(!folder.path().join("x").exists());
+    }
+
+    #[test]
+    fn a_throttled_read_returns_every_byte_up_to_the_end_of_the_file() {
+        let (folder, path) = (tempfile::tempdir().unwrap(), Path::new("a"));
+        let disk = RealFs::open(folder.path()).unwrap();
+        let data: Vec<_> = (0..500_000).map(|at| (at % 251) as u8).collect();
+        let before = Instant::now();
+        disk.create(path).unwrap().write_at(0, &data).unwrap();
+        assert!(disk.writes.is_recent(before));
+        let file = disk.open_throttled(path).unwrap();
+        for (offset, length) in [(0, 0), (7, 300_000), (1, 600_000), (500_000, 1)] {
+            let mut buf = vec![0; length];
+            let read = file.read_at(offset as u64, &mut buf).unwrap();
+            assert!(
+                buf[..read] == data[offset..data.len().min(offset + length)],
+                "{length} bytes at {offset}"
+            );
+        }
     }
 
     #[test]

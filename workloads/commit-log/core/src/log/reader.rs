@@ -19,6 +19,7 @@ pub struct LogReader<'a> {
     closed: &'a VecDeque<Arc<Segment>>,
     active: &'a Segment,
     active_file: Option<&'a dyn File>,
+    is_throttled: bool,
 }
 
 /// The layout of a log at one moment. Its files may change afterwards, so a read counts only if [`Log::is_current`] holds when
@@ -42,6 +43,7 @@ impl Log {
             closed: &self.closed,
             active: &self.tail.segment,
             active_file: Some(&*self.file),
+            is_throttled: false,
         }
     }
 
@@ -78,6 +80,15 @@ impl LogSnapshot {
             closed: &self.closed,
             active: &self.active,
             active_file: None,
+            is_throttled: false,
+        }
+    }
+
+    /// A reader that gives way to the broker's writes. Followers do not use it, because the ISR waits for them.
+    pub fn throttled_reader(&self) -> LogReader<'_> {
+        LogReader {
+            is_throttled: true,
+            ..self.reader()
         }
     }
 }
@@ -100,6 +111,10 @@ impl<'a> LogReader<'a> {
             .filter(|_| segment.base == self.active.base)
         {
             Some(file) => act(file),
+            None if self.is_throttled => self
+                .disk
+                .open_throttled(&path())
+                .and_then(|file| act(&*file)),
             None => self.disk.open(&path()).and_then(|file| act(&*file)),
         };
         acted.map_err(|source| io_error(&path(), source))

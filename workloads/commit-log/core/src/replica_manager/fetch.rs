@@ -24,6 +24,8 @@ const UNKNOWN: i64 = -1;
 const MAX_WAIT_MS: i32 = 5 * 60 * 1000;
 /// One response uses at most 1/N of the remaining memory budget.
 const BUDGET_DIVISOR: usize = 4;
+/// The size limit of a response with cold data, unless `min_bytes` is larger. Sending more at once raises producers' latency.
+const MAX_COLD_BYTES: usize = 4 << 20;
 
 /// A fetch that waits for `min_bytes`.
 pub struct DelayedFetch {
@@ -49,6 +51,7 @@ struct PartitionRead {
     from: Offset,
     limit: Offset,
     max_bytes: usize,
+    is_cold: bool,
     result: Result<Fetched, LogError>,
 }
 
@@ -60,18 +63,24 @@ struct FetchPlan {
     max_bytes: usize,
     /// Whether the first batch may exceed the size limits.
     at_least_one: bool,
-    is_cold: bool,
     totals: Totals,
 }
 
 impl FetchPlan {
+    fn is_cold(&self) -> bool {
+        self.reads.iter().any(|read| read.is_cold)
+    }
+
     fn read<'a>(&mut self, reader: impl Fn(PartitionId) -> Option<LogReader<'a>>) {
-        let totals = &mut self.totals;
+        let (totals, mut is_full) = (&mut self.totals, false);
         for read in &mut self.reads {
             let Some(log) = reader(read.id) else { continue };
-            let max_bytes = read
-                .max_bytes
-                .min(self.max_bytes.saturating_sub(totals.bytes));
+            // The rest of a full response is not worth a disk read for every other partition.
+            let room = match is_full && read.is_cold {
+                true => 0,
+                false => self.max_bytes.saturating_sub(totals.bytes),
+            };
+            let max_bytes = read.max_bytes.min(room);
             read.result = log.fetch(
                 read.from,
                 read.limit,
@@ -82,6 +91,7 @@ impl FetchPlan {
                 totals.bytes += fetched.batches.len();
                 totals.has_records |= fetched.has_records;
                 totals.is_truncated |= fetched.is_truncated;
+                is_full |= fetched.is_truncated && totals.has_records && room < read.max_bytes;
             }
         }
     }
@@ -97,7 +107,7 @@ pub struct ConsumerRead {
 impl ConsumerRead {
     pub fn run(&mut self) {
         self.plan
-            .read(|id| self.logs.get(&id).map(LogSnapshot::reader));
+            .read(|id| self.logs.get(&id).map(LogSnapshot::throttled_reader));
     }
 }
 
@@ -163,7 +173,7 @@ impl ReplicaManager {
 
     fn try_complete_fetch(&mut self, waiting: DelayedFetch, now: Millis) {
         let mut plan = self.plan_fetch(&waiting.request, now);
-        if plan.is_cold {
+        if plan.is_cold() {
             return self.cold_fetches.push_back(waiting);
         }
         plan.read(|id| Some(self.log(id)?.reader()));
@@ -261,7 +271,7 @@ impl ReplicaManager {
                 };
                 match self.plan_partition(topic, requested, request.isolation, &mut found) {
                     Ok((id, limit)) if requested.offset < limit => {
-                        plan.is_cold |= self
+                        let is_cold = self
                             .log(id)
                             .is_some_and(|log| log.is_cold(requested.offset, now));
                         plan.reads.push(PartitionRead {
@@ -270,6 +280,7 @@ impl ReplicaManager {
                             from: requested.offset,
                             limit,
                             max_bytes: usize::try_from(requested.max_bytes).unwrap_or(0),
+                            is_cold,
                             result: Ok(Fetched::default()),
                         });
                     }
@@ -283,6 +294,10 @@ impl ReplicaManager {
                 name: topic.name.clone(),
                 id: topic.id,
             });
+        }
+        if plan.is_cold() {
+            let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
+            plan.max_bytes = plan.max_bytes.min(MAX_COLD_BYTES.max(min_bytes));
         }
         plan
     }

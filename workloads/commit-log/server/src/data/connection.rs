@@ -40,6 +40,9 @@ const MIN_READ_BYTES: usize = 64 << 10;
 const FULL_BATCH_BYTES: usize = 1 << 20;
 /// Chunks up to this size are coalesced into one write.
 const COALESCE_BYTES: usize = 16 << 10;
+/// Other connections run after each write of this size. A fast consumer's socket never blocks, so it would hold the event loop for
+/// its whole response.
+const YIELD_BYTES: usize = 256 << 10;
 
 /// Serves a client until either side ends the connection.
 pub async fn serve(
@@ -177,7 +180,7 @@ async fn send(mut writer: WriteHalf<WriteTimeout<Conn>>, outbox: &Outbox) -> io:
     let mut small = Vec::new();
     loop {
         outbox.filled.notified().await;
-        let mut bytes = 0;
+        let (mut bytes, mut since_yield) = (0, 0);
         for chunk in outbox.take().into_iter().flatten() {
             bytes += chunk.len();
             if chunk.len() <= COALESCE_BYTES {
@@ -188,7 +191,14 @@ async fn send(mut writer: WriteHalf<WriteTimeout<Conn>>, outbox: &Outbox) -> io:
                 small.clear();
             }
             if chunk.len() > COALESCE_BYTES {
-                writer.write_all(&chunk).await?;
+                for part in chunk.chunks(YIELD_BYTES) {
+                    if since_yield >= YIELD_BYTES {
+                        since_yield = 0;
+                        tokio::task::yield_now().await;
+                    }
+                    writer.write_all(part).await?;
+                    since_yield += part.len();
+                }
             }
         }
         writer.write_all(&small).await?;

@@ -52,6 +52,58 @@ fn a_segment_deleted_during_a_read_is_not_corruption() {
 }
 
 #[test]
+fn a_cold_response_ends_at_four_mebibytes_unless_min_bytes_is_larger() {
+    let (old, _) = Harness::with_topic();
+    let settings = Settings {
+        max_fetch_bytes: 16 << 20,
+        ..Harness::settings()
+    };
+    let mut lab = Harness::with(&old.disk, &old.disk, settings, old.now);
+    let client = lab.broker.connect();
+    for _ in 0..7 {
+        lab.request(
+            client,
+            9,
+            &produce(&"a".repeat(1_000_000), ProducerStamp::NONE),
+        );
+    }
+    let mut small = produce("b", ProducerStamp::NONE);
+    small.topics[0].partitions[0].index = 1;
+    lab.request(client, 9, &small);
+    let counts = |lab: &mut Harness, min_bytes, second_offset| {
+        let mut request = FetchRequest {
+            min_bytes,
+            max_bytes: 16 << 20,
+            ..fetch(0, 0)
+        };
+        request.topics[0].partitions = [(0, 0), (1, second_offset)]
+            .map(|(index, offset)| FetchPartition {
+                index,
+                offset,
+                max_bytes: 16 << 20,
+                ..FetchPartition::default()
+            })
+            .into();
+        let found = lab.request(client, 12, &request).topics.remove(0);
+        [0, 1].map(|index| values(found.partitions[index].records.as_ref().unwrap()).len())
+    };
+    assert_eq!(counts(&mut lab, 1, 0), [7, 1], "recent data");
+    lab.advance(25_000);
+    assert_eq!(
+        counts(&mut lab, 1, 0),
+        [4, 0],
+        "a full response reads no more cold data"
+    );
+    assert_eq!(counts(&mut lab, 8 << 20, 0), [7, 1]);
+    lab.request(client, 9, &small);
+    assert_eq!(
+        counts(&mut lab, 1, 1),
+        [4, 1],
+        "recent data still joins a full response"
+    );
+}
+
+#[test]
 fn a_roll_syncs_nothing_until_the_flush() {
     let (mut lab, client) = Harness::with_topic();
     lab.disk.fail_syncs(1);
