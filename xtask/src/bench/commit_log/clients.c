@@ -4,9 +4,11 @@
  *   clients ADDRESS TOPIC RECORDS                               consumes from the first partition
  *   clients ADDRESS TOPIC RECORDS BYTES PER_SECOND [KEY=VALUE]  produces; a rate of 0 is unlimited
  *   clients create ADDRESS TOPIC PARTITIONS REPLICAS FLUSH      creates a topic and writes a record to each partition
+ *   clients replay ADDRESS TOPIC PARTITIONS                     consumes from the beginning until standard input is closed
  */
 
 #include <librdkafka/rdkafka.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,16 +137,42 @@ static int create(const char *address, const char *name, int partitions, int rep
     return 0;
 }
 
-int main(int count, char **words) {
-    if (!strcmp(words[1], "create")) return create(words[2], words[3], atoi(words[4]), atoi(words[5]), words[6]);
-    long records = atol(words[3]), is_producer = count > 4, pace = is_producer ? atol(words[5]) : 0;
+static rd_kafka_conf_t *configure(const char *address, int is_producer) {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    set(conf, "bootstrap.servers", words[1]);
+    set(conf, "bootstrap.servers", address);
     set(conf, "socket.nagle.disable", "true");
     /* A consumer with a full queue would back off for a second. */
     if (!is_producer) set(conf, "queued.min.messages", "10000000");
     if (!is_producer) set(conf, "queued.max.messages.kbytes", "2097151");
     if (is_producer) rd_kafka_conf_set_dr_msg_cb(conf, delivered);
+    return conf;
+}
+
+/* Prints an empty line once records arrive, and at the end how many followed. Reaching the end of a partition is an error. */
+static int replay(const char *address, const char *name, int partitions) {
+    char why[512];
+    rd_kafka_conf_t *conf = configure(address, 0);
+    set(conf, "enable.partition.eof", "true");
+    rd_kafka_t *client = rd_kafka_new(RD_KAFKA_CONSUMER, conf, why, sizeof why);
+    if (!client) fail(why);
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(client, name, NULL);
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
+    for (int at = 0; at < partitions; at++) rd_kafka_consume_start_queue(topic, at, 0, queue);
+    if (rd_kafka_consume_callback_queue(queue, 60000, consumed, NULL) <= 0) fail("nothing came for a minute");
+    puts("");
+    fflush(stdout);
+    done = 0;
+    struct pollfd input = {.fd = 0, .events = POLLIN};
+    while (!poll(&input, 1, 0)) rd_kafka_consume_callback_queue(queue, 10, consumed, NULL);
+    printf("%ld\n", done);
+    return 0;
+}
+
+int main(int count, char **words) {
+    if (!strcmp(words[1], "create")) return create(words[2], words[3], atoi(words[4]), atoi(words[5]), words[6]);
+    if (!strcmp(words[1], "replay")) return replay(words[2], words[3], atoi(words[4]));
+    long records = atol(words[3]), is_producer = count > 4, pace = is_producer ? atol(words[5]) : 0;
+    rd_kafka_conf_t *conf = configure(words[1], is_producer);
     for (int at = 6; at < count; at++) {
         const char *key = strsep(&words[at], "=");
         set(conf, key, words[at]);

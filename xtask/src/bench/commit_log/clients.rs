@@ -1,10 +1,12 @@
 //! Builds and runs the CommitLog benchmark's librdkafka load generator, `clients.c`.
 
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
+use super::replay::Replayed;
 use super::scenarios::Scenario;
 use crate::tool;
 
@@ -19,9 +21,16 @@ pub struct Measurement {
     pub per_second: f64,
     /// p50, p99 and p99.9 from a record's scheduled time to its acknowledgement. Only for a fixed rate.
     pub micros: Option<[f64; 3]>,
-    /// Bytes per second that a consumer replayed meanwhile.
+    /// What a consumer replayed meanwhile.
     #[serde(skip)]
-    pub replayed_per_second: f64,
+    pub replayed: Replayed,
+}
+
+impl Measurement {
+    /// The p99 latency in microseconds, or NaN without a fixed rate.
+    pub fn p99(&self) -> f64 {
+        self.micros.map_or(f64::NAN, |[_, p99, _]| p99)
+    }
 }
 
 impl Clients {
@@ -52,6 +61,16 @@ impl Clients {
             &["create", address, topic, &partitions, &replicas, &flush],
         )?;
         Ok(stdout.trim().parse()?)
+    }
+
+    /// Starts a consumer at the beginning of a topic. It stops when its standard input is closed.
+    pub fn replay(&self, address: &str, topic: &str, partitions: i64) -> Result<Child> {
+        let mut command = Command::new(&self.0);
+        command.args(["replay", address, topic, &partitions.to_string()]);
+        Ok(command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?)
     }
 
     /// Runs a scenario against a topic.

@@ -135,8 +135,8 @@ impl Bench {
                         scenario.name, row.name
                     ))?;
                 }
-                if scenario.has_replay && row.syncs {
-                    replay::prepare(clients, &row.system.address)?;
+                if let Some(partitions) = scenario.replay.filter(|_| row.syncs) {
+                    replay::prepare(clients, &row.system.address, partitions)?;
                 }
             }
             let mut rounds: Vec<Vec<_>> = rows.iter().map(|_| Vec::new()).collect();
@@ -151,9 +151,16 @@ impl Bench {
             for (index, (row, found)) in rows.iter().zip(&rounds).enumerate() {
                 // Each Kafka row follows ours with the same flush policy.
                 let ours = &rounds[index - index % 2];
-                let replayed = median(found.iter().map(|(one, _)| one.replayed_per_second));
-                let note = match scenario.has_replay {
-                    true => format!("  replay at {:.0} MB/s", replayed / 1e6),
+                let of = |figure: fn(&Measurement) -> f64| {
+                    median(found.iter().map(|(one, _)| figure(one)))
+                };
+                let note = match scenario.replay.is_some() {
+                    true => format!(
+                        "  replay at {:.0} MB/s, p99 before it {:.1} ms, ratio {:.1}",
+                        of(|one| one.replayed.bytes_per_second / 1e6),
+                        of(|one| one.replayed.p99_before / 1e3),
+                        of(|one| one.p99() / one.replayed.p99_before)
+                    ),
                     false => String::new(),
                 };
                 let [p50, p99, p999] = [0, 1, 2].map(|which| {
@@ -177,7 +184,7 @@ impl Bench {
         Ok(())
     }
 
-    /// The clients' measurement, and the brokers' CPU time per record in microseconds.
+    /// The clients' measurement, and the brokers' CPU time per produced or consumed record in microseconds.
     fn measure(
         &self,
         scenario: &Scenario,
@@ -189,13 +196,19 @@ impl Bench {
         let records = (scenario.records * self.percent / 100).max(1);
         // Flush the previous run's dirty pages, so that they do not slow this run's syncs.
         rustix::fs::sync();
-        let before = usage::cpu(&system.pids)?;
         let run = || clients.run(scenario, &system.address, topic, records);
-        let found = match scenario.has_replay {
-            true => replay::beside(clients, &system.address, folder, run)?,
-            false => run()?,
+        let mut before = usage::cpu(&system.pids)?;
+        let found = match scenario.replay {
+            Some(partitions) => {
+                replay::evict(folder)?;
+                let p99_before = run()?.p99();
+                before = usage::cpu(&system.pids)?;
+                replay::beside(clients, &system.address, partitions, p99_before, run)?
+            }
+            None => run()?,
         };
         let used = usage::cpu(&system.pids)?.saturating_sub(before);
+        let records = records + found.replayed.records;
         Ok((found, used.as_secs_f64() * 1e6 / records as f64))
     }
 }

@@ -1,65 +1,115 @@
-//! A consumer that replays a topic from the disk, again and again, while a producer is measured.
+//! A consumer that replays a topic from the disk while a producer is measured.
 
 use std::fs::File;
+use std::io::Read;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, ensure};
 use rustix::fs::{Advice, fadvise};
 
 use super::clients::{Clients, Measurement};
-use super::scenarios::{CONSUMED, KIBIBYTE};
+use super::scenarios::{KIBIBYTE, Scenario};
 
-const TOPIC: &str = "cold";
-const RECORDS: u64 = 300_000;
+/// Enough to outlast the producer, so that nothing is evicted during a measurement.
+const RECORDS: u64 = 3_000_000;
+/// Slightly longer than the kernel's delay between free page reports.
+const REPORT_INTERVAL: Duration = Duration::from_millis(2500);
+const MAX_REPORT_INTERVALS: usize = 40;
 
-/// Writes the topic.
-pub fn prepare(clients: &Clients, address: &str) -> Result<()> {
-    clients.create(&KIBIBYTE, address, TOPIC, true)?;
-    clients.run(&KIBIBYTE, address, TOPIC, RECORDS).map(drop)
+/// The result of a replay.
+#[derive(Debug, Default)]
+pub struct Replayed {
+    pub records: u64,
+    pub bytes_per_second: f64,
+    /// The producer's p99 in microseconds just before the replay. A shared disk's latency drifts too much for an older baseline.
+    pub p99_before: f64,
 }
 
-/// Replays at full speed until `measure` returns. `folder` holds the brokers' data.
+fn topic(partitions: i64) -> String {
+    format!("cold-{partitions}")
+}
+
+/// Writes the topic.
+pub fn prepare(clients: &Clients, address: &str, partitions: i64) -> Result<()> {
+    let scenario = Scenario {
+        partitions,
+        settings: Some(&["sticky.partitioning.linger.ms=0"]),
+        ..KIBIBYTE
+    };
+    clients.create(&scenario, address, &topic(partitions), true)?;
+    clients
+        .run(&scenario, address, &topic(partitions), RECORDS)
+        .map(drop)
+}
+
+/// Replays at full speed until `measure` returns.
 pub fn beside(
     clients: &Clients,
     address: &str,
-    folder: &Path,
-    measure: impl FnOnce() -> Result<Measurement> + Send,
+    partitions: i64,
+    p99_before: f64,
+    measure: impl FnOnce() -> Result<Measurement>,
 ) -> Result<Measurement> {
-    evict(folder)?;
-    std::thread::scope(|scope| {
-        let (producer, started, mut bytes) = (scope.spawn(measure), Instant::now(), 0);
-        while !producer.is_finished() {
-            clients.run(&CONSUMED, address, TOPIC, RECORDS)?;
-            bytes += RECORDS * KIBIBYTE.bytes;
-            evict(folder)?;
-        }
-        Ok(Measurement {
-            replayed_per_second: bytes as f64 / started.elapsed().as_secs_f64(),
-            ..producer
-                .join()
-                .map_err(|_| anyhow!("the producer panicked"))??
-        })
+    let mut consumer = clients.replay(address, &topic(partitions), partitions)?;
+    let stdout = consumer.stdout.as_mut().context("no standard output")?;
+    stdout
+        .read_exact(&mut [0])
+        .context("the replay did not start")?;
+    let started = Instant::now();
+    let measured = measure();
+    let seconds = started.elapsed().as_secs_f64();
+    let output = consumer.wait_with_output()?;
+    ensure!(
+        output.status.success(),
+        "the replay ended before the producer; if it ran out of records, lower --percent"
+    );
+    let records = String::from_utf8(output.stdout)?.trim().parse()?;
+    Ok(Measurement {
+        replayed: Replayed {
+            records,
+            bytes_per_second: (records * KIBIBYTE.bytes) as f64 / seconds,
+            p99_before,
+        },
+        ..measured?
     })
 }
 
-/// Drops the files below a folder from the page cache, except those that are being written: that would start their writeback.
-fn evict(folder: &Path) -> Result<()> {
+/// Drops the synced files below a folder from the page cache.
+///
+/// A virtual machine with free page reporting then returns the pages to its host, which can stall its disk for over 100 ms
+/// without any read. This waits until the reports have ended.
+pub fn evict(folder: &Path) -> Result<()> {
+    evict_files(folder)?;
+    for _ in 0..MAX_REPORT_INTERVALS {
+        let before = free_page_reports();
+        std::thread::sleep(REPORT_INTERVAL);
+        if free_page_reports() == before {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The interrupt counters of the virtio balloon's reporting queue, if there is one.
+fn free_page_reports() -> Option<String> {
+    let interrupts = std::fs::read_to_string("/proc/interrupts").ok()?;
+    interrupts
+        .lines()
+        .find(|line| line.ends_with("reporting_vq"))
+        .map(str::to_owned)
+}
+
+fn evict_files(folder: &Path) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
         // Brokers rename their temporary files.
         let Ok(file) = File::open(&path) else {
             continue;
         };
-        let metadata = file.metadata()?;
-        if metadata.is_dir() {
-            evict(&path)?;
-        } else if metadata
-            .modified()?
-            .elapsed()
-            .is_ok_and(|age| age.as_secs() >= 1)
-        {
-            fadvise(file, 0, None, Advice::DontNeed)?;
+        match file.metadata()?.is_dir() {
+            true => evict_files(&path)?,
+            false => fadvise(file, 0, None, Advice::DontNeed)?,
         }
     }
     Ok(())

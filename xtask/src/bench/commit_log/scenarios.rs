@@ -8,8 +8,8 @@ pub struct Scenario {
     pub partitions: i64,
     /// The flush policies to compare: whether brokers sync before they acknowledge.
     pub syncs: &'static [bool],
-    /// Whether a consumer replays cold data meanwhile.
-    pub has_replay: bool,
+    /// The number of partitions that a consumer replays from the disk meanwhile.
+    pub replay: Option<i64>,
     /// Record size. `records` is their number.
     pub bytes: u64,
     pub records: u64,
@@ -25,14 +25,14 @@ const LARGE: Scenario = Scenario {
     replicas: 1,
     partitions: 1,
     syncs: &[true, false],
-    has_replay: false,
+    replay: None,
     bytes: 100,
     records: 2_000_000,
     rate: None,
     settings: Some(&[]),
 };
 
-pub const CONSUMED: Scenario = Scenario {
+const CONSUMED: Scenario = Scenario {
     name: "100 B, large, consumed",
     settings: None,
     ..LARGE
@@ -94,8 +94,13 @@ pub const SUITES: [(&str, &[Scenario]); 4] = [
             },
             PACED,
             Scenario {
-                name: "beside a cold replay",
-                has_replay: true,
+                name: "replay, 1 partition",
+                replay: Some(1),
+                ..PACED
+            },
+            Scenario {
+                name: "replay, 16 partitions",
+                replay: Some(16),
                 ..PACED
             },
         ],
