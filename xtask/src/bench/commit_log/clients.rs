@@ -6,7 +6,6 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::replay::Replayed;
 use super::scenarios::Scenario;
 use crate::tool;
 
@@ -24,6 +23,15 @@ pub struct Measurement {
     /// What a consumer replayed meanwhile.
     #[serde(skip)]
     pub replayed: Replayed,
+}
+
+/// The result of a replay.
+#[derive(Debug, Default)]
+pub struct Replayed {
+    pub records: u64,
+    pub bytes_per_second: f64,
+    /// The producer's p99 in microseconds just before the replay. A shared disk's latency drifts too much for an older baseline.
+    pub p99_before: f64,
 }
 
 impl Measurement {

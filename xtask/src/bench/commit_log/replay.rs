@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use rustix::fs::{Advice, fadvise};
 
-use super::clients::{Clients, Measurement};
+use super::clients::{Clients, Measurement, Replayed};
 use super::scenarios::{KIBIBYTE, Scenario};
 
 /// Enough to outlast the producer, so that nothing is evicted during a measurement.
@@ -16,15 +16,6 @@ const RECORDS: u64 = 3_000_000;
 /// Slightly longer than the kernel's delay between free page reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(2500);
 const MAX_REPORT_INTERVALS: usize = 40;
-
-/// The result of a replay.
-#[derive(Debug, Default)]
-pub struct Replayed {
-    pub records: u64,
-    pub bytes_per_second: f64,
-    /// The producer's p99 in microseconds just before the replay. A shared disk's latency drifts too much for an older baseline.
-    pub p99_before: f64,
-}
 
 fn topic(partitions: i64) -> String {
     format!("cold-{partitions}")
