@@ -109,10 +109,28 @@ impl Up {
         )?)
     }
 
+    fn pods(&self) -> Result<Vec<Value>> {
+        let mut list: Value = serde_json::from_str(&self.run(&["get", "pods", "-o", "json"])?)?;
+        serde_json::from_value(list["items"].take()).context("the list has no items")
+    }
+
+    /// Fails, with the end of its log, if any pod's process has exited.
+    pub fn ensure_no_restarts(&self) -> Result<()> {
+        for pod in self.pods()? {
+            let exit = &pod["status"]["containerStatuses"][0]["lastState"]["terminated"];
+            ensure!(
+                exit.is_null(),
+                "{} exited with code {}:\n{}",
+                pod["metadata"]["name"],
+                exit["exitCode"],
+                exit["message"].as_str().unwrap_or_default()
+            );
+        }
+        Ok(())
+    }
+
     /// The pods that have a process.
     pub fn members(&self) -> Result<Vec<Member>> {
-        let list: Value = serde_json::from_str(&self.run(&["get", "pods", "-o", "json"])?)?;
-        let pods = list["items"].as_array().context("the list has no items")?;
         let member = |pod: &Value| {
             let pid = pod["metadata"]["annotations"]["quorate.dev/pid"]
                 .as_str()?
@@ -125,7 +143,7 @@ impl Up {
                 address: pod["status"]["podIP"].as_str()?.parse().ok()?,
             })
         };
-        Ok(pods.iter().filter_map(member).collect())
+        Ok(self.pods()?.iter().filter_map(member).collect())
     }
 
     /// The client URLs in a resource's status.

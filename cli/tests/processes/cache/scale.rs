@@ -31,8 +31,13 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
             cache.up.run(&scale)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)
         })?;
-        let members = cache.up.members()?.len();
-        ensure!(members == 2 * shards, "{members} members are there");
+        let members = cache.up.members()?;
+        cache.up.ensure_no_restarts()?;
+        ensure!(
+            members.len() == 2 * shards,
+            "unexpected members: {members:?}\n{}",
+            cache.up.run(&["describe", "cache", "demo"])?
+        );
         let now = slots(&cache, &http)?;
         let sizes: Vec<usize> = now.iter().map(BTreeSet::len).collect();
         let (min, max) = (sizes.iter().min(), sizes.iter().max());

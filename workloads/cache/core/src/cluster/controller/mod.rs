@@ -23,7 +23,7 @@ use super::map::{ClusterMap, Command, Layout, MapStateMachine, Member, Name, Pro
 use super::settings::Settings;
 use crate::planted::planted; // test-only bugs that the simulator must find
 
-/// A node that the layout does not need is forgotten after this many replication timeouts without a heartbeat.
+/// A node that the layout does not need is forgotten after this many replication timeouts without a request.
 const FORGET_AFTER_TIMEOUTS: u32 = 4;
 
 /// An input to the controller.
@@ -76,6 +76,8 @@ pub struct Controller {
     token: u64,
     active_epoch: Option<ActiveEpoch>,
     heartbeats: BTreeMap<Name, LastHeartbeat>,
+    /// When each node last sent any request. A registration may commit before the node's first heartbeat arrives.
+    last_requests: BTreeMap<Name, Duration>,
     /// Map changes requested by nodes: the latest per node and request type.
     pending_commands: BTreeMap<(Name, u8), Command>,
     /// The latest desired layout, until it is proposed.
@@ -140,6 +142,7 @@ impl Controller {
             token: 0,
             active_epoch: None,
             heartbeats: BTreeMap::new(),
+            last_requests: BTreeMap::new(),
             pending_commands: BTreeMap::new(),
             layout: None,
             pending_renewals: BTreeMap::new(),
@@ -221,6 +224,7 @@ impl Controller {
             }
             return;
         }
+        self.last_requests.insert(from.name.clone(), now);
         match request {
             _ if request == ControllerRequest::FAILURES => {
                 self.report_failures(&from.name, now, out)
@@ -461,10 +465,7 @@ impl Controller {
         );
         let gone = |(name, member): &(&Name, &Member)| {
             let id = ProcessId::of((*name, &member.incarnation));
-            let since = self
-                .heartbeats
-                .get(*name)
-                .map_or(active_epoch.since, |heartbeat| heartbeat.at);
+            let since = self.last_requests.get(*name).copied().unwrap_or_default();
             let is_needed = map.layout.keeps(name) || map.role(&id) != Role::Idle;
             !is_needed && now >= since.max(active_epoch.since) + timeout
         };

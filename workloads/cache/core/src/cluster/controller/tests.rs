@@ -240,6 +240,25 @@ fn a_silent_surplus_node_is_forgotten() {
 }
 
 #[test]
+fn a_surplus_node_is_not_forgotten_before_its_first_heartbeat_is_due() {
+    let mut fixture = Fixture::new();
+    let seconds = Duration::from_secs;
+    // The second time, the controller has an old heartbeat under this name.
+    for _ in 0..2 {
+        fixture.wait(seconds(60));
+        assert!(!fixture.map.nodes.contains_key("n-2"));
+        let register = ControllerRequest::Register {
+            replaces: None,
+            endpoint: Endpoint::default(),
+        };
+        fixture.request("n-2", register);
+        fixture.wait(seconds(3));
+        assert!(fixture.map.nodes.contains_key("n-2"));
+        fixture.renew("n-2");
+    }
+}
+
+#[test]
 fn a_dead_primarys_in_sync_update_does_not_empty_its_shard() {
     let mut fixture = Fixture::new();
     fixture.both_in_sync();
