@@ -153,6 +153,8 @@ pub struct Node {
     /// The deadline of a requested step-down. Writes are paused until then.
     step_down_until: Duration,
     is_shutting_down: bool,
+    /// Set with [`Effect::Fatal`].
+    has_failed: bool,
 }
 
 impl Node {
@@ -172,6 +174,7 @@ impl Node {
             failures: FailureReport::default(),
             step_down_until: Duration::ZERO,
             is_shutting_down: false,
+            has_failed: false,
             id,
             endpoint,
             settings,
@@ -186,6 +189,9 @@ impl Node {
         data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
+        if self.has_failed {
+            return;
+        }
         match input {
             Input::Tick => {}
             Input::Disconnected(name) => match &mut self.primary {
@@ -231,9 +237,7 @@ impl Node {
                         return;
                     };
                     if taken.is_err() {
-                        out.push(Effect::Fatal(
-                            "cannot apply the primary's replication stream",
-                        ));
+                        self.fail("cannot apply the primary's replication stream", out);
                     }
                     if self.replication.is_complete != was_complete {
                         self.update_served_slots(data);
@@ -246,6 +250,9 @@ impl Node {
 
     /// Ends a round (one event-loop iteration). Call it after all inputs and commands of the round.
     pub fn flush(&mut self, now: Duration, data: &mut EngineHandle<'_>, out: &mut Vec<Effect>) {
+        if self.has_failed {
+            return;
+        }
         // A write is copied from the journal into the backlog and into each replica's send buffer.
         let replicas = self.map.layout.replicas.max(1);
         data.engine.set_write_copies(1 + replicas as usize);
@@ -279,6 +286,14 @@ impl Node {
             Handover::Ready(_) => Duration::ZERO,
             _ => self.controller.next(),
         }
+    }
+
+    /// Stops the node for good. Its process takes time to exit, and must not serve, acknowledge or register meanwhile.
+    fn fail(&mut self, reason: &'static str, out: &mut Vec<Effect>) {
+        self.has_failed = true;
+        self.lease = None;
+        self.replication.is_complete = false;
+        out.push(Effect::Fatal(reason));
     }
 
     fn handle_response(

@@ -23,9 +23,10 @@ impl Node {
             return;
         }
         if self.map.is_registered(&self.id) && !map.is_registered(&self.id) {
-            out.push(Effect::Fatal(
+            self.fail(
                 "this process was replaced or removed in the cluster map",
-            ));
+                out,
+            );
         }
         // The writes so far belong to the old role.
         self.take_journal(data);

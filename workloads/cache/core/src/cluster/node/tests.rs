@@ -3,6 +3,7 @@
 use quorate_resp::Request;
 
 use super::*;
+use crate::cluster::bus::Payload;
 use crate::{Engine, Session, Slots};
 
 struct TestNode {
@@ -116,15 +117,20 @@ impl Fixture {
         messages
     }
 
-    /// The in-sync set that the primary proposes in this round.
-    fn proposal(&mut self) -> Option<Vec<Name>> {
-        let (mut out, target) = (Vec::new(), &mut self.nodes[0]);
+    /// Flushes one node, and returns its effects without delivering them.
+    fn flush(&mut self, node: usize) -> Vec<Effect> {
+        let (mut out, target) = (Vec::new(), &mut self.nodes[node]);
         let mut data = EngineHandle {
             engine: &mut target.engine,
             now: 0,
         };
         target.node.flush(self.now, &mut data, &mut out);
-        out.into_iter().find_map(|effect| match effect {
+        out
+    }
+
+    /// The in-sync set that the primary proposes in this round.
+    fn proposal(&mut self) -> Option<Vec<Name>> {
+        self.flush(0).into_iter().find_map(|effect| match effect {
             Effect::Send {
                 message: Message::Request(ControllerRequest::UpdateInSync { in_sync, .. }),
                 ..
@@ -442,4 +448,43 @@ fn a_replica_that_applies_slowly_finishes_its_resync() {
         fixture.now += LEASE;
     }
     assert!(fixture.nodes[1].node.is_complete());
+}
+
+#[test]
+fn a_removed_node_does_not_rejoin_while_its_process_exits() {
+    let mut fixture = Fixture::new(Acknowledge::Replica);
+    let member = fixture.map.nodes.remove("b").unwrap();
+    fixture.publish_map();
+    fixture.now += LEASE;
+    assert_eq!(fixture.flush(1), []);
+    fixture.map.nodes.insert("b".into(), member);
+    fixture.publish_map();
+    assert_eq!(fixture.nodes[1].node.role(), Role::Idle);
+}
+
+#[test]
+fn a_replica_does_not_acknowledge_a_write_that_it_cannot_apply() {
+    let mut fixture = Fixture::new(Acknowledge::Replica);
+    fixture.lease();
+    fixture.run();
+    let shard = &mut fixture.map.shards[0];
+    shard.in_sync.insert("b".into(), 1);
+    shard.revision += 1;
+    fixture.publish_map();
+    let applied = fixture.set("1");
+    fixture.run();
+    assert_eq!(fixture.release(applied), Release::Send);
+
+    let corrupted = fixture.set("2");
+    for effect in fixture.flush(0) {
+        if let Effect::Send { mut message, .. } = effect
+            && let Message::Replication(ReplicationMessage::Data { payload, .. }) = &mut message
+        {
+            *payload = Payload::Frames(vec![0xff; 3].into());
+            fixture.deliver(1, message);
+        }
+    }
+    fixture.run();
+    assert_eq!(fixture.release(corrupted), Release::Wait);
+    assert!(!fixture.nodes[1].node.is_complete());
 }
