@@ -201,6 +201,29 @@ fn the_first_layout_is_sent_once_there_is_a_leader() {
 }
 
 #[test]
+fn a_cache_is_not_ready_before_it_has_the_requested_layout() {
+    // The shards and replicas of the spec, the running members, and whether member 3 responds.
+    for (shards, replicas, members, responds, expected) in [
+        (3, 1, 6, true, "True"),
+        (4, 1, 8, false, "False"),
+        (2, 1, 6, false, "False"),
+        (3, 0, 6, true, "False"),
+    ] {
+        let mut desired = desired(shards);
+        desired.resource.spec.replicas = replicas;
+        let mut observed = observed(&desired, members, &three());
+        if !responds {
+            let response = observed.members.get_mut(&format!("{SET}-3"));
+            response.unwrap().status = Err("timeout".into());
+        }
+        let status = Caches::decide(&desired, &observed, now()).status;
+        let mut conditions = status.common.conditions.iter();
+        let ready = conditions.find(|it| it.type_ == "Ready").unwrap();
+        assert_eq!(ready.status, expected, "{shards}, {replicas}: {ready:?}");
+    }
+}
+
+#[test]
 fn the_feature_level_is_raised_once_non_voters_know_it_too() {
     let mut desired = desired(3);
     let mut observed = observed(&desired, 6, &three());

@@ -1,4 +1,4 @@
-//! Dry runs of changes to a CommitLog with an external listener.
+//! Dry runs of changes to a CommitLog.
 
 use super::*;
 
@@ -33,4 +33,23 @@ fn broker_services_follow_the_brokers_and_the_listener() {
             );
         }
     }
+}
+
+#[test]
+fn a_scale_in_that_waits_for_a_broker_is_not_ready() {
+    let kind = all().find(|kind| kind.names().kind == "CommitLog").unwrap();
+    let (status, mut state) = running(kind, &[7]);
+    let mut next = resource(kind, &[6], 2);
+    next["status"] = status;
+    let silent = state.observed.members.values_mut().nth(5).unwrap();
+    silent.status = Err("timeout".into());
+    let now = silent.at;
+    let desired = kind.validate(&next, &env()).unwrap();
+    let mut status = desired.decide(&state.observed, now).status;
+    let mut conditions = status.common().conditions.iter();
+    let ready = conditions.find(|it| it.type_ == "Ready").unwrap();
+    assert_eq!(
+        (ready.status.as_str(), ready.message.as_str()),
+        ("False", "waiting for the remaining brokers to respond")
+    );
 }

@@ -64,12 +64,18 @@ pub(super) fn reshard(resource: &Cache, group: &Group<'_>, before: &Step) -> Ste
     // The first layout need not wait until all voters have joined.
     let members = i32::try_from(wanted.shards * (1 + wanted.replicas)).unwrap_or(i32::MAX);
     let all_respond = (0..members).all(|ordinal| view.member(ordinal).status.is_some());
+    let is_unchanged = layout.settled
+        && layout.shards == wanted.shards
+        && i32::try_from(layout.needed) == Ok(members);
+    if !all_respond && !is_unchanged && !is_new {
+        return Step::waits(reason, "waiting for all members to respond");
+    }
     if !all_respond || before.is_busy() && !is_new {
         return Step::default();
     }
     let pod = view.pod_name(lead.ordinal);
     let action = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
-    if layout.shards == wanted.shards && layout.settled {
+    if is_unchanged {
         // Usually another part of the spec changed.
         return Step::with_actions(action);
     }

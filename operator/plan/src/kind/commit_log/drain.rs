@@ -72,12 +72,19 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
     }
     let stay = resource.spec.brokers;
     let all_respond = (0..stay).all(|ordinal| view.member(ordinal).status.is_some());
+    let is_scale_in = view.replicas().is_some_and(|current| current > stay);
+    if !all_respond && is_scale_in {
+        return Step::waits(
+            Reason::SCALING,
+            "waiting for the remaining brokers to respond",
+        );
+    }
     if !all_respond || before.is_busy() {
         return Step::default();
     }
     let pod = view.pod_name(lead.ordinal);
     let action = Action::admin_request(&pod, &view.member(lead.ordinal), wanted.into());
-    if view.replicas().is_none_or(|current| current <= stay) {
+    if !is_scale_in {
         // Usually another part of the spec changed.
         return Step::with_actions(action);
     }
