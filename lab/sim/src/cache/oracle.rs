@@ -238,6 +238,10 @@ impl World {
             let migrated = old.migration.is_some() && state.migration.is_none();
             self.counters.add_if("slot migrations", migrated);
             if state.epoch == old.epoch {
+                let is_primary_gone = old.primary.iter().any(|id| !before.is_registered(id));
+                if is_primary_gone && state.in_sync != old.in_sync && map.is_lost(state) {
+                    self.check_replicas_empty(old);
+                }
                 continue;
             }
             self.check_lease_ended(old);
@@ -282,6 +286,18 @@ impl World {
             "scale-in: {id} is removed while it holds shard {:?}",
             held.map(|(number, _)| number)
         );
+    }
+
+    /// Checks that the last replicas to leave the in-sync set of a dead primary have no data.
+    fn check_replicas_empty(&mut self, old: &Shard) {
+        self.counters.add("empty in-sync replicas removed");
+        for process in self.nodes.iter().filter_map(|it| it.process.as_ref()) {
+            let id = process.node.id();
+            assert!(
+                !old.has_in_sync(id) || !process.node.is_complete(),
+                "data loss: {id} leaves the in-sync set with the only copy"
+            );
+        }
     }
 
     fn check_emptied(&mut self, state: &Shard, old: &Shard) {

@@ -93,8 +93,35 @@ impl Controller {
                     epoch: state.epoch,
                     to,
                 });
+            } else {
+                commands.extend(self.remove_empty_candidates(number, state, since));
             }
         }
+    }
+
+    /// Removes the replicas from the in-sync set if none has data and the primary has restarted, so that the shard can restart
+    /// empty. A replica that was unassigned and reassigned can be listed by a proposal from before it discarded its data.
+    fn remove_empty_candidates(
+        &self,
+        number: u32,
+        state: &Shard,
+        since: Duration,
+    ) -> Option<Command> {
+        let map = &self.map;
+        let primary = state.primary.as_ref().filter(|id| !map.is_registered(id))?;
+        // A heartbeat with an older map may have been sent before the replica finished its resync.
+        let is_empty = |id: ProcessId| {
+            self.heartbeat_since(&id, since).is_some_and(|heartbeat| {
+                heartbeat.position.is_none() && heartbeat.map_version == map.version
+            })
+        };
+        let all_empty = !map.is_lost(state) && map.failover_candidates(state).all(is_empty);
+        all_empty.then(|| Command::UpdateInSync {
+            shard: number,
+            epoch: state.epoch,
+            revision: state.revision,
+            in_sync: [(primary.name.clone(), primary.incarnation)].into(),
+        })
     }
 
     /// Whether it is certain that no process holds the shard's lease.

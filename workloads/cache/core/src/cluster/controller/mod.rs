@@ -45,6 +45,7 @@ pub enum Event {
 struct LastHeartbeat {
     incarnation: u64,
     at: Duration,
+    map_version: u64,
     position: Option<Position>,
 }
 
@@ -308,6 +309,7 @@ impl Controller {
         let heartbeat = LastHeartbeat {
             incarnation: from.incarnation,
             at: now,
+            map_version: version,
             position,
         };
         self.heartbeats.insert(from.name.clone(), heartbeat);

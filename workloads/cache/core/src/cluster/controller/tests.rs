@@ -104,6 +104,28 @@ impl Fixture {
         self.request(name, renew);
     }
 
+    /// A heartbeat of a node that has this map version and no complete data.
+    fn renew_empty(&mut self, name: &str, version: u64) {
+        let renew = ControllerRequest::Renew {
+            sent: self.now.as_micros() as u64,
+            version,
+            position: None,
+        };
+        self.request(name, renew);
+    }
+
+    fn restart(&mut self, name: &str) {
+        let from = ProcessId {
+            incarnation: 2,
+            ..id(name)
+        };
+        let request = ControllerRequest::Register {
+            replaces: Some(1),
+            endpoint: Endpoint::default(),
+        };
+        self.step(Input::Event(Event::Request(from, request)));
+    }
+
     fn wait(&mut self, time: Duration) {
         self.now += time;
         self.step(Input::Tick);
@@ -262,15 +284,7 @@ fn a_surplus_node_is_not_forgotten_before_its_first_heartbeat_is_due() {
 fn a_dead_primarys_in_sync_update_does_not_empty_its_shard() {
     let mut fixture = Fixture::new();
     fixture.both_in_sync();
-    let from = ProcessId {
-        incarnation: 2,
-        ..id("a")
-    };
-    let request = ControllerRequest::Register {
-        replaces: Some(1),
-        endpoint: Endpoint::default(),
-    };
-    fixture.step(Input::Event(Event::Request(from, request)));
+    fixture.restart("a");
     let state = &fixture.map.shards[0];
     let alone = ControllerRequest::UpdateInSync {
         shard: 0,
@@ -280,6 +294,36 @@ fn a_dead_primarys_in_sync_update_does_not_empty_its_shard() {
     };
     fixture.request("a", alone);
     fixture.wait(LEASE * 2);
+    fixture.renew("b");
+    assert_eq!(
+        (fixture.primary(), fixture.map.shards[0].emptied_epoch),
+        (Some("b"), 1)
+    );
+}
+
+#[test]
+fn an_in_sync_replica_without_data_does_not_block_failover() {
+    let mut fixture = Fixture::new();
+    fixture.both_in_sync();
+    fixture.wait(LEASE * 2);
+    fixture.renew_empty("b", fixture.map.version);
+    assert_eq!(fixture.primary(), Some("a"), "a may still have the data");
+    fixture.restart("a");
+    fixture.renew_empty("b", fixture.map.version);
+    assert_eq!(
+        (fixture.primary(), fixture.map.shards[0].emptied_epoch),
+        (Some("b"), 2)
+    );
+}
+
+#[test]
+fn a_heartbeat_from_before_a_resync_does_not_empty_the_shard() {
+    let mut fixture = Fixture::new();
+    let during_resync = fixture.map.version;
+    fixture.both_in_sync();
+    fixture.restart("a");
+    fixture.wait(LEASE * 2);
+    fixture.renew_empty("b", during_resync);
     fixture.renew("b");
     assert_eq!(
         (fixture.primary(), fixture.map.shards[0].emptied_epoch),
