@@ -108,6 +108,11 @@ pub struct Shard {
 wire!(struct Shard { slots, epoch, revision, primary, members, in_sync, emptied_epoch, migration });
 
 impl Shard {
+    /// Whether this process's node is assigned to the shard, or the process is still in the in-sync set.
+    pub fn includes(&self, id: &ProcessId) -> bool {
+        self.members.contains(&id.name) || self.has_in_sync(id)
+    }
+
     /// Whether this process is in the in-sync set.
     pub fn has_in_sync(&self, id: &ProcessId) -> bool {
         self.in_sync.get(&id.name) == Some(&id.incarnation)

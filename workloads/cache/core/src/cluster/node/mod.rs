@@ -353,12 +353,9 @@ impl Node {
                 epoch,
                 stream_id,
                 position,
-            } if epoch == state.epoch => {
-                let belongs = state.members.contains(&from.name) || state.has_in_sync(from);
-                if belongs && self.map.is_registered(from) {
-                    self.replication.backlog.seal();
-                    primary.on_psync(from, stream_id, position, &self.replication, now);
-                }
+            } if epoch == state.epoch && state.includes(from) && self.map.is_registered(from) => {
+                self.replication.backlog.seal();
+                primary.on_psync(from, stream_id, position, &self.replication, now);
             }
             ReplicationMessage::Ack {
                 epoch,

@@ -64,6 +64,11 @@ impl Primary {
         self.proposed = None;
     }
 
+    /// Forgets the replicas that have left the shard. They discard their data, so their acknowledgements no longer count.
+    pub fn remove_former_replicas(&mut self, state: &Shard) {
+        self.links.retain(|_, link| state.includes(&link.id));
+    }
+
     /// Starts a stream to a replica, with a partial resync if possible.
     pub fn on_psync(
         &mut self,

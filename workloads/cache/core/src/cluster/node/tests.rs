@@ -488,3 +488,23 @@ fn a_replica_does_not_acknowledge_a_write_that_it_cannot_apply() {
     assert_eq!(fixture.release(corrupted), Release::Wait);
     assert!(!fixture.nodes[1].node.is_complete());
 }
+
+#[test]
+fn a_reassigned_replica_is_not_proposed_until_it_has_resynced() {
+    let mut fixture = Fixture::replicated();
+    let replicas = |fixture: &Fixture| fixture.nodes[0].node.replicas().count();
+    fixture.map.shards[0].members.remove("b");
+    fixture.publish_map();
+    assert_eq!(replicas(&fixture), 1, "b is still a failover candidate");
+    fixture.map.shards[0].in_sync.remove("b");
+    fixture.map.shards[0].revision += 1;
+    fixture.publish_map();
+    assert!(!fixture.nodes[1].node.is_complete());
+
+    fixture.map.shards[0].members.insert("b".into());
+    fixture.publish_map();
+    assert_eq!((fixture.proposal(), replicas(&fixture)), (None, 0));
+    fixture.run();
+    fixture.now += Duration::from_millis(500);
+    assert_eq!(fixture.proposal(), Some(vec!["a".into(), "b".into()]));
+}
