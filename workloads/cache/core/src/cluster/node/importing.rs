@@ -11,6 +11,10 @@ use crate::change;
 use crate::cluster::bus::{Message, Payload, ReplicationMessage};
 use crate::cluster::map::ProcessId;
 
+/// Imports and replication use the same messages, and a node may import from its former primary. Import stream ids are above
+/// this value, so that a delayed message of one kind of stream never matches the other.
+const IMPORT_STREAM_ID_BASE: u64 = 1 << 62;
+
 /// The migrating primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ImportSource {
@@ -44,7 +48,7 @@ impl Importing {
     }
 
     fn restart(&mut self) {
-        self.stream_id += 1;
+        self.stream_id = self.stream_id.max(IMPORT_STREAM_ID_BASE) + 1;
         self.next = 0;
         self.last_heard = None;
         self.has_applied = false;

@@ -508,3 +508,35 @@ fn a_reassigned_replica_is_not_proposed_until_it_has_resynced() {
     fixture.now += Duration::from_millis(500);
     assert_eq!(fixture.proposal(), Some(vec!["a".into(), "b".into()]));
 }
+
+#[test]
+fn a_delayed_replication_stream_is_not_applied_as_an_import() {
+    let mut fixture = Fixture::new(Acknowledge::Primary);
+    fixture.set("old");
+    fixture.round();
+    let delayed = fixture.round();
+
+    // b becomes the primary of the key's slot, and imports another slot from a.
+    let slot = crate::slot::of(b"key");
+    let source = &mut fixture.map.shards[0];
+    source.members.remove("b");
+    source.slots.remove(slot);
+    source.migration = Some(crate::cluster::SlotMigration {
+        id: 1,
+        to: 1,
+        slots: [slot + 1].into_iter().collect(),
+    });
+    fixture.map.shards.push(Shard {
+        slots: [slot].into_iter().collect(),
+        primary: Some(id("b")),
+        ..Shard::default()
+    });
+    fixture.publish_map();
+    assert_eq!(fixture.nodes[1].execute(&["SET", "key", "new"]), "+OK\r\n");
+    fixture.flush(1);
+
+    for (_, message) in delayed {
+        fixture.deliver(1, message);
+    }
+    assert_eq!(fixture.nodes[1].execute(&["GET", "key"]), "$3\r\nnew\r\n");
+}
