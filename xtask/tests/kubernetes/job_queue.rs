@@ -203,6 +203,10 @@ impl Tenant {
         in_parallel(vec![
             ("an image job", Box::new(|| self.check_image_job())),
             ("a deleted Pod", Box::new(|| self.check_deleted_pod())),
+            (
+                "a log with long lines",
+                Box::new(|| self.check_long_lines()),
+            ),
             ("a gang of Pods", Box::new(|| self.check_gang())),
             (
                 "Pods that stay pending",
@@ -237,6 +241,20 @@ impl Tenant {
         )?;
         let job = self.wait_job(gang, "state", json!("Succeeded"))?;
         ensure!(job["output"] == "rank-0", "{job}");
+        Ok(())
+    }
+
+    /// The container runtime stores a line in parts of 16 KiB.
+    fn check_long_lines(&self) -> Result<()> {
+        let id = self.submit(r"printf '%040000d\n\n end\n' 0", json!({}))?;
+        self.wait_job(id, "state", json!("Succeeded"))?;
+        let log = self.client.text(&format!("jobs/{id}/logs"))?;
+        ensure!(
+            log == "0".repeat(40_000) + "\n\n end\n",
+            "{} bytes, without zeros: {:?}",
+            log.len(),
+            log.replace('0', "")
+        );
         Ok(())
     }
 

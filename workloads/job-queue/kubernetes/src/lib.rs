@@ -10,6 +10,7 @@ mod caches;
 mod constraints;
 mod events;
 mod groups;
+mod log_stream;
 mod logs;
 mod manifests;
 mod nodes;

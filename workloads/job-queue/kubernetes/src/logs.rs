@@ -1,16 +1,15 @@
 //! Follows the log of a job's Pod.
 
-use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::AsyncBufReadExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::LogParams;
 use quorate_job_queue_core::log_buffer::LogBuffer;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::log_stream::LogCursor;
 use crate::pod_status::CONTAINER;
 
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -18,6 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct PodLog {
     buffer: Arc<Mutex<LogBuffer>>,
+    cursor: Arc<tokio::sync::Mutex<LogCursor>>,
     reader: Option<AbortOnDropHandle<()>>,
     /// Whether the reader started after the container had ended.
     is_final: bool,
@@ -41,10 +41,14 @@ impl PodLog {
         if is_idle && !self.is_final {
             self.is_final = has_ended;
             let (api, name, buffer) = (api.clone(), name.to_owned(), self.buffer.clone());
+            let cursor = self.cursor.clone();
             self.reader = Some(AbortOnDropHandle::new(tokio::spawn(async move {
-                if let Err(error) = read(&api, &name, &buffer).await {
+                let mut cursor = cursor.lock().await;
+                if let Err(error) = read(&api, &name, !has_ended, &mut cursor, &buffer).await {
                     tracing::warn!(%error, pod = name, "cannot read the log");
-                    tokio::time::sleep(RETRY_DELAY).await;
+                    if !has_ended {
+                        tokio::time::sleep(RETRY_DELAY).await;
+                    }
                 }
             })));
             return false;
@@ -53,24 +57,24 @@ impl PodLog {
     }
 }
 
-/// The API has no byte offsets, so this reads from the start and skips what the buffer has had.
-async fn read(api: &Api<Pod>, name: &str, buffer: &Mutex<LogBuffer>) -> std::io::Result<()> {
+async fn read(
+    api: &Api<Pod>,
+    name: &str,
+    follow: bool,
+    cursor: &mut LogCursor,
+    buffer: &Mutex<LogBuffer>,
+) -> std::io::Result<()> {
     let parameters = LogParams {
         container: Some(CONTAINER.into()),
-        follow: true,
+        follow,
+        timestamps: true,
         ..LogParams::default()
     };
-    let mut stream = pin!(
-        api.log_stream(name, &parameters)
-            .await
-            .map_err(std::io::Error::other)?
-    );
-    let mut skip = lock(buffer).end() as usize;
-    while let chunk @ [_, ..] = stream.fill_buf().await? {
-        let length = chunk.len();
-        lock(buffer).push(&chunk[skip.min(length)..]);
-        skip = skip.saturating_sub(length);
-        stream.consume_unpin(length);
-    }
-    Ok(())
+    let response = api
+        .log_stream(name, &parameters)
+        .await
+        .map_err(std::io::Error::other)?;
+    cursor
+        .read(response, |bytes| lock(buffer).push(bytes))
+        .await
 }
