@@ -1,7 +1,7 @@
 //! Decodes the responses of the Pod log API into one log without duplicates.
 //!
 //! The kubelet sends status 200 before it opens the log, and writes a later error into the body. The log is therefore requested
-//! with timestamps: a line without one is an error. An error that follows an unterminated line cannot be told from output.
+//! with timestamps: a line without one is an error. An error that follows an unterminated line is treated as output.
 
 use std::io;
 use std::pin::pin;
