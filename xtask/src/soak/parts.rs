@@ -280,12 +280,20 @@ pub const PARTS: &[Part] = &[
                 &[
                     "--include-ignored",
                     "--nocapture",
-                    "the_java_clients_read_what_they_wrote_while_a_leader_is_killed",
-                    "confluent_kafka_behaves_as_on_kafka",
-                    "the_franz_go_suite_passes_except_for_known_failures",
-                    "the_kafka_python_suite_passes_except_for_known_failures",
-                    "the_librdkafka_suite_passes_except_for_known_failures",
+                    "commit_log::suites::",
+                    "--skip=librdkafka::",
                 ],
+            ),
+        ],
+    },
+    Part {
+        name: "librdkafka",
+        about: "librdkafka's test suite, against CommitLog and against Kafka",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &["--include-ignored", "--nocapture", "librdkafka::"],
             ),
         ],
     },

@@ -33,7 +33,7 @@ fn every_test_filter_names_a_test_or_a_module() {
             continue;
         }
         let declaration = match argument.strip_suffix("::") {
-            Some(module) => format!("mod {module};"),
+            Some(path) => format!("mod {};", path.rsplit("::").next().unwrap()),
             None => format!("fn {argument}"),
         };
         assert!(sources.contains(&declaration), "no test matches {argument}");
