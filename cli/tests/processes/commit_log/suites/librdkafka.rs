@@ -120,6 +120,15 @@ fn run_suite(
     // Some time out on a busy machine, so they are retried one at a time.
     let late = &(&names - &passed) - &known_failures(TESTS, on)?;
     passed.extend(passing(source, folder, &addresses[..1], on, &late)?);
+    for name in late.difference(&passed) {
+        let number = name.split('_').next().unwrap_or(name);
+        let output = run(
+            &folder.join(number),
+            "grep -a -m5 -A3 FAIL said || tail said",
+            &[],
+        )?;
+        println!("{name} failed twice at {}:\n{output}", addresses[0]);
+    }
     let failed = names.difference(&passed).map(|name| (*name).to_owned());
     Ok(SuiteResult {
         passed: passed.len(),
