@@ -73,14 +73,15 @@ fn the_java_clients_read_what_they_wrote_while_a_leader_is_killed() -> Result<()
         signal(log.broker(log.wait_in_sync(&addresses)?)?.pid, Signal::KILL)?;
         producer.join().ok().context("a thread panicked")?
     })?;
-    let written = event_records(
-        &std::fs::read_to_string(folder.join("written"))?,
-        "producer_send_success",
-    );
+    let events = std::fs::read_to_string(folder.join("written"))?;
+    let written = event_records(&events, "producer_send_success");
     ensure!(
         written.len() == RECORDS,
-        "{} are acknowledged",
-        written.len()
+        "{} are acknowledged; the first error: {:?}",
+        written.len(),
+        events
+            .lines()
+            .find(|line| line.contains("producer_send_error"))
     );
     let read = format!(
         "{} {options} --group-id readers --verbose",
