@@ -105,6 +105,12 @@ fn kafka_streams_counts_exactly_while_brokers_and_it_are_killed() -> Result<()> 
 
 #[test]
 #[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+fn new_producers_keep_their_order_while_brokers_are_killed() -> Result<()> {
+    on_cluster("new_producers.sh").map(drop)
+}
+
+#[test]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
 fn kafkas_tools_abort_transactions_and_move_partitions() -> Result<()> {
     on_cluster("tools.sh").map(drop)
 }

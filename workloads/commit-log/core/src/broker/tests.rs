@@ -31,6 +31,7 @@ mod timeouts;
 mod topics;
 mod transaction_apis;
 mod transactions;
+mod unknown_producers;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;

@@ -220,6 +220,11 @@ impl Log {
         self.tail.producers.check(header)
     }
 
+    /// Whether the log has state for this idempotent producer.
+    pub fn has_producer(&self, id: i64) -> bool {
+        self.tail.producers.get(id).is_some()
+    }
+
     /// The leader epoch of the last record; `None` if there never was one.
     pub fn last_epoch(&self) -> Option<i32> {
         self.tail.epochs.0.last().map(|last| last.epoch)

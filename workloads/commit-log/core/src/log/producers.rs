@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(
             producers.check(&head(0, 77, 1, 0)),
             Ok(None),
-            "an unknown producer may start at any sequence"
+            "the leader decides where an unknown producer starts"
         );
         for at in 0..7 {
             let next = head(0, at * 3, 3, i64::from(at) * 3);

@@ -10,6 +10,7 @@ mod purgatory;
 mod scrub;
 #[cfg(test)]
 mod tests;
+mod unknown_producers;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -77,6 +77,11 @@ impl ReplicaManager {
                 {
                     open.insert(slot);
                 }
+                if appended.is_err_and(|error| error != ErrorCode::NOT_LEADER_OR_FOLLOWER)
+                    && let Ok((_, failed)) = self.partition(&topic.name, partition.index)
+                {
+                    failed.on_append_failed(partition.records.as_deref().unwrap_or_default());
+                }
                 let invalid = match appended {
                     Err(ErrorCode::INVALID_RECORD) => self.record_errors(&topic.name, partition),
                     _ => Vec::new(),
