@@ -1,8 +1,8 @@
 //! A partition leader's append path: validates and appends a producer's batch.
 
-use quorate_kafka::{Batch, BatchError, BatchHeader, ErrorCode, NO_PRODUCER};
+use quorate_kafka::{Batch, BatchError, ErrorCode};
 
-use super::{Acks, Partition, Role};
+use super::{Acks, Partition};
 use crate::log::MAX_DECOMPRESSED_BYTES;
 use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::{Millis, Offset};
@@ -19,11 +19,9 @@ impl Partition {
         until: Acks,
         now: Millis,
     ) -> Result<(Offset, Offset), ErrorCode> {
-        let append_time = self.append_time(now);
-        let Role::Leader(lead) = &mut self.role else {
-            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        };
+        let lead = self.leader_state()?;
         let (epoch, has_enough) = (lead.epoch, lead.has_min_isr());
+        let append_time = self.append_time(now);
         let log = self
             .log
             .as_mut()
@@ -46,11 +44,6 @@ impl Partition {
         if until == Acks::All && !has_enough {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
         }
-        let is_unknown = header.producer_id != NO_PRODUCER && !log.has_producer(header.producer_id);
-        if is_unknown && !lead.unknown_producers.admit(header) {
-            // Every client retries this error. A sequence error is fatal for some.
-            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        }
         let is_forgotten = planted!(ProducerStateLost) && log.last_epoch() != Some(epoch);
         if !is_forgotten && let Some(last) = log.check_sequence(header)? {
             return Ok((last - i64::from(header.last_offset_delta), last + 1));
@@ -70,13 +63,6 @@ impl Partition {
         let appended = log.append(&rewritten.unwrap_or(batch), epoch, now);
         let end = log.end_offset();
         self.check_storage(appended).map(|first| (first, end))
-    }
-
-    /// Handles a batch that this leader could not append. If its producer is unknown, the retries behind it must not overtake it.
-    pub fn on_append_failed(&mut self, records: &[u8]) {
-        if let (Role::Leader(lead), Ok(header)) = (&mut self.role, BatchHeader::read(records)) {
-            lead.unknown_producers.forget(header.producer_id);
-        }
     }
 
     /// The indexes of the records that caused [`ErrorCode::INVALID_RECORD`]: a compacted topic rejects records without a key.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::unknown_producers::UnknownProducers;
 use crate::cluster::{PartitionState, ReplicaPosition};
 use crate::planted::planted; // test-only bugs that the simulator must find
 use crate::{Millis, Offset};
@@ -48,8 +47,6 @@ pub struct LeaderState {
     is_sole_isr: bool,
     followers: BTreeMap<i32, FollowerState>,
     high_watermark: Option<Offset>,
-    /// The refused first batches of producers that the log has no state for.
-    pub unknown_producers: UnknownProducers,
 }
 
 impl LeaderState {
@@ -70,7 +67,6 @@ impl LeaderState {
             is_sole_isr: partition_state.isr.len() == 1,
             followers: BTreeMap::new(),
             high_watermark: None,
-            unknown_producers: UnknownProducers::default(),
         }
     }
 

@@ -10,7 +10,6 @@ mod purgatory;
 mod scrub;
 #[cfg(test)]
 mod tests;
-mod unknown_producers;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -129,6 +129,9 @@ impl ReplicaManager {
                     self.dirty.insert(*id);
                 }
                 if let Ok(epoch) = partition.epoch() {
+                    if led != Ok(epoch) {
+                        self.unknown_producers.on_elected(*id, epoch, now);
+                    }
                     let others = partition_state
                         .replicas
                         .iter()

@@ -17,6 +17,7 @@ mod replication;
 mod retention;
 mod scrub;
 mod transactions;
+mod unknown_producers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -80,6 +81,7 @@ pub struct ReplicaManager {
     repairing: BTreeSet<PartitionId>,
     delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
     produce_outcomes: Vec<ProduceOutcome>,
+    unknown_producers: unknown_producers::UnknownProducers,
     /// The error of the `acks=0` request being served, which closes its connection.
     acks0_error: Option<ErrorCode>,
     /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
@@ -129,6 +131,7 @@ impl ReplicaManager {
             repairing: BTreeSet::new(),
             delayed_produces: BTreeMap::new(),
             produce_outcomes: Vec::new(),
+            unknown_producers: Default::default(),
             acks0_error: None,
             clock_skew: 0,
             delayed_fetches: BTreeMap::new(),
@@ -333,6 +336,7 @@ impl ReplicaManager {
     /// Runs the periodic work that is due. Returns when more is due.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.free_space.invalidate();
+        self.unknown_producers.expire(now);
         self.resend_positions(now);
         if self.retention_check_at <= now {
             self.apply_retention(now);

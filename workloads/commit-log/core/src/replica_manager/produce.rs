@@ -77,10 +77,8 @@ impl ReplicaManager {
                 {
                     open.insert(slot);
                 }
-                if appended.is_err_and(|error| error != ErrorCode::NOT_LEADER_OR_FOLLOWER)
-                    && let Ok((_, failed)) = self.partition(&topic.name, partition.index)
-                {
-                    failed.on_append_failed(partition.records.as_deref().unwrap_or_default());
+                if let Err(error) = appended {
+                    self.on_batch_refused(&topic.name, partition, error, now);
                 }
                 let invalid = match appended {
                     Err(ErrorCode::INVALID_RECORD) => self.record_errors(&topic.name, partition),
@@ -208,6 +206,7 @@ impl ReplicaManager {
                 verdict.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?,
             )?;
         }
+        self.check_first_batch(topic, batch)?;
         let fits = self
             .free_space
             .take(records.len(), super::free_space::PRODUCER_RESERVE);

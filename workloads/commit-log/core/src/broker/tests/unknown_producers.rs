@@ -17,10 +17,27 @@ fn write(lab: &mut Harness, client: ClientId, sequence: i32) -> (ErrorCode, i64)
     outcome(&lab.request(client, 9, &produce("a", stamp)))
 }
 
-#[test]
-fn later_batches_do_not_overtake_the_first() {
+/// A broker that leads the partition in a later epoch. The partition has one record.
+fn after_leader_change() -> (Harness, ClientId) {
     let (mut lab, client) = Harness::with_topic();
     lab.request(client, 9, &produce("other", ProducerStamp::NONE));
+    let mut lab = lab.restart();
+    let client = lab.broker.connect();
+    (lab, client)
+}
+
+#[test]
+fn a_producer_whose_state_is_gone_continues_without_a_retry() {
+    let (mut lab, client) = Harness::with_topic();
+    assert_eq!(write(&mut lab, client, 77), stored_at(0));
+    let (mut lab, client) = after_leader_change();
+    lab.advance(61_000);
+    assert_eq!(write(&mut lab, client, 77), stored_at(1));
+}
+
+#[test]
+fn later_batches_do_not_overtake_one_that_went_to_the_previous_leader() {
+    let (mut lab, client) = after_leader_change();
     assert_eq!(
         [1, 2, 0, 1, 2].map(|sequence| write(&mut lab, client, sequence)),
         [RETRY, RETRY, stored_at(1), stored_at(2), stored_at(3)]
@@ -28,34 +45,32 @@ fn later_batches_do_not_overtake_the_first() {
 }
 
 #[test]
-fn a_producer_whose_state_is_gone_continues_at_its_oldest_batch() {
-    let (mut lab, client) = Harness::with_topic();
-    assert_eq!(
-        [77, 78, 77, 78].map(|sequence| write(&mut lab, client, sequence)),
-        [RETRY, RETRY, stored_at(0), stored_at(1)]
-    );
-}
-
-#[test]
-fn a_retry_does_not_overtake_an_older_batch_that_is_refused_for_the_first_time() {
-    let (mut lab, client) = Harness::with_topic();
+fn after_a_leader_change_a_producer_continues_at_its_oldest_batch() {
+    let (mut lab, client) = after_leader_change();
     assert_eq!(
         [78, 77, 78, 77, 78].map(|sequence| write(&mut lab, client, sequence)),
-        [RETRY, RETRY, RETRY, stored_at(0), stored_at(1)]
+        [RETRY, RETRY, RETRY, stored_at(1), stored_at(2)]
     );
 }
 
 #[test]
-fn a_retry_does_not_overtake_an_older_batch_that_fails_for_another_reason() {
-    let (mut lab, client) = Harness::with_topic();
-    assert_eq!(write(&mut lab, client, 1), RETRY);
-    lab.disk.set_available(0);
-    lab.advance(1000);
-    assert_eq!(write(&mut lab, client, 0).0, ErrorCode::KAFKA_STORAGE_ERROR);
-    lab.disk.set_available(1 << 30);
-    lab.advance(1000);
-    assert_eq!(
-        [1, 0, 1].map(|sequence| write(&mut lab, client, sequence)),
-        [RETRY, stored_at(0), stored_at(1)]
-    );
+fn later_batches_do_not_overtake_one_that_was_refused() {
+    for first in [0, 77] {
+        let (mut lab, client) = Harness::with_topic();
+        for _attempt in 0..2 {
+            lab.disk.set_available(0);
+            lab.advance(1);
+            assert_eq!(
+                write(&mut lab, client, first).0,
+                ErrorCode::KAFKA_STORAGE_ERROR
+            );
+            lab.disk.set_available(1 << 30);
+            lab.advance(1);
+            assert_eq!(write(&mut lab, client, first + 1), RETRY);
+        }
+        assert_eq!(
+            [first, first + 1].map(|sequence| write(&mut lab, client, sequence)),
+            [stored_at(0), stored_at(1)]
+        );
+    }
 }
