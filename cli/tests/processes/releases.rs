@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::geo_store::GeoWorkload;
+use quorate_testkit::job_queue::{self, JobWorkload};
 use quorate_testkit::raft_cluster::ClientOptions;
 use quorate_testkit::release::{Build, Fixture, Host, Release, Upgrade};
 use quorate_testkit::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
@@ -23,7 +24,7 @@ const NEW_IMAGE: &str = "quorate:working-tree";
 /// Cargo runs tests in their package's folder.
 fn releases() -> Result<Vec<Release>> {
     let releases = Release::all(&Path::new("..").canonicalize()?)?;
-    ensure!(releases.len() >= 2, "fixtures are missing: {releases:?}");
+    ensure!(releases.len() >= 3, "fixtures are missing: {releases:?}");
     Ok(releases)
 }
 
@@ -35,7 +36,15 @@ fn the_data_of_every_release_opens_intact() -> Result<()> {
         let state = folder.path().join("state");
         release.fixture().restore(&state)?;
         let up = Up::start(&quorate(), &state, &[])?;
-        release.fixture().verify(&up).context(release.commit)?;
+        release
+            .fixture()
+            .verify(&up)
+            .context(release.commit.clone())?;
+        let backups = release.fixture().verify_backups(&up, folder.path())?;
+        ensure!(
+            release.format < 3 || backups >= 3,
+            "{release:?} has {backups} backups"
+        );
     }
     Ok(())
 }
@@ -98,7 +107,7 @@ fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
         "RaftCluster",
         "quorate-raft-cluster",
         &json!({ "members": 3 }),
-        &clients,
+        |_| Ok(clients.clone()),
     )
 }
 
@@ -112,7 +121,7 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
         pause: CLIENT_PAUSE,
         ..cache::Clients::default()
     };
-    upgrade("Cache", "quorate-cache", &spec, &clients)
+    upgrade("Cache", "quorate-cache", &spec, |_| Ok(clients.clone()))
 }
 
 #[test]
@@ -126,7 +135,7 @@ fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
         "RateLimiter",
         "quorate-rate-limiter",
         &rate_limiter::spec(),
-        &clients,
+        |_| Ok(clients.clone()),
     )
 }
 
@@ -142,7 +151,7 @@ fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
             "CommitLog",
             "quorate-commit-log",
             &json!({ "brokers": brokers }),
-            &clients,
+            |_| Ok(clients.clone()),
         )?;
     }
     Ok(())
@@ -156,15 +165,36 @@ fn a_geo_store_is_upgraded_from_every_release() -> Result<()> {
         ..GeoWorkload::default()
     };
     let spec = json!({ "regions": [{ "name": "eu", "members": 3 }, { "name": "us" }] });
-    upgrade("GeoStore", "quorate-geo-store", &spec, &clients)
+    upgrade("GeoStore", "quorate-geo-store", &spec, |_| {
+        Ok(clients.clone())
+    })
+}
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
+    let spec = json!({
+        "replicas": 3,
+        "workerPools": [{ "name": "worker", "minReplicas": 2, "maxReplicas": 2 }],
+        "limits": { "maxFinishedJobs": 1_000_000 },
+    });
+    upgrade("JobQueue", "quorate-job-queue", &spec, |up| {
+        let secret = up.get("secret", "demo-job-tenant-default")?;
+        Ok(JobWorkload {
+            token: job_queue::Client::new(&up.endpoints("jobqueue", NAME)?[0], &secret)?.token,
+            command: vec!["true".into()],
+            max_processes: None,
+            pause: 10 * CLIENT_PAUSE,
+        })
+    })
 }
 
 /// From every release that has the kind. If there is none yet, from a copy of the working tree's binaries.
-fn upgrade(
+fn upgrade<W: Workload>(
     kind: &str,
     binary: &str,
     spec: &Value,
-    clients: &(impl Workload + Clone),
+    clients: impl Fn(&Up) -> Result<W>,
 ) -> Result<()> {
     let (_lock, folder, mut builds) = (lock_machine(), tempfile::tempdir()?, Vec::new());
     for release in releases()? {
@@ -184,17 +214,17 @@ fn upgrade(
     resource["spec"]["image"] = json!(OLD_IMAGE);
     for (build, origin) in builds {
         let name = format!("{kind} from {origin}");
-        upgrade_from(&name, &build, binary, &resource, clients.clone()).context(name)?;
+        upgrade_from(&name, &build, binary, &resource, &clients).context(name)?;
     }
     Ok(())
 }
 
-fn upgrade_from(
+fn upgrade_from<W: Workload>(
     name: &str,
     build: &Build,
     binary: &str,
     resource: &Value,
-    clients: impl Workload,
+    clients: impl Fn(&Up) -> Result<W>,
 ) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (file, state) = (
@@ -213,7 +243,7 @@ fn upgrade_from(
     let mut old = Up::start(&build.binary("quorate"), &state, &[&image, "-f", file])?;
     old.wait_ready(&kind, NAME, DEADLINE)?;
     let members = old.members()?.len();
-    let load = Load::start(name, old.endpoints(&kind, NAME)?, clients)?;
+    let load = Load::start(name, old.endpoints(&kind, NAME)?, clients(&old)?)?;
     // Members outlive a killed `up`, and the next one adopts them.
     old.stop(Signal::KILL, DEADLINE)?;
     let up = Up::start(&quorate(), &state, &[&image])?;
@@ -231,6 +261,9 @@ fn upgrade_from(
         old_image: OLD_IMAGE,
         new_image: NEW_IMAGE,
         members,
+        canaries: 1 + resource["spec"]["workerPools"]
+            .as_array()
+            .map_or(0, Vec::len),
     };
     upgrade.run(|step, run| load.measure_fault(step, Expect::Service, run).map(drop))?;
     let current = quorate().with_file_name(binary).canonicalize()?;

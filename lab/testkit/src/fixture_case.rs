@@ -11,6 +11,9 @@ use crate::Up;
 /// A generous timeout that only catches hangs.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
 
+/// Reads the contents of a resource.
+pub(crate) type Read = fn(&Up, &Case) -> Result<Value>;
+
 /// A resource in a fixture.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
@@ -25,7 +28,9 @@ pub(crate) struct Case {
     /// Stores its data, as a client would.
     pub write: fn(&Up, &Case) -> Result<()>,
     /// Reads everything back, without changing it. The result must not depend on the time or on which member leads.
-    pub read: fn(&Up, &Case) -> Result<Value>,
+    pub read: Read,
+    /// Reads what a restore preserves. If it is set, the fixture has a backup. At most one case of a kind sets it.
+    pub read_restorable: Option<Read>,
 }
 
 impl Case {
@@ -46,10 +51,18 @@ impl Case {
         Ok(endpoints)
     }
 
+    pub(crate) fn backup_volume(&self) -> Value {
+        json!({ "claimName": format!("{}-backups", self.kind.to_ascii_lowercase()) })
+    }
+
     pub(crate) fn manifest(&self) -> Value {
+        let mut spec = self.spec.clone();
+        if self.read_restorable.is_some() {
+            spec["backup"] = json!({ "volume": self.backup_volume() });
+        }
         json!({
             "apiVersion": "quorate.dev/v1alpha1", "kind": self.kind,
-            "metadata": { "name": self.name, "namespace": "default" }, "spec": self.spec,
+            "metadata": { "name": self.name, "namespace": "default" }, "spec": spec,
         })
     }
 }

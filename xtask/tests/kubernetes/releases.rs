@@ -162,6 +162,7 @@ fn upgrade(resource: &Resource, load: Load) -> Result<()> {
         old_image: OLD_IMAGE,
         new_image: NEW_IMAGE,
         members: resource.claims()?.len(),
+        canaries: 1,
     };
     upgrade.run(|step, run| resource.measure_fault(&load, step, run).map(drop))?;
     load.finish(&resource.endpoints()?)

@@ -20,6 +20,7 @@ pub(crate) fn cases() -> Vec<Case> {
         spec: json!({ "memory": "64Mi" }),
         write: |_, _| Ok(()),
         read: |up, case| Ok(json!({ "ping": command(&case.endpoints(up)?[0], "PING")? })),
+        read_restorable: None,
     };
     let cluster = Case {
         name: "demo",

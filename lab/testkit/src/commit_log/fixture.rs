@@ -1,7 +1,7 @@
 //! The CommitLog resources in the upgrade tests' fixtures (data written by earlier releases): a topic of several segments, a
 //! compacted topic, and a consumer group's offsets.
 //!
-//! Kafka's own tools and kcat write. Reading uses the HTTP API, so that the test needs no client installed.
+//! Kafka's own tools and kcat write. Reading uses the HTTP API.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -29,6 +29,7 @@ pub(crate) fn cases() -> Vec<Case> {
         spec: json!({ "brokers": brokers }),
         write,
         read,
+        read_restorable: None,
     };
     vec![case("single", 1), case("demo", 3)]
 }
@@ -180,7 +181,7 @@ fn records(url: &str, topic: &str, partition: usize) -> Result<Vec<Value>> {
 }
 
 /// The HTTP API of the broker with this client URL.
-fn http(endpoint: &str) -> String {
+pub(super) fn http(endpoint: &str) -> String {
     endpoint
         .replace("kafka://", "http://")
         .replace(":9092", ":7070")

@@ -4,6 +4,7 @@
 mod checker;
 pub(crate) mod fixture;
 mod kafka;
+pub(crate) mod transaction_fixture;
 mod writer;
 
 use std::net::IpAddr;

@@ -19,6 +19,7 @@ pub(crate) fn cases() -> Vec<Case> {
         spec: json!({ "regions": regions }),
         write,
         read,
+        read_restorable: Some(read),
     }]
 }
 

@@ -16,13 +16,14 @@ pub(crate) fn cases() -> Vec<Case> {
         spec,
         write,
         read,
+        read_restorable: Some(read_restorable),
     }]
 }
 
 fn client(up: &Up, case: &Case) -> Result<Client> {
     Client::new(
         &case.endpoints(up)?[0],
-        &up.get("secret", "demo-job-tenant-default")?,
+        &up.get("secret", &format!("{}-job-tenant-default", case.name))?,
     )
 }
 
@@ -68,4 +69,14 @@ fn read(up: &Up, case: &Case) -> Result<Value> {
         .collect::<Result<Value>>()?;
     contents["log"] = client.text("jobs/2/logs")?.into();
     Ok(contents)
+}
+
+/// A restore may change unfinished jobs.
+fn read_restorable(up: &Up, case: &Case) -> Result<Value> {
+    let contents = read(up, case)?;
+    let kept = ["jobs/2", "workflows/1", "crons", "usage", "audit", "log"];
+    Ok(kept
+        .into_iter()
+        .map(|key| (key, contents[key].clone()))
+        .collect())
 }

@@ -19,6 +19,7 @@ pub(crate) fn cases() -> Vec<Case> {
         }),
         write,
         read,
+        read_restorable: (members == 1).then_some(read_values),
     };
     vec![case("single", 1), case("demo", 3)]
 }
@@ -80,4 +81,15 @@ fn read(up: &Up, case: &Case) -> Result<Value> {
     Ok(json!({
         "revision": page["revision"], "keys": keys, "session": { "retry": retry, "older": older },
     }))
+}
+
+/// A restore changes the revisions and drops the sessions.
+fn read_values(up: &Up, case: &Case) -> Result<Value> {
+    let page = get_json(&format!("{}/kv?limit=1000", case.endpoints(up)?[0]))?;
+    let entries = page["entries"].as_array().context("no entry list")?;
+    let pair = |entry: &Value| Some((entry["key"].as_str()?.to_owned(), entry["value"].clone()));
+    entries
+        .iter()
+        .map(|entry| pair(entry).context("the entry has no key"))
+        .collect()
 }

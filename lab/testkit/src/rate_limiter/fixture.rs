@@ -28,6 +28,7 @@ pub(crate) fn cases() -> Vec<Case> {
         spec: json!({ "rules": rules }),
         write: |_, _| Ok(()),
         read,
+        read_restorable: None,
     };
     let cluster = Case {
         name: "demo",

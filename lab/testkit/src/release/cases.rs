@@ -10,6 +10,7 @@ pub(super) fn all() -> Vec<Case> {
         cache::fixture::cases(),
         rate_limiter::fixture::cases(),
         commit_log::fixture::cases(),
+        vec![commit_log::transaction_fixture::case()],
         geo_store::fixture::cases(),
         job_queue::fixture::cases(),
     ];

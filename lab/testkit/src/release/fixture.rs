@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
 
-use super::{Build, cases};
+use super::{Build, backups, cases};
 use crate::Up;
 use crate::command::output;
 use crate::fixture_case::DEADLINE;
@@ -48,7 +48,7 @@ impl Fixture {
         std::fs::write(&file, manifests.collect::<String>())?;
         let arguments = ["-f", file.to_str().context("the path is not UTF-8")?];
         let mut up = Up::start(&build.binary("quorate"), &state, &arguments)?;
-        let mut contents = Map::new();
+        let (mut contents, mut backups) = (Map::new(), Map::new());
         for case in &cases {
             case.wait_ready(&up)?;
             (case.write)(&up, case).with_context(|| case.key())?;
@@ -56,8 +56,16 @@ impl Fixture {
                 contents.insert(case.key(), (case.read)(&up, case)?);
                 Ok(true)
             })?;
+            if let Some(read) = case.read_restorable {
+                let name = backups::create(&up, case)?;
+                backups.insert(
+                    case.key(),
+                    json!({ "name": name, "contents": read(&up, case)? }),
+                );
+            }
         }
-        let expected = json!({ "resources": contents, "objects": objects(&up)? });
+        let expected =
+            json!({ "resources": contents, "backups": backups, "objects": objects(&up)? });
         let stopped = up.stop(Signal::TERM, DEADLINE)?;
         ensure!(stopped.success(), "quorate up: {stopped}");
 
@@ -122,6 +130,27 @@ impl Fixture {
         let claims = "persistentvolumeclaims";
         let expected = self.expected()?;
         compare(claims, &expected["objects"][claims], &objects(up)?[claims])
+    }
+
+    /// Restores each of the release's backups into a new resource, and compares the contents. Returns their number.
+    ///
+    /// # Errors
+    /// Names the first difference.
+    pub fn verify_backups(&self, up: &Up, scratch: &Path) -> Result<usize> {
+        let (expected, mut verified) = (self.expected()?, 0);
+        for case in cases::all() {
+            let Some(backup) = expected["backups"].get(case.key()) else {
+                continue;
+            };
+            let read = case.read_restorable.context("no case reads the backup")?;
+            let restored = backups::restore(up, &case, &backup["name"], scratch)?;
+            let key = restored.key();
+            up.wait(&format!("{key} has its contents"), DEADLINE, || {
+                compare(&key, &backup["contents"], &read(up, &restored)?).map(|()| true)
+            })?;
+            verified += 1;
+        }
+        Ok(verified)
     }
 
     /// Whether the release has this kind.

@@ -1,5 +1,6 @@
 //! Earlier Quorate releases, for upgrade tests: their binaries, the data that they stored, and upgrades from them.
 
+mod backups;
 mod cases;
 mod fixture;
 mod upgrade;

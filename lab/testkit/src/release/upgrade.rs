@@ -39,6 +39,8 @@ pub struct Upgrade<'a> {
     pub new_image: &'a str,
     /// How many pods it has.
     pub members: usize,
+    /// How many pods a rollout step of one member upgrades: one in each pool that rolls out at the same time.
+    pub canaries: usize,
 }
 
 impl Upgrade<'_> {
@@ -113,8 +115,8 @@ impl Upgrade<'_> {
     }
 
     fn wait_paused(&self) -> Result<()> {
-        self.wait("the rollout pauses with one canary", || {
-            Ok(self.phase()? == "Paused" && self.serving(self.new_image)? == 1)
+        self.wait("the rollout pauses after its first step", || {
+            Ok(self.phase()? == "Paused" && self.serving(self.new_image)? == self.canaries)
         })
     }
 
