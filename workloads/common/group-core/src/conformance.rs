@@ -111,6 +111,10 @@ mod tests {
     struct Echo;
 
     impl StateMachine for Echo {
+        fn required_level(&self, _: &Bytes) -> Result<u32, StateError> {
+            Ok(0)
+        }
+
         fn apply(&self, _: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
             Ok(command)
         }

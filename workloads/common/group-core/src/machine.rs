@@ -21,10 +21,8 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     -> Result<Bytes, StateError>;
 
     /// The feature level that a group must have reached before it accepts this command. Fails if [`Self::apply`] could
-    /// not decode the command. The default accepts any bytes at any level.
-    fn required_level(&self, _command: &Bytes) -> Result<u32, StateError> {
-        Ok(0)
-    }
+    /// not decode the command. A new command, and a new field of an existing one, need a new level.
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError>;
 
     /// The value to store for a pair of a backup. `index` is the restored group's log index, far above any earlier one.
     fn restore_value(&self, _key: &[u8], value: Bytes, _index: u64) -> Result<Bytes, StateError> {

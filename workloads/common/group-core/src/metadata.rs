@@ -327,6 +327,10 @@ mod tests {
     struct Register;
 
     impl StateMachine for Register {
+        fn required_level(&self, _: &Bytes) -> Result<u32, StateError> {
+            Ok(0)
+        }
+
         fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, value: Bytes) -> Result<Bytes, StateError> {
             txn.put(b"value", value.clone());
             Ok(value)

@@ -185,6 +185,10 @@ mod tests {
     struct Machine;
 
     impl StateMachine for Machine {
+        fn required_level(&self, _: &Bytes) -> Result<u32, StateError> {
+            Ok(0)
+        }
+
         fn apply(&self, _: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
             Ok(command)
         }

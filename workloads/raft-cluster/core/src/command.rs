@@ -75,7 +75,7 @@ impl Operation {
     }
 }
 
-/// Why a command is invalid. The check is deterministic, so every member rejects the command and changes nothing.
+/// Why a command is invalid. A member stops at an undecodable one, and rejects the others without a change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCommand {
     /// The bytes are not a command that this version knows.
@@ -115,8 +115,13 @@ impl Command {
 
     /// Decodes and validates arbitrary bytes. Zero-copy for `Bytes`.
     pub fn decode(bytes: impl Buf) -> Result<Self, InvalidCommand> {
+        let length = bytes.remaining();
         let command = wire::Command::decode(bytes)
             .map_err(|error| InvalidCommand::Undecodable(error.to_string()))?;
+        // Prost drops unknown fields. Members write the shortest encoding, so a dropped field shows in the length.
+        if command.encoded_len() != length {
+            return Err(InvalidCommand::Undecodable("a field is not known".into()));
+        }
         let Some(wire::Kind::Batch(batch)) = command.kind else {
             return Err(InvalidCommand::Undecodable("its kind is not known".into()));
         };
@@ -135,6 +140,25 @@ impl Command {
         };
         command.check()?;
         Ok(command)
+    }
+
+    /// The feature level at which every member can apply it. The patterns name every field, so that a new one does not
+    /// compile until it has a level.
+    pub fn required_level(&self) -> u32 {
+        let Self {
+            conditions,
+            operations,
+            single: _,
+        } = self;
+        let conditions = conditions
+            .iter()
+            .map(|Condition { key: _, expect }| match expect {
+                Expect::Missing | Expect::Exists | Expect::Revision(_) => 0,
+            });
+        let operations = operations.iter().map(|operation| match operation {
+            Operation::Put { key: _, value: _ } | Operation::Delete { key: _ } => 0,
+        });
+        conditions.chain(operations).fold(0, u32::max)
     }
 
     /// Checks that the command is not empty and writes no key twice.

@@ -1,10 +1,10 @@
 //! RaftCluster's Raft state machine: applies committed commands to the key-value state.
 
 use bytes::{Buf, Bytes};
-use quorate_group_core::{StateMachine, Txn};
+use quorate_group_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use crate::command::{Command, Operation};
+use crate::command::{Command, InvalidCommand, Operation};
 use crate::feed::{Change, ChangeFeed};
 use crate::layout::{RECORDS, REVISION, decode_revision, record_key};
 use crate::record::Record;
@@ -22,6 +22,15 @@ impl StateMachine for KeyValue {
         command: Bytes,
     ) -> Result<Bytes, StateError> {
         Ok(apply(txn, command)?.to_bytes())
+    }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        match Command::decode(command.clone()) {
+            Ok(command) => Ok(command.required_level()),
+            Err(InvalidCommand::Undecodable(why)) => Err(undecodable("a command", why)),
+            // Every version rejects these in the same way.
+            Err(InvalidCommand::Empty | InvalidCommand::DuplicateKey(_)) => Ok(0),
+        }
     }
 
     /// Every key counts as changed by the restore, so that no earlier entity tag matches.
@@ -91,6 +100,8 @@ fn apply_with_changes(
     let unchanged = |verdict| Ok((CommandResponse::new(revision, verdict), Vec::new()));
     let command = match Command::decode(command) {
         Ok(command) => command,
+        // A newer member applies this command, so skipping it would diverge.
+        Err(InvalidCommand::Undecodable(why)) => return Err(undecodable("a command", why)),
         Err(invalid) => return unchanged(Verdict::Rejected(invalid.to_string())),
     };
     if let Some(failed) = first_failed(txn, &command)? {
@@ -167,6 +178,7 @@ fn write(
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use quorate_group_core::conformance::assert_stops_at_command;
 
     use super::*;
     use crate::command::{Condition, Expect};
@@ -276,8 +288,12 @@ mod tests {
     fn invalid_command_is_rejected_and_changes_nothing() {
         let stored = &mut Stored::default();
         run(stored, vec![], vec![put("a", "1")]);
-        for command in [&b""[..], b"\xff\xff", &Command::default().encode()] {
-            let response = apply(stored, Bytes::copy_from_slice(command)).unwrap();
+        let duplicate = Command {
+            operations: vec![put("a", "2"), delete("a")],
+            ..Command::default()
+        };
+        for command in [Command::default(), duplicate] {
+            let response = apply(stored, command.encode()).unwrap();
             assert!(
                 matches!(
                     response,
@@ -288,6 +304,23 @@ mod tests {
                 ),
                 "{response:?}"
             );
+        }
+    }
+
+    #[test]
+    fn an_undecodable_command_stops_the_member() {
+        let known = Command::single(vec![], put("a", "1")).encode();
+        let unknown_kind = b"\x12\x00";
+        let unknown_operation = b"\x0a\x04\x12\x02\x1a\x00";
+        let put_with_unknown_field = b"\x0a\x09\x12\x07\x0a\x05\x0a\x01a\x18\x07";
+        for unknown in [
+            &b""[..],
+            b"\xff\xff",
+            unknown_kind,
+            unknown_operation,
+            put_with_unknown_field,
+        ] {
+            assert_stops_at_command(&KeyValue, &known, &unknown.into());
         }
     }
 

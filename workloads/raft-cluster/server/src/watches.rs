@@ -45,6 +45,10 @@ impl StateMachine for Watches {
         Ok(response)
     }
 
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        KeyValue.required_level(command)
+    }
+
     fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {
         KeyValue.restore_value(key, value, index)
     }

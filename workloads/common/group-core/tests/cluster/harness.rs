@@ -21,6 +21,10 @@ const STEP: Duration = Duration::from_millis(5);
 pub struct Adder;
 
 impl StateMachine for Adder {
+    fn required_level(&self, _: &Bytes) -> Result<u32, StateError> {
+        Ok(0)
+    }
+
     fn apply(
         &self,
         txn: &mut Txn<'_, '_>,
