@@ -2,6 +2,7 @@
 //! files, so `down` finds everything even after a crash.
 
 use std::fs::File;
+use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -15,6 +16,11 @@ use crate::tool;
 
 const CLUSTER: &str = "QUORATE_CLUSTER";
 const PART: &str = "QUORATE_CLUSTER_PART";
+
+/// Linux's limit for the arguments and environment of a process.
+const MAX_ENVIRONMENT_BYTES: usize = 6 << 20;
+/// How long a process may take to finish an `exec`.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A process of the cluster: the part it belongs to, such as `etcd` or `node1/kubelet`.
 #[derive(Debug)]
@@ -83,19 +89,43 @@ pub fn with_folder_in_env(folder: &str) -> Result<Vec<Pid>> {
 
 /// The initial environment of every process.
 fn environments() -> Result<Vec<(Pid, Vec<u8>)>> {
-    let mut found = Vec::new();
+    let (mut found, mut buffer) = (Vec::new(), vec![0; MAX_ENVIRONMENT_BYTES]);
     for entry in std::fs::read_dir("/proc")? {
         let entry = entry?;
         let name = entry.file_name();
         let pid = name.to_str().and_then(|name| name.parse().ok());
         // It may have exited, or belong to another user.
         if let Some(pid) = pid.and_then(Pid::from_raw)
-            && let Ok(environment) = std::fs::read(entry.path().join("environ"))
+            && let Ok(environment) = environment(&entry.path(), &mut buffer)
         {
             found.push((pid, environment));
         }
     }
     Ok(found)
+}
+
+/// The environment of the process with this folder in `/proc`. It reads as empty during an `exec`, so this waits for the end of one.
+fn environment(folder: &Path, buffer: &mut [u8]) -> std::io::Result<Vec<u8>> {
+    let deadline = Instant::now() + EXEC_TIMEOUT;
+    loop {
+        // One read: an `exec` between two would truncate the result.
+        let length = File::open(folder.join("environ"))?.read(buffer)?;
+        if length > 0 || has_no_environment(folder)? || Instant::now() > deadline {
+            return Ok(buffer[..length].to_vec());
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Whether it is a kernel thread, has exited, or was started without variables.
+fn has_no_environment(folder: &Path) -> std::io::Result<bool> {
+    let stat = std::fs::read_to_string(folder.join("stat"))?;
+    // The name, which is field 2 in proc_pid_stat(5), may contain spaces.
+    let after_name = stat.rsplit(')').next().unwrap_or(&stat);
+    let [vsize, start_code, env_start, env_end] =
+        [23, 26, 50, 51].map(|field| after_name.split_whitespace().nth(field - 3));
+    // An `exec` sets `start_code` after the environment.
+    Ok(vsize == Some("0") || (start_code != Some("0") && env_start == env_end))
 }
 
 fn has(environment: &[u8], variable: &str) -> bool {
@@ -147,6 +177,22 @@ pub fn wait(what: &str, seconds: u64, mut ready: impl FnMut() -> Result<bool>) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_is_found_during_exec() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().to_str().unwrap();
+        let script = r#"exec sh -c "$0" "$0""#;
+        let mut command = Command::new("sh");
+        command.args(["-c", script, script]).env("FOLDER", path);
+        let mut child = command.spawn().unwrap();
+        let pid = Pid::from_child(&child);
+        let is_found = || with_folder_in_env(path).is_ok_and(|pids| pids == [pid]);
+        let misses = (0..200).filter(|_| !is_found()).count();
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(misses, 0);
+    }
 
     #[test]
     fn only_marked_processes_belong_to_the_cluster() {
