@@ -143,6 +143,41 @@ fn dashboards_query_only_metrics_that_the_kind_exports() {
     }
 }
 
+#[test]
+fn dashboards_select_pools_of_any_name() {
+    let slos = slos();
+    for (app, tag) in [("geo-store", "geo"), ("job-queue", "job")] {
+        let queries = panels(&slos[app].dashboard(""));
+        let selectors: BTreeSet<_> = queries
+            .split(r#"pod=~\""#)
+            .skip(1)
+            .filter_map(|rest| rest.split('\\').next())
+            .collect();
+        assert_eq!(selectors, [&*format!("$name-{tag}(-.+)?-[0-9]+")].into());
+    }
+}
+
+#[test]
+fn disk_alerts_fire_before_writes_stop_in_every_kind() {
+    let mut kinds = BTreeSet::new();
+    for alert in slos().values().flat_map(alerts) {
+        let kind = &alert.labels["kind"];
+        let reserve: u64 = if kind == "CommitLog" {
+            128 << 20
+        } else {
+            64 << 20
+        };
+        let threshold = alert.expr.rsplit(' ').next().unwrap().parse::<u64>();
+        match alert.alert {
+            "QuorateDiskFull" => assert!(threshold.unwrap() > reserve, "{}", alert.expr),
+            "QuorateDiskFills" => assert!(threshold.unwrap() >= reserve, "{}", alert.expr),
+            _ => continue,
+        }
+        kinds.insert((kind.clone(), alert.alert));
+    }
+    assert_eq!(kinds.len(), 2 * quorate_plan::kinds().len(), "{kinds:?}");
+}
+
 fn promtool(command: &[&str], files: &[String]) {
     let files = files.iter().map(String::as_str);
     let arguments: Vec<_> = command.iter().copied().chain(files).collect();

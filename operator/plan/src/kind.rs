@@ -35,7 +35,7 @@ use crate::pool::{
     self, Backups, KindNames, ManagedCertificate, ObservedMembers, Pool, PoolName, TokenSecret,
     revision,
 };
-use crate::slo::{self, AlertSpec, Indicator, KindPanels, RequestClass, Slo};
+use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
 
 /// One kind of resource.
@@ -106,6 +106,8 @@ pub trait Kind: Send + Sync + 'static {
     fn panels() -> KindPanels;
     /// The kind's alerts, in addition to the common ones.
     fn alerts(valid: &Self::Valid) -> Vec<AlertSpec>;
+    /// The free space at which writes stop, for the disk alerts. `None` if a full volume stops no write.
+    fn disk_reserve(valid: &Self::Valid) -> Option<DiskReserve>;
     /// Decides the next step. Pure.
     fn decide(
         desired: &Desired<Self>,
@@ -291,8 +293,11 @@ impl<K: Kind + ?Sized> Desired<K> {
 
     /// The resource's SLOs, alerts and dashboard.
     pub fn slo(&self) -> Slo {
-        Slo::of(&self.pools, K::classes(), K::alerts(&self.valid), K::panels)
-            .with_indicators(&K::indicators())
+        let mut alerts = K::alerts(&self.valid);
+        if let Some(reserve) = K::disk_reserve(&self.valid) {
+            alerts.extend(reserve.alerts(&self.pools));
+        }
+        Slo::of(&self.pools, K::classes(), alerts, K::panels).with_indicators(&K::indicators())
     }
 }
 

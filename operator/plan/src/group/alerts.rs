@@ -15,22 +15,8 @@ pub(crate) fn no_leader(impact: &str) -> AlertSpec {
     }
 }
 
-/// Fires when the free bytes are predicted to fall below the minimum that a member needs.
-pub(crate) fn disk_fills(free: Series, min_free_bytes: i64) -> AlertSpec {
-    AlertSpec {
-        name: "QuorateDiskFills",
-        severity: Severity::Ticket,
-        series: free,
-        by: &["pod"],
-        when: AlertCondition::WillBeBelow(min_free_bytes),
-        minutes: 60,
-        summary: "the volume of {{ $labels.pod }} is predicted to fill up within four days".into(),
-    }
-}
-
-/// The alerts of a group with this lag bound (entries) and free space reserve (bytes).
-pub(crate) fn alerts(lag_bound: i64, free_space_reserve: i64) -> Vec<AlertSpec> {
-    let free = || Series::of("quorate_group_free_bytes");
+/// The alerts of a group with this lag bound (entries).
+pub(crate) fn alerts(lag_bound: i64) -> Vec<AlertSpec> {
     vec![
         no_leader("Writes fail, and only stale reads are served"),
         AlertSpec {
@@ -43,20 +29,6 @@ pub(crate) fn alerts(lag_bound: i64, free_space_reserve: i64) -> Vec<AlertSpec> 
             minutes: 10,
             summary: format!("{{{{ $labels.peer }}}} has been more than {lag_bound} entries behind the leader for 10 minutes"),
         },
-        AlertSpec {
-            // A volume is almost out of free space.
-            name: "QuorateDiskFull",
-            severity: Severity::Page,
-            series: free(),
-            by: &["pod"],
-            when: AlertCondition::Below(free_space_reserve),
-            minutes: 1,
-            summary: format!(
-                "{{{{ $labels.pod }}}} has less than {free_space_reserve} bytes of free disk space. Writes are rejected \
-                 unless a quorum has more"
-            ),
-        },
-        disk_fills(free(), free_space_reserve),
         AlertSpec {
             // A member's disk is slow or stalled.
             name: "QuorateDiskAils",

@@ -64,7 +64,14 @@ pub(crate) fn raft_panels() -> Vec<Panel> {
 
 /// The Raft panels of a kind that keeps only its metadata in Raft, and only when it runs as a cluster.
 pub(crate) fn metadata_quorum() -> Section {
-    let panels = raft_panels().into_iter();
+    let free = Panel::chart(
+        "Free space for metadata",
+        "bytes",
+        "Free space on each member's volume.",
+    )
+    .query("min by (pod) (quorate_group_free_bytes{$pods})", "{{pod}}")
+    .alerts(&["QuorateDiskFull", "QuorateDiskFills"]);
+    let panels = raft_panels().into_iter().chain([free]);
     let panels = panels.map(|panel| panel.when_empty("Only in a cluster"));
     Section::new("Metadata quorum", panels.collect())
 }

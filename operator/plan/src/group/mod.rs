@@ -21,7 +21,7 @@ mod scale;
 mod status;
 mod view;
 
-pub(crate) use alerts::{alerts, disk_fills, no_leader};
+pub(crate) use alerts::{alerts, no_leader};
 pub(crate) use dashboard::{metadata_quorum, raft_panels};
 pub(crate) use decide::{GroupHooks, decide};
 pub use leader::LeaderView;

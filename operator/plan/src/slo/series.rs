@@ -89,6 +89,8 @@ pub(super) struct MetricTarget {
     name: String,
     /// The suffixes of its StatefulSets' names.
     set_suffixes: Vec<String>,
+    /// The start of every such suffix, such as `-geo`.
+    kind_suffix: String,
     /// The regex for the rest of a pod name.
     pod_pattern: &'static str,
     /// A suffix that matches that regex.
@@ -101,12 +103,13 @@ impl MetricTarget {
     /// The pods of a resource's StatefulSets.
     pub fn of<'s>(owner: &Owner, sets: impl Iterator<Item = &'s str>) -> Self {
         let name = owner.name();
-        let end = |set: &'s str| set.strip_prefix(name).unwrap_or(set).to_owned();
+        let end = |set: &str| set.strip_prefix(name).unwrap_or(set).to_owned();
         Self {
             kind: owner.kind().into(),
             namespace: owner.namespace().into(),
             name: name.into(),
             set_suffixes: sets.map(end).collect(),
+            kind_suffix: end(&owner.base_name()),
             pod_pattern: "-[0-9]+",
             example_suffix: "-0",
             extra_matchers: String::new(),
@@ -120,15 +123,19 @@ impl MetricTarget {
             namespace: namespace.into(),
             name: name.into(),
             set_suffixes: vec![String::new()],
+            kind_suffix: String::new(),
             pod_pattern: "-.+",
             example_suffix: "-7d9f-x2x4z",
             extra_matchers: String::new(),
         }
     }
 
-    /// The pods of the resource that a dashboard's variables select.
+    /// The pods of the resource that a dashboard's variables select. Its pools may have other names than this one's.
     pub fn with_dashboard_variables(&self) -> Self {
+        let has_named_pools = self.set_suffixes.iter().any(|end| *end != self.kind_suffix);
+        let any_pool = if has_named_pools { "(-.+)?" } else { "" };
         Self {
+            set_suffixes: vec![format!("{}{any_pool}", self.kind_suffix)],
             namespace: "$namespace".into(),
             name: "$name".into(),
             ..self.clone()

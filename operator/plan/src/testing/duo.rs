@@ -17,7 +17,7 @@ use crate::pool::{
     self, Audience, CommonSpec, Independent, KindNames, MemberSet, Pool, PoolName, Port, Program,
     Step, View, before_all, before_scaling, before_upgrades, claims, rollout, volumes,
 };
-use crate::slo::{AlertSpec, KindPanels, RequestClass};
+use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Group, GroupSpec, Invalid, Kind, KindStatus, Observed, ObservedMembers,
     Refusal, Voters,
@@ -200,6 +200,10 @@ impl Kind for Duos {
 
     fn panels() -> KindPanels {
         KindPanels::default()
+    }
+
+    fn disk_reserve(_: &Self::Valid) -> Option<DiskReserve> {
+        None
     }
 
     fn alerts(_: &Self::Valid) -> Vec<AlertSpec> {

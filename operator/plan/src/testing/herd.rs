@@ -14,7 +14,7 @@ use crate::pool::{
     self, Audience, CommonSpec, Independent, KindNames, Pool, PoolName, Port, Problem, Program,
     Step, View, before_all, before_scaling, rollout,
 };
-use crate::slo::{AlertSpec, KindPanels, RequestClass};
+use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Refusal, Voters};
 
 /// The CEL rule for `members`.
@@ -150,6 +150,10 @@ impl Kind for Herds {
 
     fn panels() -> KindPanels {
         KindPanels::default()
+    }
+
+    fn disk_reserve(_: &Self::Valid) -> Option<DiskReserve> {
+        None
     }
 
     fn alerts(_: &Self::Valid) -> Vec<AlertSpec> {

@@ -7,6 +7,9 @@ const KIB: i64 = 1024;
 const MIB: i64 = 1024 * KIB;
 const MINUTE: i64 = 60_000;
 
+/// The free bytes of disk below which a broker refuses produced records.
+pub const PRODUCER_RESERVE_BYTES: i64 = 128 << 20;
+
 /// All limits.
 pub const LIMITS: [Limit; 6] = [
     PARTITIONS,

@@ -38,7 +38,9 @@ pub use offsets_topic::partition_for as coordinator_partition;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
-pub use replica_manager::{Flushes, PageEnd, ProduceOutcome, ReadJob, RecordPage};
+pub use replica_manager::{
+    Flushes, PRODUCER_RESERVE, PageEnd, ProduceOutcome, ReadJob, RecordPage,
+};
 pub use security::{Access, Identity, Policy, Users};
 pub use settings::{OFFSETS_RETENTION, RETENTION_CHECK_INTERVAL, Settings, TopicSettings};
 pub use standalone::StandaloneController;

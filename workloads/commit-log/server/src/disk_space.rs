@@ -4,7 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus::{IntGauge, Registry};
+use quorate_commit_log_core::PRODUCER_RESERVE;
 use quorate_store::Disk;
+use quorate_wire::commit_log::PRODUCER_RESERVE_BYTES;
+
+// The operator derives the alerts' thresholds from its own constant.
+const _: () = assert!(PRODUCER_RESERVE.cast_signed() == PRODUCER_RESERVE_BYTES);
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -20,7 +20,7 @@ use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
 use crate::slo::{
-    AlertCondition, AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity,
+    AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
@@ -100,6 +100,10 @@ impl Kind for Caches {
 
     fn panels() -> KindPanels {
         dashboard::panels()
+    }
+
+    fn disk_reserve(valid: &ValidCache) -> Option<DiskReserve> {
+        (valid.mode == CacheMode::Cluster).then_some(DiskReserve::GROUP)
     }
 
     fn alerts(valid: &ValidCache) -> Vec<AlertSpec> {

@@ -51,7 +51,7 @@ pub(super) fn panels() -> KindPanels {
             .query("histogram_quantile(0.99, sum by (le, pod) (rate(quorate_commit_log_flush_seconds_bucket{$pods}[$__rate_interval])))", "{{pod}}"),
         Panel::chart("Free disk space", "bytes", "Free space on each broker's volume.")
             .query("min by (pod) (quorate_commit_log_free_bytes{$pods})", "{{pod}}")
-            .alerts(&["QuorateDiskFills"]),
+            .alerts(&["QuorateDiskFull", "QuorateDiskFills"]),
         Panel::chart("Connected clients", "short", "Client connections to each broker.")
             .query("max by (pod) (quorate_commit_log_clients{$pods})", "{{pod}}"),
         Panel::chart("Rejected connections", "ops", "Connections refused at limits.maxClients.")

@@ -19,7 +19,7 @@ use serde_json::Value;
 use crate::group::{self, GroupSpec, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, saturating};
 use crate::slo::{
-    AlertCondition, AlertSpec, Histogram, KindPanels, RequestClass, Series, Severity,
+    AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
@@ -137,6 +137,13 @@ impl Kind for CommitLogs {
         dashboard::panels()
     }
 
+    fn disk_reserve(_: &ValidCommitLog) -> Option<DiskReserve> {
+        Some(DiskReserve {
+            metric: "quorate_commit_log_free_bytes",
+            bytes: quorate_wire::commit_log::PRODUCER_RESERVE_BYTES,
+        })
+    }
+
     fn alerts(valid: &ValidCommitLog) -> Vec<AlertSpec> {
         let alert = |name, series: &str, when, summary: String| AlertSpec {
             name,
@@ -175,7 +182,6 @@ impl Kind for CommitLogs {
                         .to_owned(),
                 )
             },
-            group::disk_fills(Series::of("quorate_commit_log_free_bytes"), 0),
         ];
         own.into_iter()
             .chain(valid.is_cluster().then(no_leader))

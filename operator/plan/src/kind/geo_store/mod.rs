@@ -21,7 +21,7 @@ use serde_json::Value;
 use crate::common::auth::export;
 use crate::common::curl::curl;
 use crate::pool::{KindNames, Pool, PoolName};
-use crate::slo::{AlertSpec, Indicator, KindPanels, RequestClass};
+use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal, Rules,
     StoredObjects, Voters,
@@ -96,6 +96,13 @@ impl Kind for GeoStores {
 
     fn panels() -> KindPanels {
         monitoring::panels().with_backups()
+    }
+
+    fn disk_reserve(_: &ValidGeoStore) -> Option<DiskReserve> {
+        Some(DiskReserve {
+            metric: "quorate_geo_store_free_bytes",
+            ..DiskReserve::GROUP
+        })
     }
 
     fn alerts(_: &ValidGeoStore) -> Vec<AlertSpec> {

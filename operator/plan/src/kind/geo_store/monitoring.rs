@@ -1,8 +1,5 @@
 //! The SLIs, alerts and dashboard panels of a GeoStore.
 
-use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
-
-use crate::group;
 use crate::slo::{
     AlertCondition, AlertSpec, Histogram, Indicator, KindPanels, Panel, RequestClass, Section,
     Series, Severity,
@@ -50,7 +47,7 @@ pub(super) fn alerts() -> Vec<AlertSpec> {
         when: AlertCondition::Above(MAX_STABILITY_LAG_SECONDS),
         minutes: 5,
         summary: "{{ $labels.pod }} cannot prune tombstones, because some member has confirmed no update for 15 minutes".into(),
-    }, group::disk_fills(series("free_bytes"), FREE_SPACE_RESERVE_BYTES.default)]
+    }]
 }
 
 pub(super) fn panels() -> KindPanels {
@@ -111,7 +108,7 @@ pub(super) fn panels() -> KindPanels {
             .query(gauge("pod", "stored_bytes"), "{{pod}} stored"),
         Panel::chart("Free disk space", "bytes", "Free space on each member's volume. Below the reserve, the member rejects writes.")
             .query(gauge("pod", "free_bytes"), "{{pod}}")
-            .alerts(&["QuorateDiskFills"]),
+            .alerts(&["QuorateDiskFull", "QuorateDiskFills"]),
     ];
     KindPanels {
         requests: "Operations over HTTP, gRPC and the Redis protocol.",

@@ -17,7 +17,7 @@ use quorate_wire::job_queue::{Policy, SchedulerStatus};
 use serde_json::Value;
 
 use crate::pool::{KindNames, Pool, PoolName};
-use crate::slo::{AlertSpec, KindPanels, RequestClass};
+use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules,
     StoredObjects, Voters,
@@ -84,6 +84,10 @@ impl Kind for JobQueues {
 
     fn panels() -> KindPanels {
         monitoring::panels().with_backups()
+    }
+
+    fn disk_reserve(_: &ValidJobQueue) -> Option<DiskReserve> {
+        Some(DiskReserve::GROUP)
     }
 
     fn alerts(_: &ValidJobQueue) -> Vec<AlertSpec> {

@@ -1,7 +1,5 @@
 //! The SLIs, alerts and dashboard panels of a JobQueue.
 
-use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
-
 use crate::group;
 use crate::slo::{
     AlertCondition, AlertSpec, KindPanels, Panel, RequestClass, Section, Series, Severity,
@@ -20,7 +18,6 @@ pub(super) fn classes() -> Vec<RequestClass> {
 pub(super) fn alerts() -> Vec<AlertSpec> {
     vec![
         group::no_leader("Requests fail, and workers kill their jobs when their leases expire"),
-        group::disk_fills(Series::of("quorate_group_free_bytes"), FREE_SPACE_RESERVE_BYTES.default),
         AlertSpec {
             name: STALLED_ALERT,
             severity: Severity::Ticket,
@@ -84,7 +81,7 @@ pub(super) fn panels() -> KindPanels {
             .when_empty("No attempts"),
         Panel::chart("Free disk space", "bytes", "Free space on each scheduler's volume.")
             .query("min by (pod) (quorate_group_free_bytes{$pods})", "{{pod}}")
-            .alerts(&["QuorateDiskFills"]),
+            .alerts(&["QuorateDiskFull", "QuorateDiskFills"]),
     ];
     KindPanels {
         requests: "Requests to the HTTP API.",

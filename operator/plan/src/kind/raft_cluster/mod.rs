@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{AlertSpec, KindPanels, RequestClass};
+use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal, Rules,
     StoredObjects,
@@ -89,9 +89,15 @@ impl Kind for RaftClusters {
         dashboard::panels().with_backups()
     }
 
+    fn disk_reserve(valid: &ValidRaftCluster) -> Option<DiskReserve> {
+        Some(DiskReserve {
+            bytes: valid.limits.free_space_reserve_bytes,
+            ..DiskReserve::GROUP
+        })
+    }
+
     fn alerts(valid: &ValidRaftCluster) -> Vec<AlertSpec> {
-        let limits = &valid.limits;
-        group::alerts(limits.lag_bound_entries, limits.free_space_reserve_bytes)
+        group::alerts(valid.limits.lag_bound_entries)
     }
 
     fn decide(

@@ -19,7 +19,7 @@ use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
-use crate::slo::{AlertSpec, KindPanels, RequestClass, Series};
+use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass, Series};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
@@ -83,6 +83,10 @@ impl Kind for RateLimiters {
 
     fn panels() -> KindPanels {
         dashboard::panels()
+    }
+
+    fn disk_reserve(valid: &ValidRateLimiter) -> Option<DiskReserve> {
+        (valid.mode == RateLimiterMode::Cluster).then_some(DiskReserve::GROUP)
     }
 
     fn alerts(valid: &ValidRateLimiter) -> Vec<AlertSpec> {

@@ -34,6 +34,7 @@ use crate::settings::Settings;
 use crate::{Millis, Offset};
 
 pub use browse::{PageEnd, RecordPage};
+pub use free_space::PRODUCER_RESERVE;
 pub use produce::ProduceOutcome;
 pub use read_job::ReadJob;
 pub use transactions::Verdict;
