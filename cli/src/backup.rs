@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use quorate_backup::{BackupStore, S3Credentials};
 use quorate_local::{BACKUP, Control};
-use quorate_wire::S3Bucket;
+use quorate_wire::{S3Bucket, is_suspect_backup};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -46,14 +46,22 @@ struct Source {
     /// KIND/NAME, or a location: s3://BUCKET/PREFIX, or a folder that begins with / or a dot.
     ///
     /// A location needs no running resource. S3 uses AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally
-    /// AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE.
+    /// AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION or AWS_DEFAULT_REGION, AWS_CA_BUNDLE, HTTPS_PROXY, HTTP_PROXY
+    /// and NO_PROXY.
     source: String,
+    /// For an s3:// location: sends requests to BUCKET.HOST instead of HOST/BUCKET.
+    #[arg(long)]
+    virtual_hosted: bool,
 }
 
 impl Source {
     /// `None` if it names a resource.
     fn store(&self) -> Result<Option<BackupStore>> {
         let Some(path) = self.source.strip_prefix("s3://") else {
+            ensure!(
+                !self.virtual_hosted,
+                "--virtual-hosted needs an s3:// location"
+            );
             return self
                 .source
                 .starts_with(['/', '.'])
@@ -62,11 +70,14 @@ impl Source {
         };
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-        let region = variable("AWS_REGION").unwrap_or_else(|| "us-east-1".into());
+        let region = variable("AWS_REGION")
+            .or_else(|| variable("AWS_DEFAULT_REGION"))
+            .unwrap_or_else(|| "us-east-1".into());
         let bucket = S3Bucket {
             bucket: bucket.into(),
             endpoint: variable("AWS_ENDPOINT_URL"),
             region,
+            virtual_hosted: self.virtual_hosted,
         };
         let authority = variable("AWS_CA_BUNDLE")
             .map(std::fs::read_to_string)
@@ -95,7 +106,7 @@ pub(crate) async fn backup(
             };
             rows.insert(
                 0,
-                ["NAME", "KIND", "TIME", "AGE", "BYTES"]
+                ["NAME", "KIND", "TIME", "AGE", "BYTES", "STATE"]
                     .map(String::from)
                     .into(),
             );
@@ -127,7 +138,12 @@ pub(crate) async fn backup(
                 }
             };
             result.with_context(|| format!("backup {name} failed verification"))?;
-            print(&format!("backup {name} is intact\n"))
+            let caveat = if is_suspect_backup(&name) {
+                ", but its source may have lacked data"
+            } else {
+                ""
+            };
+            print(&format!("backup {name} is intact{caveat}\n"))
         }
     }
 }
@@ -162,6 +178,9 @@ async fn request(resource: &ClusterResource<'_>, command: &str) -> Result<String
         )
         .await?;
     ensure!(operation["error"].is_null(), text(&operation["error"]));
+    if let Some(warning) = operation["warning"].as_str() {
+        eprintln!("Warning: the backup is suspect: {warning}");
+    }
     Ok(text(&operation["name"]))
 }
 
@@ -169,13 +188,27 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn row(name: String, kind: String, time: String, bytes: impl ToString) -> Vec<String> {
+fn row(
+    name: String,
+    kind: String,
+    time: String,
+    bytes: impl ToString,
+    failed_verification: bool,
+) -> Vec<String> {
+    let state = if failed_verification {
+        "FailedVerification"
+    } else if is_suspect_backup(&name) {
+        "Suspect"
+    } else {
+        "Good"
+    };
     vec![
         name,
         kind,
         time.clone(),
         age(&time, Timestamp::now()),
         bytes.to_string(),
+        state.into(),
     ]
 }
 
@@ -191,6 +224,7 @@ fn recorded_rows(resource: &Value) -> Vec<Vec<String>> {
                 text(&resource["kind"]),
                 text(&it["time"]),
                 &it["bytes"],
+                it["failedVerification"] == true,
             )
         })
         .collect()
@@ -201,7 +235,7 @@ fn stored_rows(store: &BackupStore) -> Result<Vec<Vec<String>>> {
     for name in store.names()? {
         match store
             .open(&name)
-            .map(|backup| (backup.kind().to_owned(), backup.summary()))
+            .and_then(|backup| Ok((backup.kind().to_owned(), backup.summary()?)))
         {
             Ok((kind, backup)) => rows.push(row(
                 name,
@@ -210,6 +244,7 @@ fn stored_rows(store: &BackupStore) -> Result<Vec<Vec<String>>> {
                     .unwrap_or_default()
                     .to_string(),
                 backup.bytes,
+                backup.failed_verification,
             )),
             Err(error) => eprintln!("Warning: backup {name}: {error:#}"),
         }

@@ -113,7 +113,7 @@ fn a_raft_cluster_returns_from_s3_with_a_prefix_of_its_writes() -> Result<()> {
     host.delete_with_data()?;
 
     let direct = format!(
-        "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret AWS_ENDPOINT_URL={endpoint} quorate backup"
+        "NO_PROXY={S3_HOST} AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret AWS_ENDPOINT_URL={endpoint} quorate backup"
     );
     let listed = host.sh(&format!("{direct} list s3://backups/prod/kv"))?;
     ensure!(
@@ -178,6 +178,11 @@ fn scheduled_backups_are_measured_and_a_damaged_one_is_refused_by_name() -> Resu
         &format!("quorate backup verify raftcluster/demo {bad}"),
         "is truncated",
     )?;
+    for source in ["raftcluster/demo", "./state/volumes/default/backups"] {
+        host.sh(&format!(
+            "quorate backup list {source} | grep '^{bad} .* FailedVerification'"
+        ))?;
+    }
     host.delete_with_data()?;
 
     let restore = |name: &str, volume: Value| json!({ "members": 1, "restoreFrom": { "name": name, "volume": volume } });

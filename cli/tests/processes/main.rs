@@ -10,6 +10,7 @@ mod commit_log;
 mod demonstrations;
 mod geo_store;
 mod install;
+mod invalid_spec;
 mod issued_certificates;
 mod job_queue;
 mod known_failures;

@@ -1,15 +1,17 @@
-//! Whole backups: opening, listing and retention.
+//! Whole backups: opening, listing and verification.
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use bytes::Bytes;
-use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
 use quorate_wire::{BackupSummary, is_backup_name};
 
 use crate::manifest::Manifest;
-use crate::store::BackupStore;
+use crate::store::{BackupStore, StoreError};
+
+/// The file that marks a backup whose last verification failed.
+const DAMAGED: &str = "damaged.txt";
 
 /// A backup that has all its manifests.
 pub struct Backup {
@@ -24,17 +26,18 @@ impl Backup {
         &self.manifests[0].contents.kind
     }
 
-    /// Its name, time and size.
-    pub fn summary(&self) -> BackupSummary {
+    /// Its name, time, size and state.
+    pub fn summary(&self) -> Result<BackupSummary> {
         let parts = || self.manifests.iter();
-        BackupSummary {
+        Ok(BackupSummary {
             name: self.name.clone(),
             time: parts()
                 .map(|part| part.contents.time)
                 .min()
                 .unwrap_or_default(),
             bytes: parts().map(|part| part.bytes).fold(0, u64::saturating_add),
-        }
+            failed_verification: self.is_marked_damaged()?,
+        })
     }
 
     /// Passes all records to `visit`, a block at a time. They are verified only when this returns `Ok`.
@@ -44,9 +47,36 @@ impl Backup {
             .try_for_each(|manifest| self.store.read_part(&self.name, manifest, &mut visit))
     }
 
-    /// Reads all data and checks it.
+    /// Reads all data and checks it. The result is recorded in the store, for listings and retention.
     pub fn verify(&self) -> Result<()> {
-        self.read(|_| Ok(()))
+        let (store, mark) = (&self.store, self.store.folder(&self.name)?.join(DAMAGED));
+        match self.read(|_| Ok(())) {
+            Ok(()) => {
+                if self.is_marked_damaged().unwrap_or(false) {
+                    // With read-only access the mark stays, which only makes retention keep more.
+                    let _ = store.wait(store.objects.delete(&mark));
+                }
+                Ok(())
+            }
+            Err(error) if error.is::<StoreError>() => Err(error),
+            Err(error) => match store.wait(store.objects.put(&mark, format!("{error:#}\n").into()))
+            {
+                Ok(_) => Err(error),
+                Err(cause) => Err(anyhow!(
+                    "{error:#}; it cannot be marked, so retention still counts it: {cause}"
+                )),
+            },
+        }
+    }
+
+    /// Lists the folder, because S3 may answer a request for a missing object with 403.
+    fn is_marked_damaged(&self) -> Result<bool> {
+        let (store, folder) = (&self.store, self.store.folder(&self.name)?);
+        let listed = store.wait(store.objects.list_with_delimiter(Some(&folder)))?;
+        Ok(listed
+            .objects
+            .iter()
+            .any(|it| it.location.filename() == Some(DAMAGED)))
     }
 }
 
@@ -57,7 +87,7 @@ impl BackupStore {
     }
 
     /// The inner error means that the backup is certainly incomplete.
-    fn inspect(&self, name: &str) -> Result<Result<Backup>> {
+    pub(crate) fn inspect(&self, name: &str) -> Result<Result<Backup>> {
         let Some(first) = self.manifest(name, 0)? else {
             return Ok(Err(anyhow!(
                 "it does not exist at this location, or was never completed"
@@ -113,55 +143,23 @@ impl BackupStore {
             .collect())
     }
 
-    /// The complete backups whose names end in `suffix`, oldest first.
+    /// The complete backups whose names end in `suffix`, oldest first. It fails rather than omit one that the store
+    /// did not return.
     pub fn summaries(&self, suffix: &str) -> Result<Vec<BackupSummary>> {
         let names = self
             .names()?
             .into_iter()
             .filter(|name| name.ends_with(suffix));
-        Ok(names
-            .filter_map(|name| Some(self.open(&name).ok()?.summary()))
-            .collect())
-    }
-
-    /// Applies the retention rule to the backups up to `latest` whose names end in `suffix`. It deletes the incomplete ones
-    /// before `latest`, and all but the newest `keep` complete ones. A backup that cannot be read is neither counted nor deleted.
-    pub fn prune(&self, suffix: &str, keep: usize, latest: &str) -> Result<()> {
-        let mut complete = 0;
-        for name in self
-            .names()?
-            .iter()
-            .rev()
-            .filter(|name| name.ends_with(suffix) && name.as_str() <= latest)
-        {
-            let Ok(backup) = self.inspect(name) else {
-                continue;
-            };
-            complete += usize::from(backup.is_ok());
-            if name != latest && (backup.is_err() || complete > keep) {
-                self.delete(name)
-                    .with_context(|| format!("cannot delete the old backup {name}"))?;
+        let mut summaries = Vec::new();
+        for name in names {
+            match self.open(&name).and_then(|backup| backup.summary()) {
+                Ok(summary) => summaries.push(summary),
+                Err(error) if error.is::<StoreError>() => {
+                    return Err(error.context(format!("cannot read backup {name}")));
+                }
+                Err(_) => {}
             }
         }
-        Ok(())
-    }
-
-    /// Deletes the manifests first, so that an interrupted deletion leaves an incomplete backup.
-    fn delete(&self, name: &str) -> Result<()> {
-        let listed = self.find(
-            self.objects
-                .list(Some(&self.folder(name)?))
-                .try_collect::<Vec<_>>(),
-        )?;
-        let mut objects = listed.unwrap_or_default();
-        objects.sort_by_key(|object| object.location.extension() != Some("json"));
-        for object in objects {
-            self.find(self.objects.delete(&object.location))?;
-        }
-        // A killed upload leaves a staging file on a volume, which no listing shows.
-        if let Some(volume) = &self.volume {
-            let _ = std::fs::remove_dir_all(volume.join(self.folder(name)?.as_ref()));
-        }
-        Ok(())
+        Ok(summaries)
     }
 }

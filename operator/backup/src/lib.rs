@@ -5,6 +5,7 @@
 //! ```text
 //! NAME/part-0.data   key-value records in compressed, checksummed blocks
 //! NAME/part-0.json   the manifest, written only after the data was read back and verified
+//! NAME/damaged.txt   why the last verification failed, if it did
 //! ```
 //!
 //! The kinds define what the records mean. All calls block, and need the context of a tokio runtime.
@@ -13,8 +14,10 @@
 
 mod blocks;
 mod catalog;
+mod download;
 mod manifest;
 mod part;
+mod retention;
 mod s3;
 mod store;
 #[cfg(test)]

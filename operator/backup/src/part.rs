@@ -1,15 +1,13 @@
 //! Writes and reads one part of a backup as a stream, in bounded memory.
 
-use std::io::Read;
-
 use anyhow::{Context, Result, ensure};
 use bytes::{Bytes, BytesMut};
-use futures::TryStreamExt;
-use object_store::{GetResultPayload, ObjectStoreExt, WriteMultipart};
+use object_store::{ObjectStoreExt, WriteMultipart};
 use quorate_wire::BackupPart;
 use ring::digest::{self, SHA256};
 
 use crate::blocks::{self, BLOCK_BYTES};
+use crate::download::Download;
 use crate::manifest::{Contents, FORMAT, Manifest};
 use crate::store::BackupStore;
 
@@ -108,10 +106,10 @@ impl BackupStore {
         visit: &mut dyn FnMut(Vec<(Bytes, Bytes)>) -> Result<()>,
     ) -> Result<()> {
         let index = manifest.part.index;
-        let object = self.find(self.objects.get(&self.file(name, index, "data")?))?;
-        let object = object
+        let object = Download::start(self, self.file(name, index, "data")?)?;
+        let mut object = object
             .with_context(|| format!("it is incomplete: the data of part {index} is missing"))?;
-        let (size, expected) = (object.meta.size, manifest.bytes);
+        let (size, expected) = (object.size, manifest.bytes);
         ensure!(
             size >= expected,
             "part {index} is truncated: it has {size} of {expected} bytes"
@@ -121,8 +119,7 @@ impl BackupStore {
             "part {index} is corrupt: it has {size} bytes instead of {expected}"
         );
         let (mut input, mut digest) = (BytesMut::new(), digest::Context::new(&SHA256));
-        let mut payload = object.payload;
-        while let Some(chunk) = self.next_chunk(&mut payload)? {
+        while let Some(chunk) = object.next_chunk()? {
             digest.update(&chunk);
             input.extend_from_slice(&chunk);
             while let Some(records) =
@@ -136,18 +133,6 @@ impl BackupStore {
             "part {index} is corrupt: its SHA-256 differs from the manifest"
         );
         Ok(())
-    }
-
-    /// Reads a file directly, because its stream would hand every 8 KiB to another thread.
-    fn next_chunk(&self, payload: &mut GetResultPayload) -> Result<Option<Bytes>> {
-        match payload {
-            GetResultPayload::Stream(stream) => self.wait(stream.try_next()),
-            GetResultPayload::File(file, _) => {
-                let mut chunk = Vec::with_capacity(BLOCK_BYTES);
-                file.take(BLOCK_BYTES as u64).read_to_end(&mut chunk)?;
-                self.wait(async { Ok((!chunk.is_empty()).then(|| chunk.into())) })
-            }
-        }
     }
 }
 

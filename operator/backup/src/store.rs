@@ -1,9 +1,10 @@
 //! A blocking, cancellable client of a backup location.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -11,10 +12,22 @@ use quorate_wire::{S3Bucket, is_backup_name};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use crate::s3::{self, S3Credentials};
+use crate::s3::{self, S3Credentials, Timeouts};
 
 /// The limit on one transfer, with its retries.
-const TIMEOUT: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A failed call to the store. It says nothing about the state of a backup.
+#[derive(Debug)]
+pub(crate) struct StoreError(String);
+
+impl fmt::Display for StoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for StoreError {}
 
 /// The backups below one prefix.
 #[derive(Clone)]
@@ -37,10 +50,10 @@ impl BackupStore {
 
     /// The backups in a bucket.
     pub fn in_bucket(bucket: &S3Bucket, prefix: &str, credentials: S3Credentials) -> Result<Self> {
-        Self::new(s3::connect(bucket, credentials)?, prefix)
+        Self::new(s3::connect(bucket, credentials, Timeouts::DEFAULT)?, prefix)
     }
 
-    fn new(objects: impl ObjectStore, prefix: &str) -> Result<Self> {
+    pub(crate) fn new(objects: impl ObjectStore, prefix: &str) -> Result<Self> {
         Ok(Self {
             objects: Arc::new(objects),
             prefix: Path::parse(prefix)?,
@@ -71,13 +84,14 @@ impl BackupStore {
         let call = self
             .stop
             .run_until_cancelled(tokio::time::timeout(TIMEOUT, call));
-        let result = Handle::current()
-            .block_on(call)
-            .context("the process is stopping")?;
-        // The store's message already includes its causes.
-        result
-            .context("the backup store timed out")?
-            .map_err(anyhow::Error::msg)
+        let message = match Handle::current().block_on(call) {
+            Some(Ok(Ok(value))) => return Ok(value),
+            // The store's message already includes its causes.
+            Some(Ok(Err(error))) => error.to_string(),
+            Some(Err(_)) => "the backup store timed out".into(),
+            None => "the process is stopping".into(),
+        };
+        Err(StoreError(message).into())
     }
 
     /// Like [`Self::wait`], with `None` for a missing object.

@@ -28,7 +28,7 @@ fn contents(partition: u16, partition_count: u16) -> Contents {
     }
 }
 
-fn write(store: &BackupStore, name: &str, (index, count): (u16, u16), records: u32) {
+pub(crate) fn write(store: &BackupStore, name: &str, (index, count): (u16, u16), records: u32) {
     let part = BackupPart {
         index: index.into(),
         count: count.into(),
@@ -39,7 +39,7 @@ fn write(store: &BackupStore, name: &str, (index, count): (u16, u16), records: u
     written.unwrap();
 }
 
-fn error_of(store: &BackupStore, name: &str) -> String {
+pub(crate) fn error_of(store: &BackupStore, name: &str) -> String {
     format!(
         "{:#}",
         store
@@ -122,5 +122,43 @@ fn retention_counts_only_complete_backups_of_its_own_resource() {
             Vec::from_iter(store.names().unwrap()),
             ["0-other", "3-own", "5-own"]
         );
+    });
+}
+
+/// Writes a backup, applies retention, and returns the remaining names.
+fn rotate(store: &BackupStore, name: &str, keep: usize) -> Vec<String> {
+    write(store, name, (0, 1), 0);
+    store.prune("-own", keep, name).unwrap();
+    Vec::from_iter(store.names().unwrap())
+}
+
+#[test]
+fn suspect_backups_replace_only_each_other() {
+    with_store(|store, _| {
+        rotate(store, "1-own", 1);
+        for name in ["2-suspect-own", "3-suspect-own"] {
+            assert_eq!(rotate(store, name, 1), ["1-own", name]);
+        }
+        assert_eq!(rotate(store, "4-own", 1), ["4-own"]);
+    });
+}
+
+#[test]
+fn a_backup_that_failed_verification_does_not_count_until_it_passes() {
+    with_store(|store, folder| {
+        rotate(store, "1-own", 2);
+        rotate(store, "2-own", 2);
+        let has_failed = || store.summaries("-own").unwrap()[1].failed_verification;
+        let file = folder.join("2-own/part-0.data");
+        let data = fs::read(&file).unwrap();
+        assert_eq!(data.len(), quorate_wire::EMPTY_PART_BYTES);
+        fs::write(&file, "").unwrap();
+        error_of(store, "2-own");
+        assert!(has_failed());
+        assert_eq!(rotate(store, "3-own", 2), ["1-own", "2-own", "3-own"]);
+        fs::write(&file, data).unwrap();
+        store.open("2-own").unwrap().verify().unwrap();
+        assert!(!has_failed());
+        assert_eq!(rotate(store, "3-own", 2), ["2-own", "3-own"]);
     });
 }

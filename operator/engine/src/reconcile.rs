@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::{ConditionType, Status, condition, set_condition};
 use quorate_plan::{
-    AnyDesired, AnyKind, AnyStatus, Applied, Decision, Event, Object, Objects, Observed, Refused,
-    Rejected,
+    AnyDesired, AnyKind, AnyStatus, Applied, Decision, Event, Maintenance, ManagedCertificate,
+    Object, Objects, Observed, Refused, Rejected,
 };
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ use crate::{Expectations, Host, HostError, Key, Snapshot};
 pub enum ReconcileOutcome {
     /// The resource does not exist.
     Gone,
-    /// The resource is invalid. Its status says why, and nothing is done until it changes.
+    /// The resource is invalid. Its status says why, and only backups and certificate renewal continue.
     Rejected(String),
     /// Everything that was decided was done.
     Done {
@@ -101,7 +101,7 @@ pub async fn reconcile<H: Host>(
         host,
         expectations,
         &seen.resource,
-        &*status,
+        status.json(),
         kind.volatile(),
     )
     .await?;
@@ -189,10 +189,9 @@ async fn write_status_if_due<H: Host>(
     host: &mut H,
     expectations: &mut Expectations,
     resource: &Value,
-    status: &dyn AnyStatus,
+    status: Value,
     volatile: &[&str],
 ) -> Result<bool, HostError> {
-    let status = status.json();
     let is_current = resource["status"] == status;
     if expectations.should_write_status(resource, &status, volatile, host.now()) {
         let version = host.write_status(status).await?;
@@ -218,14 +217,7 @@ async fn apply<H: Host>(
             observed.objects.into_iter().chain(sets).collect(),
         ));
     };
-    expectations.certificate_due = None;
-    if let Some(certificate) = desired.certificate()
-        && let Some(issued) = host.ensure_certificate(&certificate).await?
-        && let Some(authority) = certificate.config_map(&issued.secret)
-    {
-        expectations.certificate_due = issued.next_change;
-        host.apply(authority).await?;
-    }
+    renew_certificate(host, expectations, desired.certificate()).await?;
     for secret in desired.token_secrets() {
         host.ensure_token(&secret).await?;
     }
@@ -236,6 +228,22 @@ async fn apply<H: Host>(
         applied.push(object);
     }
     Ok(Objects::applied(applied))
+}
+
+async fn renew_certificate<H: Host>(
+    host: &mut H,
+    expectations: &mut Expectations,
+    certificate: Option<ManagedCertificate>,
+) -> Result<(), HostError> {
+    expectations.certificate_due = None;
+    if let Some(certificate) = certificate
+        && let Some(issued) = host.ensure_certificate(&certificate).await?
+        && let Some(authority) = certificate.config_map(&issued.secret)
+    {
+        expectations.certificate_due = issued.next_change;
+        host.apply(authority).await?;
+    }
+    Ok(())
 }
 
 /// Applies the Prometheus rules if they are due. A failure is retried and blocks nothing else.
@@ -281,24 +289,47 @@ async fn reject<H: Host>(
         reason: "InvalidSpec",
         message: text.clone(),
     };
-    emit_new_events(host, expectations, std::slice::from_ref(&event)).await;
-    expectations.set_ongoing_events(vec![event]);
-    let mut is_current = true;
-    if let Rejected::Invalid(errors) = rejected
-        && let Some(status) =
-            kind.invalid_status(&seen.resource, &errors, &seen.observed, host.now())
-    {
-        is_current = write_status_if_due(
-            host,
-            expectations,
-            &seen.resource,
-            &*status,
-            kind.volatile(),
-        )
-        .await?;
+    let (Snapshot { resource, observed }, now) = (seen, host.now());
+    let maintenance = kind
+        .maintenance(resource, &host.env(), observed, now)
+        .unwrap_or_default();
+    let done = maintain(host, expectations, &maintenance).await;
+    let mut events = vec![event];
+    events.extend(maintenance.events);
+    events.extend(done.as_ref().err().and_then(HostError::event));
+    emit_new_events(host, expectations, &events).await;
+    expectations.set_ongoing_events(events);
+    let status = match rejected {
+        Rejected::Invalid(errors) => kind.invalid_status(resource, &errors, observed, now),
+        Rejected::Schema(_) => None,
+    };
+    let mut status = status.map_or_else(|| resource["status"].clone(), |status| status.json());
+    if let Some(backup) = &maintenance.backup {
+        status["backup"] = serde_json::json!(backup);
     }
-    expectations.settle(is_current, host.now());
+    let is_current =
+        write_status_if_due(host, expectations, resource, status, kind.volatile()).await?;
+    done?;
+    // A backup becomes due without any change in the observation.
+    if maintenance.backup.is_none() {
+        expectations.settle(is_current, host.now());
+    }
     Ok(ReconcileOutcome::Rejected(text))
+}
+
+async fn maintain<H: Host>(
+    host: &mut H,
+    expectations: &mut Expectations,
+    maintenance: &Maintenance,
+) -> Result<(), HostError> {
+    renew_certificate(host, expectations, maintenance.certificate.clone()).await?;
+    for config_map in &maintenance.config_maps {
+        host.apply(config_map.clone()).await?;
+    }
+    for action in &maintenance.actions {
+        host.run_action(action).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

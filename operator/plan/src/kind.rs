@@ -30,10 +30,11 @@ use crate::common::claim_owner::adopted_cluster_id;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
 use crate::history;
+use crate::maintenance::{self, Maintenance};
 use crate::pool::rollout_plan::RolloutPlan;
 use crate::pool::{
-    self, Backups, KindNames, ManagedCertificate, ObservedMembers, Pool, PoolName, TokenSecret,
-    revision,
+    self, BackupSource, Backups, KindNames, ManagedCertificate, ObservedMembers, Pool, PoolName,
+    SourceState, TokenSecret, revision,
 };
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
@@ -90,6 +91,17 @@ pub trait Kind: Send + Sync + 'static {
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
     fn voters(valid: &Self::Valid) -> Option<Voters>;
+    /// Ranks the pools that hold data as sources of a backup, best first. The default suits a Raft group, whose member
+    /// takes its snapshot after a linearizable read, or fails.
+    fn backup_sources(
+        _resource: &Self::Resource,
+        _pools: &[&ObservedMembers<'_>],
+    ) -> Vec<BackupSource> {
+        vec![BackupSource {
+            pool: 0,
+            state: SourceState::Current,
+        }]
+    }
     /// For fake members: the kind-specific status after a kind-specific request (path and body), or the initial one for `None`.
     /// A file of their ConfigMap counts as a request: the path is its name, and the body has `pool` and `content`.
     /// Returns `None` for a request that does not belong to this kind.
@@ -257,8 +269,7 @@ impl<K: Kind + ?Sized> Desired<K> {
     ) {
         let has_been_ready = KindStatus::common(&mut decision.status).stable.is_some();
         if decision.stage.is_some()
-            && let Some(backups) =
-                Backups::of(&self.pools, K::voters(&self.valid).is_some(), observed, now)
+            && let Some(backups) = Backups::of(self, observed, now)
             && let Some(status) = decision.status.backup()
         {
             let step = backups.advance(
@@ -271,12 +282,18 @@ impl<K: Kind + ?Sized> Desired<K> {
         }
     }
 
-    /// Records the spec once the resource is Ready. A rollback returns to it.
-    fn record_stable_spec(&self, status: &mut Status) {
+    /// Records the spec once it is applied, for [`Maintenance`], and once the resource is Ready, for a rollback.
+    fn record_spec(&self, is_applied: bool, status: &mut Status) {
+        let resource = serde_json::to_value(&self.resource).unwrap_or_default();
         let ready = condition(&status.conditions, ConditionType::Ready);
         if ready.is_some_and(|ready| ready.status == "True") {
-            let resource = serde_json::to_value(&self.resource).unwrap_or_default();
             history::record(&resource["spec"], status);
+        }
+        if is_applied {
+            status.applied_spec = Some(resource["spec"].to_string());
+        }
+        if status.applied_spec == status.stable_spec {
+            status.applied_spec = None;
         }
     }
 
@@ -354,6 +371,16 @@ pub trait AnyKind: Send + Sync {
         observed: &Observed,
         now: Timestamp,
     ) -> Option<Box<dyn AnyStatus>>;
+    /// The work that continues for an invalid resource. `None` if it is paused, is being deleted or was never valid.
+    fn maintenance(
+        &self,
+        _resource: &Value,
+        _env: &Env,
+        _observed: &Observed,
+        _now: Timestamp,
+    ) -> Option<Maintenance> {
+        None
+    }
     /// Checks the CRD's transition rules, for a host without an API server. Both resources are valid.
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
     /// See [`Kind::fake_kind_status`].
@@ -524,6 +551,16 @@ where
         Some(Box::new(status))
     }
 
+    fn maintenance(
+        &self,
+        resource: &Value,
+        env: &Env,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Option<Maintenance> {
+        Maintenance::of::<K>(resource, env, observed, now)
+    }
+
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
         match (read::<K>(old), read::<K>(new)) {
             (Some(old), Some(new)) => K::RULES.validate_update(&old, &new),
@@ -543,7 +580,10 @@ where
     }
 
     fn tls_secret_name(&self, resource: &Value) -> Option<String> {
-        let resource = read::<K>(resource)?;
+        // The members do not mount a Secret that an invalid spec names.
+        let applied = maintenance::is_reported_invalid(resource)
+            .then(|| maintenance::last_applied::<K>(resource));
+        let resource = applied.flatten().or_else(|| read::<K>(resource))?;
         let base = set_name(
             resource.meta().name.as_deref()?,
             K::names_of(&resource),
@@ -595,8 +635,9 @@ impl<K: Kind> AnyDesired for Desired<K> {
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
         let mut decision = K::decide(self, observed, now);
         self.advance_backups(&mut decision, observed, now);
+        let is_applied = decision.stage.is_some();
         decision.map(|mut status| {
-            self.record_stable_spec(KindStatus::common(&mut status));
+            self.record_spec(is_applied, KindStatus::common(&mut status));
             Box::new(status) as Box<dyn AnyStatus>
         })
     }

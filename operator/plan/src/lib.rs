@@ -12,6 +12,7 @@ pub mod fake;
 mod group;
 mod history;
 mod kind;
+mod maintenance;
 mod object;
 mod objects;
 mod observed;
@@ -46,6 +47,7 @@ pub use group::{
     REBUILD_FROM, REMOVED, Voters,
 };
 pub use kind::*;
+pub use maintenance::Maintenance;
 pub use object::Object;
 pub use objects::*;
 pub use observed::*;

@@ -1,11 +1,18 @@
 //! Backup settings, requests and results that the operator and the members exchange.
 
+use std::net::Ipv4Addr;
+
 use serde::{Deserialize, Serialize};
 
 /// The name of the request `POST /admin/backup`.
 pub const BACKUP_REQUEST: &str = "Backup";
 /// The [`crate::MemberProblem::code`] of a member that could not restore its backup.
 pub const RESTORE_FAILED: &str = "RestoreFailed";
+/// Precedes [`BackupDestination::suffix`] in the name of a backup whose source may lack data. The operator chooses the
+/// name, so members of every release store this mark.
+pub const SUSPECT_MARK: &str = "-suspect";
+/// The stored size of a part without records.
+pub const EMPTY_PART_BYTES: usize = 13;
 
 /// Where backups are stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +32,26 @@ pub struct S3Bucket {
     pub endpoint: Option<String>,
     /// The region that requests are signed for.
     pub region: String,
+    /// Whether the bucket's name is part of the host name instead of the path.
+    #[serde(rename = "virtualHosted")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub virtual_hosted: bool,
+}
+
+impl S3Bucket {
+    /// The store's URL, which includes the bucket if that is virtual-hosted. `None` if the two form no host name.
+    pub fn url(&self) -> Option<String> {
+        let aws = || format!("https://s3.{}.amazonaws.com", self.region);
+        let endpoint = self.endpoint.clone().unwrap_or_else(aws);
+        if !self.virtual_hosted {
+            return Some(endpoint);
+        }
+        let (scheme, rest) = endpoint.trim_end_matches('/').split_once("://")?;
+        let is_address = rest.split([':', '/']).next()?.parse::<Ipv4Addr>().is_ok();
+        let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+        (!is_address && self.bucket.bytes().all(is_allowed))
+            .then(|| format!("{scheme}://{}.{rest}", self.bucket))
+    }
 }
 
 /// The members' backup file, which they reload at run time.
@@ -48,8 +75,22 @@ pub struct BackupDestination {
     pub location: BackupLocation,
     /// The end of the names of this resource's backups. Retention deletes no others.
     pub suffix: String,
-    /// How many complete backups are kept.
+    /// How many complete backups a member of release 3 keeps. It counts suspect and damaged ones too, so the operator adds
+    /// their number.
     pub keep: usize,
+    /// How many good backups are kept, if that differs from `keep`.
+    #[serde(rename = "keepGood")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_good: Option<usize>,
+}
+
+impl BackupDestination {
+    /// The destination without the allowance for release 3, so that `keep` counts good backups.
+    #[must_use]
+    pub fn normalized(mut self) -> Self {
+        self.keep = self.keep_good.take().unwrap_or(self.keep);
+        self
+    }
 }
 
 /// One backup to restore.
@@ -93,6 +134,8 @@ pub struct BackupProgress {
     pub running: bool,
     /// Why the request failed.
     pub error: Option<String>,
+    /// Why old backups could not be deleted after the request.
+    pub retention_error: Option<String>,
     /// The resource's complete backups after the request, oldest first.
     pub backups: Vec<BackupSummary>,
     /// The backup that this process has restored.
@@ -108,6 +151,15 @@ pub struct BackupSummary {
     pub time: i64,
     /// Its stored size.
     pub bytes: u64,
+    /// Whether its last verification failed.
+    #[serde(rename = "failedVerification", default)]
+    pub failed_verification: bool,
+}
+
+/// Whether a backup's name has the [`SUSPECT_MARK`].
+pub fn is_suspect_backup(name: &str) -> bool {
+    name.rsplit_once('-')
+        .is_some_and(|(stem, _)| stem.ends_with(SUSPECT_MARK))
 }
 
 /// Whether the text can be a backup's name, which is one segment of a path.

@@ -264,9 +264,11 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "recovery",
-        about: "issued certificates, a restore and a rebuild after a quorum loss, on Kubernetes",
+        about: "issued certificates, a restore and a rebuild after a quorum loss, on Kubernetes; backups during an S3 outage and under an invalid spec",
         steps: &[
             BINARIES,
+            Cargo(UNITS, &["--ignored", "an_upload_survives_a_minute_of_503"]),
+            Cargo(PROCESSES, &["--ignored", "--nocapture", "invalid_spec::"]),
             Cargo(KUBERNETES, &["--ignored", "--nocapture", "recovery::"]),
         ],
     },

@@ -29,7 +29,7 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub schedule: Option<String>,
-    /// How many good backups of this resource are kept.
+    /// How many good backups of this resource are kept. Suspect ones and those that failed verification do not count.
     #[serde(default = "default_keep")]
     #[schemars(range(min = 1, max = 200))]
     pub keep: i32,
@@ -76,7 +76,11 @@ pub struct S3Location {
     #[serde(default = "default_region")]
     #[schemars(length(max = 63))]
     pub region: String,
-    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN` and `ca.crt`.
+    /// Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub virtual_hosted: bool,
+    /// A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+    /// `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 }
@@ -104,6 +108,9 @@ pub struct BackupStatus {
     /// The complete backups after the last successful operation, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<BackupEntry>,
+    /// Why old backups could not be deleted after the last backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_error: Option<String>,
     /// The latest scheduled backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled: Option<BackupOperation>,
@@ -120,6 +127,7 @@ pub struct BackupStatus {
 
 /// A complete backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct BackupEntry {
     /// Its name.
     pub name: String,
@@ -127,6 +135,12 @@ pub struct BackupEntry {
     pub time: Time,
     /// Its stored size.
     pub bytes: i64,
+    /// Whether its source may have lacked data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspect: bool,
+    /// Whether its last verification failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed_verification: bool,
 }
 
 /// The creation or the verification of a backup.
@@ -148,6 +162,9 @@ pub struct BackupOperation {
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Why the backup is suspect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 fn default_keep() -> i32 {

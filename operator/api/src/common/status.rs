@@ -89,6 +89,10 @@ pub struct Status {
     /// The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_spec: Option<String>,
+    /// The last applied spec, as JSON, if it differs from `stableSpec`. Backups and certificate renewal follow it while
+    /// the spec is invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied_spec: Option<String>,
     /// Digest of each pool's pod template at the stable revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable_templates: Vec<String>,

@@ -28,7 +28,7 @@ pub(crate) struct BackupPlan {
     pub destination: Option<BackupMount>,
     pub source: Option<BackupMount>,
     pub is_scheduled: bool,
-    /// This is no validation error, because an invalid spec would stop backups and certificate renewal.
+    /// This is no validation error, because an invalid spec would stop repairs.
     pub restore_refusal: Option<String>,
 }
 
@@ -53,11 +53,14 @@ impl BackupPlan {
                 meta.uid.as_deref().unwrap_or_default(),
             ));
             let last = status.and_then(|status| status.last_success_time.as_ref());
+            let keep = backup.keep.unsigned_abs() as usize;
+            let doubtful = status.map_or(0, |status| count_doubtful(status, keep));
             plan.destination = Some(mount);
             plan.config.destination = Some(BackupDestination {
                 location,
                 suffix: format!("-{}", &owner[..8]),
-                keep: backup.keep.unsigned_abs() as usize,
+                keep: keep + doubtful,
+                keep_good: (doubtful > 0).then_some(keep),
             });
             plan.config.last_success = last.map(|time| time.0.as_second());
             if let Some(schedule) = &backup.schedule {
@@ -105,6 +108,24 @@ impl BackupPlan {
     }
 }
 
+/// The number of suspect or damaged backups that are newer than one of the `keep` newest good ones. A suspect backup in
+/// progress counts too, because retention runs as soon as it is written.
+fn count_doubtful(status: &BackupStatus, keep: usize) -> usize {
+    let operations = status.requested.iter().chain(&status.scheduled);
+    // A failed operation may have left a complete backup that the status does not list.
+    let unlisted = operations
+        .filter(|it| it.warning.is_some() && (it.completion_time.is_none() || it.error.is_some()));
+    let (mut seen, mut good, mut doubtful) = (unlisted.count(), 0, 0);
+    for backup in status.backups.iter().rev() {
+        if backup.suspect || backup.failed_verification {
+            seen += 1;
+        } else if good < keep {
+            (good, doubtful) = (good + 1, seen);
+        }
+    }
+    doubtful
+}
+
 fn next_after(schedule: &str, time: Timestamp) -> Option<i64> {
     // A seventh field is the year, which would end the schedule.
     let schedule =
@@ -134,6 +155,7 @@ fn locate(
             prefix,
             endpoint,
             region,
+            virtual_hosted,
             secret_name,
         }) => {
             require(
@@ -156,15 +178,18 @@ fn locate(
                 "secretName",
                 "the name of a Secret",
             );
-            (
-                prefix,
-                Some(S3Bucket {
-                    bucket,
-                    endpoint,
-                    region,
-                }),
-                BackupMount::Credentials(secret_name),
-            )
+            let bucket = S3Bucket {
+                bucket,
+                endpoint,
+                region,
+                virtual_hosted,
+            };
+            require(
+                bucket.url().is_some(),
+                "virtualHosted",
+                "false unless the endpoint has a host name and the bucket's name is valid in DNS",
+            );
+            (prefix, Some(bucket), BackupMount::Credentials(secret_name))
         }
         None => {
             let VolumeLocation { claim_name, prefix } = volume?.clone();

@@ -7,14 +7,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::core::ObjectMeta;
 use quorate_api::{BackupEntry, BackupOperation, BackupStatus};
 use quorate_wire::{
-    BACKUP_REQUEST, BackupDestination, BackupPart, BackupRequest, BackupSummary, MemberRequest,
-    Role, is_backup_name,
+    BACKUP_REQUEST, BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary,
+    MemberRequest, Role, SUSPECT_MARK, is_backup_name, is_suspect_backup,
 };
 
+use super::backup_source::{BackupSource, SourceState};
 use super::observed_members::{Member, ObservedMembers};
 use super::spec::Pool;
 use super::step::Step;
-use crate::{Action, Event, Observed};
+use crate::{Action, Desired, Event, Kind, Observed};
 
 /// Annotation of a resource: `create ID` or `verify BACKUP ID`. Each new value starts one operation.
 pub const BACKUP: &str = "quorate.dev/backup";
@@ -28,6 +29,8 @@ pub(crate) struct Backups<'a> {
     first: &'a Pool,
     /// The pools that hold data, with their sizes.
     pools: Vec<(i32, ObservedMembers<'a>)>,
+    /// Those pools, the best source first.
+    sources: Vec<BackupSource>,
     /// Whether any one member has all data. Otherwise a whole pool has.
     is_group: bool,
     now: Timestamp,
@@ -35,12 +38,12 @@ pub(crate) struct Backups<'a> {
 
 impl<'a> Backups<'a> {
     /// `None` if the spec has neither backups nor a restore.
-    pub fn of(
-        pools: &'a [Pool],
-        is_group: bool,
+    pub fn of<K: Kind + ?Sized>(
+        desired: &'a Desired<K>,
         observed: &'a Observed,
         now: Timestamp,
     ) -> Option<Self> {
+        let pools = &desired.pools;
         let first = pools.first().filter(|pool| pool.backup.is_enabled())?;
         let members = |pool: &Pool| {
             ObservedMembers::of(
@@ -55,10 +58,13 @@ impl<'a> Backups<'a> {
             .iter()
             .filter(|pool| pool.backup.is_enabled())
             .map(|pool| (pool.members, members(pool)));
+        let pools: Vec<_> = pools.collect();
+        let members: Vec<_> = pools.iter().map(|(_, members)| members).collect();
         Some(Self {
             first,
-            pools: pools.collect(),
-            is_group,
+            sources: K::backup_sources(&desired.resource, &members),
+            pools,
+            is_group: K::voters(&desired.valid).is_some(),
             now,
         })
     }
@@ -102,16 +108,44 @@ impl<'a> Backups<'a> {
         };
         let result = match self.poll(operation, destination) {
             Ok(Progress::Running(actions)) => return Step::with_actions(actions),
+            Ok(Progress::NeedsNewSource) => {
+                // Within the same second the name would repeat, and mix the parts of two sources.
+                if operation.start_time.0.as_second() != self.now.as_second() {
+                    status.requested.take_if(|it| it.completion_time.is_none());
+                    status.scheduled.take_if(|it| it.completion_time.is_none());
+                    self.start_next(meta, destination, status);
+                }
+                return Step::default();
+            }
             Ok(Progress::Done(backups)) => Ok(backups),
             Err(error) => Err(error),
         };
         (operation.completion_time, operation.error) = (Some(Time(self.now)), result.clone().err());
-        let events = vec![event(operation)];
+        let mut events = vec![event(operation)];
+        let reports: Vec<_> = self.reports(operation).collect();
         if let Ok(backups) = result {
-            status.backups = backups.iter().map(entry).collect();
+            status.backups = backups
+                .iter()
+                .map(|it| entry(it, &status.backups))
+                .collect();
             if !is_verification(operation) {
                 status.last_success_time = Some(operation.start_time.clone());
+                status.retention_error = reports.iter().find_map(|it| it.retention_error.clone());
+                events.extend(status.retention_error.clone().map(|message| Event {
+                    warning: true,
+                    reason: "BackupRetentionFailed",
+                    message,
+                }));
             }
+        }
+        if is_verification(operation)
+            && let Some(report) = reports.first()
+            && let Some(backup) = status
+                .backups
+                .iter_mut()
+                .find(|it| it.name == operation.name)
+        {
+            backup.failed_verification = report.error.is_some();
         }
         Step {
             events,
@@ -134,18 +168,27 @@ impl<'a> Backups<'a> {
         {
             return;
         }
+        let (members, state) = self
+            .best_source()
+            .unwrap_or((Vec::new(), &SourceState::Current));
+        let (mark, warning, error) = match state {
+            SourceState::Current => ("", None, None),
+            SourceState::Suspect(why) => (SUSPECT_MARK, Some(why), None),
+            SourceState::Unusable(why) => ("", None, Some(why)),
+        };
         let operation = |request: String| BackupOperation {
             request,
             name: format!(
-                "{}-{}{}",
+                "{}-{}{mark}{}",
                 self.first.owner.name(),
                 self.now.strftime("%Y%m%d-%H%M%S"),
                 destination.suffix
             ),
-            members: self.sources().unwrap_or_default(),
+            members: members.clone(),
             start_time: Time(self.now),
             completion_time: None,
-            error: None,
+            error: error.map(|why| format!("no ready source is known to hold the data: {why}")),
+            warning: warning.cloned(),
         };
         let request = meta
             .annotations
@@ -163,6 +206,7 @@ impl<'a> Backups<'a> {
                 ["verify", name, ..] if is_backup_name(name) => {
                     operation.name = name.into();
                     operation.members.truncate(1);
+                    (operation.error, operation.warning) = (None, None);
                 }
                 _ => {
                     operation.error = Some(format!(
@@ -186,14 +230,14 @@ impl<'a> Backups<'a> {
             .is_some_and(|due| due <= self.now.as_second());
         if is_due
             && failed_at.is_none_or(|at| self.now >= at.0 + RETRY_DELAY)
-            && self.sources().is_some()
+            && !members.is_empty()
         {
             status.scheduled = Some(operation("create".into()));
         }
     }
 
-    /// The pods to back up: a follower of a group if there is one, or the first pool whose members are all ready.
-    fn sources(&self) -> Option<Vec<String>> {
+    /// The pods to back up: a follower of a group if there is one, or the best pool whose members are all ready.
+    fn best_source(&self) -> Option<(Vec<String>, &SourceState)> {
         let is_ready = |member: &Member<'_>| {
             member
                 .status
@@ -204,15 +248,39 @@ impl<'a> Backups<'a> {
                 .status
                 .is_some_and(|status| status.groups.iter().any(|group| group.role == Role::Leader))
         };
-        self.pools.iter().find_map(|(size, pool)| {
+        self.sources.iter().find_map(|source| {
+            let (size, pool) = &self.pools[source.pool];
             let ready = pool.members.values().filter(|member| is_ready(member));
             let name = |member: &Member<'_>| pool.pod_name(member.ordinal);
-            match self.is_group {
-                true => Some(vec![name(ready.min_by_key(leads)?)]),
-                false => (*size > 0 && (0..*size).all(|at| is_ready(&pool.member(at))))
-                    .then(|| ready.map(name).collect()),
+            if self.is_group {
+                return Some((vec![name(ready.min_by_key(leads)?)], &source.state));
             }
+            (*size > 0 && (0..*size).all(|at| is_ready(&pool.member(at))))
+                .then(|| (ready.map(name).collect(), &source.state))
         })
+    }
+
+    /// Whether a source is worse than when it was chosen, for example because it has lost its volume since.
+    fn has_fallen_behind(&self, pod: &str, operation: &BackupOperation) -> bool {
+        let source = self
+            .sources
+            .iter()
+            .find(|it| self.pools[it.pool].1.ordinal(pod).is_some());
+        !is_verification(operation)
+            && source.is_some_and(|source| match source.state {
+                SourceState::Current => false,
+                SourceState::Suspect(_) => operation.warning.is_none(),
+                SourceState::Unusable(_) => true,
+            })
+    }
+
+    /// The reports of the members that have finished an operation.
+    fn reports(&self, operation: &BackupOperation) -> impl Iterator<Item = &'a BackupProgress> {
+        let id = request_id(operation);
+        let statuses = self.pools.iter().flat_map(|(_, pool)| pool.statuses());
+        statuses
+            .filter_map(|status| status.backup.as_ref())
+            .filter(move |it| it.request == id && !it.running)
     }
 
     fn poll(
@@ -226,7 +294,7 @@ impl<'a> Backups<'a> {
                 "too few members are ready to take it; wait until the resource is Ready".into(),
             );
         }
-        let id = format!("{}@{}", operation.name, operation.start_time.0.as_second());
+        let id = request_id(operation);
         let (mut actions, mut is_running, mut backups) = (Vec::new(), false, None);
         for (index, pod) in operation.members.iter().enumerate() {
             let member = self
@@ -254,6 +322,9 @@ impl<'a> Backups<'a> {
                 }
                 Some(_) if self.now > operation.start_time.0 + ACCEPT_TIMEOUT => {
                     return Err(format!("{pod} restarted, or did not accept the request"));
+                }
+                Some(_) if self.has_fallen_behind(pod, operation) => {
+                    return Ok(Progress::NeedsNewSource);
                 }
                 Some(_) => {
                     let part = (!is_verification(operation)).then_some(BackupPart {
@@ -286,6 +357,7 @@ impl<'a> Backups<'a> {
 
 enum Progress<'a> {
     Running(Vec<Action>),
+    NeedsNewSource,
     Done(&'a [BackupSummary]),
 }
 
@@ -293,17 +365,33 @@ fn is_verification(operation: &BackupOperation) -> bool {
     operation.request.trim_start().starts_with("verify")
 }
 
-fn entry(backup: &BackupSummary) -> BackupEntry {
+fn request_id(operation: &BackupOperation) -> String {
+    format!("{}@{}", operation.name, operation.start_time.0.as_second())
+}
+
+fn entry(backup: &BackupSummary, previous: &[BackupEntry]) -> BackupEntry {
+    // A member of release 3 does not record a failed verification.
+    let has_failed = previous
+        .iter()
+        .any(|it| it.name == backup.name && it.failed_verification);
     BackupEntry {
         name: backup.name.clone(),
         time: Time(Timestamp::from_second(backup.time).unwrap_or_default()),
         bytes: backup.bytes.try_into().unwrap_or(i64::MAX),
+        suspect: is_suspect_backup(&backup.name),
+        failed_verification: backup.failed_verification || has_failed,
     }
 }
 
 fn event(operation: &BackupOperation) -> Event {
     let (reason, outcome) = match (&operation.error, is_verification(operation)) {
-        (None, false) => ("BackupCompleted", "was written and verified".into()),
+        (None, false) => match &operation.warning {
+            None => ("BackupCompleted", "was written and verified".into()),
+            Some(why) => (
+                "BackupSuspect",
+                format!("was written and verified, but {why}"),
+            ),
+        },
         (None, true) => ("BackupVerified", "is intact".into()),
         (Some(error), false) => ("BackupFailed", format!("failed: {error}")),
         (Some(error), true) => (
@@ -312,7 +400,7 @@ fn event(operation: &BackupOperation) -> Event {
         ),
     };
     Event {
-        warning: operation.error.is_some(),
+        warning: operation.error.is_some() || operation.warning.is_some(),
         reason,
         message: format!("backup {} {outcome}", operation.name),
     }

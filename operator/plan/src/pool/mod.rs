@@ -8,6 +8,7 @@ mod adoption;
 mod analysis;
 mod argo_analysis;
 mod backup;
+mod backup_source;
 pub(crate) mod build;
 mod canary;
 mod canary_traffic;
@@ -34,6 +35,7 @@ pub(crate) mod volumes;
 
 pub use backup::BACKUP;
 pub(crate) use backup::Backups;
+pub use backup_source::{BackupSource, SourceState};
 pub use build::{ManagedCertificate, TokenSecret, is_member_service};
 pub(crate) use canary::advance_canary;
 pub(crate) use conditions::{finish_status, set_invalid_conditions, update_status};

@@ -1,5 +1,6 @@
 //! The GeoStore kind: regions of independent members that replicate CRDTs. Each region is one pool (StatefulSet).
 
+mod backup;
 mod constants;
 mod decide;
 #[cfg(feature = "testing")]
@@ -20,7 +21,7 @@ use serde_json::Value;
 
 use crate::common::auth::export;
 use crate::common::curl::curl;
-use crate::pool::{KindNames, Pool, PoolName};
+use crate::pool::{BackupSource, KindNames, Pool, PoolName};
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal, Rules,
@@ -70,6 +71,10 @@ impl Kind for GeoStores {
 
     fn voters(_: &ValidGeoStore) -> Option<Voters> {
         None
+    }
+
+    fn backup_sources(resource: &GeoStore, pools: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        backup::sources(resource, pools)
     }
 
     /// A fake member loads the topology and moves its data at once.

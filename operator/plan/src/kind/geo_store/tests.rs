@@ -1,5 +1,6 @@
 //! Table tests of a GeoStore's decisions and status, each on a single observation.
 
+mod backup;
 mod scenario;
 
 use serde_json::json;

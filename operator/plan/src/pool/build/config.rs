@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use sha2::{Digest, Sha256};
 
 use super::backup;
+use crate::Object;
 use crate::digest::short;
 use crate::pool::Pool;
 
@@ -35,6 +36,21 @@ pub(super) fn config_map(pool: &Pool) -> ConfigMap {
         ),
         ..ConfigMap::default()
     }
+}
+
+/// The pool's live ConfigMap with only its backup file brought up to date. `None` if that changes nothing.
+pub(crate) fn with_current_backup_file(pool: &Pool, live: &[Object]) -> Option<Object> {
+    let mut wanted = config_map(pool);
+    let file = wanted.data.take()?.remove(backup::FILE)?;
+    wanted.data = live.iter().find_map(|object| match object {
+        Object::ConfigMap(live) if live.metadata.name == wanted.metadata.name => live.data.clone(),
+        _ => None,
+    });
+    let previous = wanted
+        .data
+        .as_mut()?
+        .insert(backup::FILE.into(), file.clone());
+    (previous != Some(file)).then_some(Object::ConfigMap(wanted))
 }
 
 /// A digest of the settings whose change needs a restart. It omits the survivor of a rebuild, who is named only for one start.

@@ -16,6 +16,7 @@ use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use certificate::ManagedCertificate;
+pub(crate) use config::with_current_backup_file;
 pub use services::is_member_service;
 pub(crate) use statefulset::stateful_set;
 pub use tokens::TokenSecret;

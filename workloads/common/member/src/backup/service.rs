@@ -12,8 +12,8 @@ use quorate_node::health::StatusSource;
 use quorate_node::http::body;
 use quorate_node::http::problem::{ApiError, busy};
 use quorate_wire::{
-    BackupProgress, BackupRequest, BackupSummary, MemberProblem, MemberStatus, RESTORE_FAILED,
-    RestoreSource,
+    BackupDestination, BackupProgress, BackupRequest, BackupSummary, MemberProblem, MemberStatus,
+    RESTORE_FAILED, RestoreSource,
 };
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
@@ -102,6 +102,7 @@ impl Backups {
             return Err(busy("another backup operation is in progress"));
         }
         (progress.request, progress.running) = (request.id.clone(), true);
+        progress.retention_error = None;
         let backups = self.clone();
         tokio::spawn(async move {
             let (worker, name, started) = (backups.clone(), request.name.clone(), Instant::now());
@@ -128,11 +129,16 @@ impl Backups {
         request: &BackupRequest,
         snapshot: impl Fn() -> Result<S>,
     ) -> Result<Vec<BackupSummary>> {
-        let BackupRequest {
-            destination, name, ..
-        } = request;
+        let (name, destination) = (&request.name, request.destination.clone().normalized());
         let started = Instant::now();
-        while self.settings.config()?.destination.as_ref() != Some(destination) {
+        while self
+            .settings
+            .config()?
+            .destination
+            .map(BackupDestination::normalized)
+            .as_ref()
+            != Some(&destination)
+        {
             ensure!(
                 started.elapsed() < CONFIG_TIMEOUT && !self.stop.is_cancelled(),
                 "the member has not received the current spec.backup"
@@ -154,6 +160,7 @@ impl Backups {
                     error = describe(&error),
                     "the retention rule could not be applied"
                 );
+                self.state().progress.retention_error = Some(describe(&error));
             }
         };
         let (time, snapshot) = (unix_seconds(), snapshot()?);

@@ -73,6 +73,6 @@ fn open(
     BackupStore::in_bucket(
         bucket,
         &location.prefix,
-        S3Credentials::read(read, read("ca.crt"))?,
+        S3Credentials::read(read, read("ca.crt"))?.or_environment_proxy(),
     )
 }

@@ -1,0 +1,226 @@
+//! Tests of the choice and the marking of a backup's source, and of backups under an invalid spec.
+
+use jiff::Timestamp;
+use quorate_wire::{BackupProgress, is_suspect_backup};
+use serde_json::{Value, json};
+
+use super::scenario::{Scenario, parse};
+use super::{Edit, GeoStores};
+use crate::{AnyDesired, BACKUP, Maintenance, Object, Stage};
+
+const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+
+fn report(it: &mut Scenario, region: &str, field: &str, value: impl Into<Value> + Clone) {
+    for ordinal in 0..3 {
+        it.report(&format!("{region}-{ordinal}"), field, value.clone());
+    }
+}
+
+fn report_progress(it: &mut Scenario, progress: &BackupProgress) {
+    for response in it.observed.members.values_mut() {
+        response.status.as_mut().unwrap().backup = Some(progress.clone());
+    }
+}
+
+/// A store of 1,523 keys with one good backup, and a request for another.
+fn requested() -> Scenario {
+    let mut it = Scenario::new();
+    it.resource["spec"]["backup"] = json!({ "keep": 1, "volume": { "claimName": "backups" } });
+    it.resource["metadata"]["annotations"] = json!({ BACKUP: "create 1" });
+    it.resource["status"]["backup"] =
+        json!({ "backups": [{ "name": "old", "time": NOW.to_string(), "bytes": 121_601 }] });
+    report_progress(&mut it, &BackupProgress::default());
+    for region in ["eu", "us"] {
+        report(&mut it, region, "keys", 1523);
+        report(&mut it, region, "replicationFactor", 3);
+    }
+    it
+}
+
+fn cut(it: &mut Scenario, eu_keys: u64) {
+    report(it, "eu", "keys", eu_keys);
+    report(it, "eu", "unreachable", ["us-0", "us-1", "us-2"]);
+    report(it, "us", "unreachable", ["eu-0", "eu-1", "eu-2"]);
+}
+
+/// Stores the next status, and returns its `backup`.
+fn reconcile(it: &mut Scenario) -> Value {
+    it.resource["status"] = it.desired().decide(&it.observed, NOW).status.json();
+    it.resource["status"]["backup"].clone()
+}
+
+#[test]
+fn a_backup_comes_from_a_region_that_holds_the_data_or_fails() {
+    // The outcome with both regions ready, and with only eu.
+    let cases: [(&str, Edit, [&str; 2]); 9] = [
+        ("healthy", |_| {}, ["eu", "eu"]),
+        (
+            "cut off and empty",
+            |it| cut(it, 0),
+            ["us, suspect", "fails"],
+        ),
+        (
+            "emptied, then written to",
+            |it| cut(it, 9),
+            ["us, suspect", "fails"],
+        ),
+        (
+            "cut off and behind",
+            |it| cut(it, 1022),
+            ["us, suspect", "eu, suspect"],
+        ),
+        (
+            "reconnected and empty",
+            |it| report(it, "eu", "keys", 0),
+            ["us", "fails"],
+        ),
+        (
+            "refilling",
+            |it| report(it, "eu", "keys", 1022),
+            ["us", "eu, suspect"],
+        ),
+        (
+            "recovering",
+            |it| it.report("eu-1", "recoveringPartitions", 1),
+            ["us", "fails"],
+        ),
+        (
+            "lagging",
+            |it| {
+                report(
+                    it,
+                    "us",
+                    "divergence",
+                    json!([{ "from": "us", "to": "eu", "ageMs": 9000 }]),
+                )
+            },
+            ["us", "eu, suspect"],
+        ),
+        (
+            "all volumes lost",
+            |it| {
+                report(it, "eu", "keys", 0);
+                report(it, "us", "keys", 0);
+            },
+            ["eu, suspect", "eu, suspect"],
+        ),
+    ];
+    for (case, edit, expected) in cases {
+        let found = [true, false].map(|is_us_ready| {
+            let mut it = requested();
+            edit(&mut it);
+            if !is_us_ready {
+                it.stop("us-2");
+            }
+            let operation = reconcile(&mut it)["requested"].take();
+            let region = operation["members"][0]
+                .as_str()
+                .unwrap()
+                .split('-')
+                .nth(2)
+                .unwrap();
+            if operation["error"].is_string() {
+                "fails".into()
+            } else if is_suspect_backup(operation["name"].as_str().unwrap()) {
+                format!("{region}, suspect")
+            } else {
+                region.into()
+            }
+        });
+        assert_eq!(found, expected, "{case}");
+    }
+}
+
+#[test]
+fn a_source_that_is_emptied_after_it_was_chosen_is_replaced() {
+    let mut it = requested();
+    assert_eq!(reconcile(&mut it)["requested"]["members"][0], "a-geo-eu-0");
+    cut(&mut it, 0);
+    let decision = it
+        .desired()
+        .decide(&it.observed, Timestamp::from_second(1).unwrap());
+    assert_eq!(decision.actions, []);
+    assert_eq!(
+        decision.status.json()["backup"]["requested"]["members"][0],
+        "a-geo-us-0"
+    );
+}
+
+#[test]
+fn members_of_release_3_are_told_to_keep_doubtful_backups_in_addition() {
+    let keep = |it: &Scenario| {
+        let destination = it.desired().pools[0]
+            .backup
+            .config
+            .destination
+            .clone()
+            .unwrap();
+        (destination.keep, destination.normalized().keep)
+    };
+    let mut it = requested();
+    assert_eq!(keep(&it), (1, 1));
+    cut(&mut it, 0);
+    reconcile(&mut it);
+    assert_eq!(keep(&it), (2, 1));
+
+    let mut it = requested();
+    let backups = it.resource["status"]["backup"]["backups"]
+        .as_array_mut()
+        .unwrap();
+    backups.push(json!({ "name": "new", "time": NOW.to_string(), "bytes": 99 }));
+    it.resource["metadata"]["annotations"][BACKUP] = json!("verify new 1");
+    reconcile(&mut it);
+    report_progress(
+        &mut it,
+        &parse(json!({ "request": "new@0", "error": "part 0 is corrupt" })),
+    );
+    assert_eq!(reconcile(&mut it)["backups"][1]["failedVerification"], true);
+    assert_eq!(keep(&it), (2, 1));
+}
+
+#[test]
+fn a_failed_deletion_is_reported_and_the_backup_counts() {
+    let mut it = requested();
+    let name = reconcile(&mut it)["requested"]["name"].take();
+    let (request, backups) = (
+        format!("{}@0", name.as_str().unwrap()),
+        json!([{ "name": name, "time": 0, "bytes": 99 }]),
+    );
+    report_progress(
+        &mut it,
+        &parse(json!({ "request": request, "backups": backups, "retentionError": "denied" })),
+    );
+    let status = reconcile(&mut it);
+    assert!(
+        status["retentionError"] == "denied" && status["lastSuccessTime"].is_string(),
+        "{status}"
+    );
+}
+
+#[test]
+fn an_invalid_resource_follows_its_last_applied_spec_even_if_that_was_never_ready() {
+    let mut it = requested();
+    it.resource["spec"]["tls"] = json!({ "issuer": "Operator", "altNames": ["new.test"] });
+    it.observed.objects = it
+        .desired()
+        .build(&Stage::default())
+        .into_iter()
+        .filter(|object| matches!(object, Object::ConfigMap(_)))
+        .collect();
+    cut(&mut it, 1523);
+    for pod in ["us-0", "us-1", "us-2"] {
+        it.stop(pod);
+    }
+    reconcile(&mut it);
+    assert!(it.resource["status"]["stableSpec"].is_null());
+    let desired = it.desired();
+    let maintenance =
+        |it: &Scenario| Maintenance::of::<GeoStores>(&it.resource, &desired.env, &it.observed, NOW);
+    it.resource["spec"]["backup"]["schedule"] = json!("never");
+    it.resource["spec"]["tls"]["altNames"] = json!(["?"]);
+    let work = maintenance(&it).unwrap();
+    assert_eq!(work.certificate.unwrap(), desired.certificate().unwrap());
+    assert_eq!((work.actions.len(), work.config_maps.len()), (3, 2));
+    it.resource["spec"]["paused"] = json!(true);
+    assert!(maintenance(&it).is_none());
+}

@@ -1,0 +1,21 @@
+//! What a kind knows about a pool as the source of a backup.
+
+/// A pool that a backup could come from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSource {
+    /// Its index among the pools that hold data.
+    pub pool: usize,
+    /// Whether it has the data.
+    pub state: SourceState,
+}
+
+/// Whether a pool has the resource's data. The text gives the reason, for users.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SourceState {
+    /// It has caught up.
+    Current,
+    /// It may lack some data, so its backup is marked and replaces no good one.
+    Suspect(String),
+    /// It is not known to hold the data.
+    Unusable(String),
+}
