@@ -16,6 +16,8 @@ fn backups_and_renewal_continue_under_an_invalid_spec() -> Result<()> {
     let backup = json!({ "volume": { "claimName": "backups" }, "schedule": "*/2 * * * * *" });
     host.create(json!({ "members": 1, "tls": { "issuer": "Operator", "lifetimeSeconds": 60 }, "backup": backup }))?;
 
+    // A restarted `up` applies the last document again, which must not be the valid spec.
+    host.apply_document(json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter", "metadata": { "name": "other" }, "spec": { "paused": true } }))?;
     // Kubernetes admits this spec. `quorate apply` does not, so the test edits the stored resource.
     host.up.stop(Signal::TERM, DEADLINE)?;
     let file = host.sh("find \"$PWD/state\" -path '*/raftclusters/default/demo*'")?;
@@ -37,7 +39,6 @@ fn backups_and_renewal_continue_under_an_invalid_spec() -> Result<()> {
             Ok(host.sh(command)? != before)
         })?;
     }
-    host.back_up()?;
     ensure!(is_invalid()?);
     Ok(())
 }
