@@ -52,6 +52,7 @@ spec:
   #  maxRequestBytes: 16777216
   #  maxOutputBytes: 67108864
 
+  # A hash, list, set or sorted set may fill the memory, unless `limits.maxCollectionBytes` is set.
   # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {issuer: Operator}` they use TLS.
   # docs/kinds/cache.md describes `acl` (users), `notifyKeyspaceEvents`, `tier` (a disk tier) and `origins` (read-through).
 

@@ -109,6 +109,11 @@
 - case: values that do not fit
   spec: { memory: 64Mi, limits: { maxValueBytes: 33554432 } }
   error: memory must hold 4 values of limits.maxValueBytes
+- case: a limit for collections
+  spec: { limits: { maxCollectionBytes: 1048576 } }
+- case: collections without room
+  spec: { limits: { maxCollectionBytes: 0 } }
+  error: limits.maxCollectionBytes must be at least 1
 - case: a request buffer without room
   spec: { limits: { maxRequestBytes: 1024 } }
   error: limits.maxRequestBytes must be 65536 (64 KiB) to

@@ -100,15 +100,15 @@ const LOADS: [(&str, Round); 7] = [
     }),
 ];
 
-struct Client(BufReader<TcpStream>);
+pub(super) struct Client(BufReader<TcpStream>);
 
 impl Client {
-    fn open(address: &str) -> Result<Self> {
+    pub fn open(address: &str) -> Result<Self> {
         Ok(Self(BufReader::new(TcpStream::connect(address)?)))
     }
 
     /// The first line of the reply.
-    fn call(&mut self, request: &str) -> Result<String> {
+    pub fn call(&mut self, request: &str) -> Result<String> {
         self.0
             .get_mut()
             .write_all(format!("{request}\r\n").as_bytes())?;
@@ -122,7 +122,7 @@ impl Client {
     }
 
     /// Sends a pipeline of commands with integer replies, and returns their sum.
-    fn sum(&mut self, requests: impl Iterator<Item = String>) -> Result<usize> {
+    pub fn sum(&mut self, requests: impl Iterator<Item = String>) -> Result<usize> {
         let requests: Vec<_> = requests.map(|request| request + "\r\n").collect();
         self.0.get_mut().write_all(requests.concat().as_bytes())?;
         requests
@@ -293,7 +293,7 @@ fn the_replication_backlog_counts_against_the_memory_budget() -> Result<()> {
 }
 
 /// The peak resident set size of a process.
-fn peak_megabytes(pid: i32) -> Result<u64> {
+pub(super) fn peak_megabytes(pid: i32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let peak = peak.and_then(|line| line.trim().strip_suffix(" kB"));

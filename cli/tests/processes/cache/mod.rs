@@ -1,6 +1,7 @@
 //! Cache tests on real processes: the fixture, and a test that the example commands that `quorate up` prints work with Redis's
 //! own tools.
 
+mod collections;
 mod connections;
 mod failover;
 mod faults;

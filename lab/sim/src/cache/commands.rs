@@ -53,7 +53,7 @@ const TYPES: [(&str, &[&str]); 5] = [
             "RPOP A 2",
             "LSET A -# #",
             "LINSERT A BEFORE # #",
-            "LREM A -1 #",
+            "LREM A -# #",
             "LTRIM A 1 #",
             "LMOVE A B LEFT RIGHT",
             "RPOPLPUSH A A",

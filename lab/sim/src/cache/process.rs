@@ -229,8 +229,19 @@ impl World {
                     .is_some_and(|it| matches!(it.node.role(), Role::Primary { .. }));
                 self.in_progress(if is_import { MIGRATION } else { RESYNC }, nodes);
                 for change in frames(chunk).flat_map(|frame| frame.changes()) {
-                    if let Ok(Change::Put { key, .. }) = change {
-                        self.count_copy(to, "the key with hash", fingerprint(key));
+                    match change {
+                        Ok(Change::Put { key, value, .. }) => {
+                            self.count_copy(to, "the key with hash", fingerprint(key));
+                            // A copy in pieces starts with an empty collection.
+                            let counter = if is_import {
+                                "collections migrated in pieces"
+                            } else {
+                                "collections resynced in pieces"
+                            };
+                            self.counters.add_if(counter, value.is_empty());
+                        }
+                        Ok(Change::Edit { .. }) => self.counters.add("pieces of collections"),
+                        _ => {}
                     }
                 }
             }

@@ -73,12 +73,20 @@ impl Store {
         let settings = Settings {
             memory: MEMORY,
             jitter_percent: (seed % 2 * 30) as u8,
+            // With tiny pieces, a few elements make a large collection.
+            piece_bytes: match dataset {
+                Dataset::Mixed => [1, 2, 64 << 10][(seed % 3) as usize],
+                _ => 256,
+            },
             seed,
             cluster: true,
             journal: true,
             ..Settings::default()
         };
-        let read = |command: String| (parse(&command), command.starts_with("SMEMBERS"));
+        let read = |command: String| {
+            let is_unordered = command.starts_with("SMEMBERS") || command.starts_with("HGETALL");
+            (parse(&command), is_unordered)
+        };
         Self {
             engine: Engine::new(settings),
             dataset,

@@ -100,6 +100,12 @@ pub const VALUES_FIT: Rule = (
     "memory must hold 4 values of limits.maxValueBytes, or one value could evict all others: raise memory or lower the limit",
 );
 
+/// Bounds of `limits.maxCollectionBytes`.
+const MAX_COLLECTION_BYTES: Rule = (
+    "self >= 1",
+    "limits.maxCollectionBytes must be at least 1; leave it out for no limit",
+);
+
 /// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'command')",
@@ -265,8 +271,13 @@ pub struct CacheLimits {
     pub max_clients: i64,
     /// The longest key, in bytes.
     pub max_key_bytes: i64,
-    /// The largest value, in bytes: a string, or a hash with all its fields.
+    /// The largest value, in bytes: a string, or one element of a hash, list, set or sorted set.
     pub max_value_bytes: i64,
+    /// The largest hash, list, set or sorted set, in bytes: its elements plus up to 10 bytes each. A write beyond it gets an
+    /// error. Without it, a collection may fill `memory`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [{ "rule": MAX_COLLECTION_BYTES.0, "message": MAX_COLLECTION_BYTES.1 }]))]
+    pub max_collection_bytes: Option<i64>,
     /// Maximum size of an incomplete command, in bytes. A client that exceeds it is disconnected.
     pub max_request_bytes: i64,
     /// Maximum size of a client's output buffer, in bytes. A client that exceeds it is disconnected.
@@ -295,6 +306,7 @@ impl Default for CacheLimits {
             max_clients: limits::MAX_CLIENTS.default,
             max_key_bytes: limits::MAX_KEY_BYTES.default,
             max_value_bytes: limits::MAX_VALUE_BYTES.default,
+            max_collection_bytes: None,
             max_request_bytes: limits::MAX_REQUEST_BYTES.default,
             max_output_bytes: limits::MAX_OUTPUT_BYTES.default,
         }

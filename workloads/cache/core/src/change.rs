@@ -56,7 +56,7 @@ pub enum Change<'a> {
         /// The replacement.
         bytes: &'a [u8],
     },
-    /// Changes a list, set or sorted set (feature level 2). A replica that lacks the entry ignores it.
+    /// Changes a collection (feature level 2). A replica that lacks the entry ignores it.
     Edit {
         /// Its database.
         database: u8,
@@ -71,6 +71,18 @@ pub enum Change<'a> {
         database: u8,
         /// Its key.
         key: &'a [u8],
+    },
+    /// Copies or renames a large collection within its slot (feature level 3). A replica that lacks
+    /// the source only deletes the target, and gets it in the snapshot.
+    Copy {
+        /// Its database.
+        database: u8,
+        /// The source's key.
+        from: &'a [u8],
+        /// The target's key.
+        key: &'a [u8],
+        /// Whether the source is deleted.
+        is_move: bool,
     },
     /// Empties a database.
     Flush {
@@ -97,6 +109,7 @@ const FLUSH: u8 = 4;
 const DROP: u8 = 5;
 const EDIT: u8 = 6;
 const DEMOTE: u8 = 7;
+const COPY: u8 = 8;
 
 /// The size of a frame's length prefix.
 const HEADER_LEN: usize = 4;
@@ -249,6 +262,14 @@ impl Journal {
         }
     }
 
+    pub(crate) fn copy_key(&mut self, database: u8, from: &[u8], to: &[u8], is_move: bool) {
+        if let Some(out) = self.begin(COPY, database) {
+            write_bytes(out, from);
+            write_bytes(out, to);
+            out.push(is_move.into());
+        }
+    }
+
     pub(crate) fn put(&mut self, entry: Entry<'_>) {
         if self.is_enabled {
             self.put_value(entry, entry.value());
@@ -384,6 +405,7 @@ pub(crate) fn touched_slots(bytes: &[u8]) -> Vec<u16> {
         | Change::Expire { key, .. }
         | Change::Edit { key, .. }
         | Change::Demote { key, .. }
+        | Change::Copy { key, .. }
         | Change::Splice { key, .. } => touched.push(slot::of(key)),
         Change::Flush { .. } => touched.extend(0..SLOTS),
         Change::Drop { slots } => touched.extend(slots.iter()),
@@ -404,6 +426,7 @@ pub(crate) fn filter_slots(bytes: &[u8], slots: &Slots) -> Vec<u8> {
                 | Change::Expire { key, .. }
                 | Change::Edit { key, .. }
                 | Change::Demote { key, .. }
+                | Change::Copy { key, .. }
                 | Change::Splice { key, .. } => {
                     if slots.contains(slot::of(key)) {
                         journal.copy(raw);
@@ -461,6 +484,12 @@ fn read_change<'a>(from: &mut &'a [u8]) -> Option<Change<'a>> {
         DEMOTE => Change::Demote {
             database,
             key: read_bytes(from)?,
+        },
+        COPY => Change::Copy {
+            database,
+            from: read_bytes(from)?,
+            key: read_bytes(from)?,
+            is_move: read_byte(from)? != 0,
         },
         FLUSH => Change::Flush { database },
         DROP => Change::Drop {

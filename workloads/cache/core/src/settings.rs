@@ -35,6 +35,10 @@ pub struct Settings {
     pub tier_bytes: u64,
     /// The origins of read-through keys.
     pub origins: Vec<Origin>,
+    /// The limit of a hash, list, set or sorted set, by its encoded size.
+    pub max_collection_bytes: Option<usize>,
+    /// The size of the pieces in which a snapshot copies a collection. Not zero.
+    pub piece_bytes: usize,
     /// Times scripts. The default stands still.
     pub stopwatch: Stopwatch,
 }
@@ -52,6 +56,8 @@ impl Default for Settings {
             event_classes: EventClasses::default(),
             tier_bytes: 0,
             origins: Vec::new(),
+            max_collection_bytes: None,
+            piece_bytes: 64 << 10,
             stopwatch: Duration::default,
         }
     }

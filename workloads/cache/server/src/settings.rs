@@ -86,9 +86,12 @@ pub struct MemberSettings {
     /// Maximum key size
     #[arg(long, default_value_t = limits::MAX_KEY_BYTES.default as usize)]
     pub max_key_bytes: usize,
-    /// Maximum value size
+    /// Maximum size of a string, or of one element of a collection
     #[arg(long, default_value_t = limits::MAX_VALUE_BYTES.default as usize)]
     pub max_value_bytes: usize,
+    /// Maximum size of a hash, list, set or sorted set; only the memory limits it by default
+    #[arg(long)]
+    pub max_collection_bytes: Option<usize>,
     /// Maximum buffered input per client
     #[arg(long, default_value_t = limits::MAX_REQUEST_BYTES.default as usize)]
     pub max_request_bytes: usize,
@@ -173,6 +176,8 @@ impl MemberSettings {
             tier_bytes: self.tier_bytes,
             origins: self.origins()?,
             stopwatch: || STARTED.elapsed(),
+            max_collection_bytes: self.max_collection_bytes,
+            ..Default::default()
         })
     }
 
@@ -222,6 +227,9 @@ impl Settings for MemberSettings {
         }
         if let Some(error) = self.allowed_hosts.host_error() {
             errors.add("allowed_hosts", error);
+        }
+        if self.max_collection_bytes == Some(0) {
+            errors.add("max_collection_bytes", "must be at least 1");
         }
         check_limits(self, &limits::LIMITS, &[], errors);
         check_limits(self, &[limits::MEMORY_BYTES], &[limits::VALUES_FIT], errors);
@@ -275,6 +283,7 @@ mod tests {
         for (more, expected_error) in [
             ("--health-port=6379", "--health-port"),
             ("--memory-bytes=1", "32 MiB"),
+            ("--max-collection-bytes=0", "at least 1"),
             ("--max-value-bytes=99999999", "4 times maxValueBytes"),
             ("--max-clients=0", "must be 1 to 1048576"),
             ("--eviction=Random", "--eviction"),

@@ -30,6 +30,9 @@ pub(super) fn lines(valid: &ValidCache) -> String {
     if let Some(bytes) = valid.tier_bytes {
         let _ = writeln!(file, "tierBytes: {bytes}");
     }
+    if let Some(bytes) = valid.limits.max_collection_bytes {
+        let _ = writeln!(file, "maxCollectionBytes: {bytes}");
+    }
     if !valid.origins.is_empty() {
         // The file is a flat map, so the list is a string of JSON.
         let _ = writeln!(file, "origins: {}", json!(json!(valid.origins).to_string()));

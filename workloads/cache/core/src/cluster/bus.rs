@@ -11,7 +11,8 @@ use super::wire::{Malformed, wire};
 use crate::push::Publication;
 
 /// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
-pub const FEATURE_LEVEL: u32 = 2;
+/// Level 3 adds large collections: hash tables, and the changes that avoid copying one whole.
+pub const FEATURE_LEVEL: u32 = 3;
 
 /// The maximum message size. It fits the largest value.
 pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);

@@ -1,4 +1,4 @@
-//! The changes to lists, sets and sorted sets. Commands, replication and the undo log of scripts all use them.
+//! The changes to collections. Commands, replication and the undo log of scripts all use them.
 
 use crate::encoding::{read_byte, read_bytes, read_score, read_varint, write_bytes, write_varint};
 
@@ -7,7 +7,7 @@ use crate::encoding::{read_byte, read_bytes, read_score, read_varint, write_byte
 pub enum Edit<'a> {
     /// Adds a member to a set, or sets its score in a sorted set.
     Add(&'a [u8], f64),
-    /// Removes a member of a set or sorted set.
+    /// Removes a member of a set or sorted set, or a field of a hash.
     Remove(&'a [u8]),
     /// Inserts an element into a list at an index.
     Insert(usize, &'a [u8]),
@@ -22,6 +22,20 @@ pub enum Edit<'a> {
     },
     /// Adds the next part of a large collection in a snapshot, in the encoding of a whole collection.
     Extend(&'a [u8]),
+    /// Sets a field of a hash to a value (feature level 3).
+    SetField(&'a [u8], &'a [u8]),
+    /// Removes a sorted set's members from one member and score through another. Unlike a range of
+    /// ranks, it is valid on a partial copy (feature level 3).
+    RemoveBetween((&'a [u8], f64), (&'a [u8], f64)),
+    /// Removes equal elements from a list (feature level 3).
+    RemoveMatches {
+        /// The index of the first.
+        start: usize,
+        /// Their number.
+        count: usize,
+        /// Their value.
+        value: &'a [u8],
+    },
 }
 
 impl<'a> Edit<'a> {
@@ -59,6 +73,28 @@ impl<'a> Edit<'a> {
                 write_varint(out, removed as u64);
                 write_bytes(out, packed);
             }
+            Self::SetField(name, value) => {
+                out.push(5);
+                write_bytes(out, name);
+                write_bytes(out, value);
+            }
+            Self::RemoveBetween(first, last) => {
+                out.push(6);
+                for (member, score) in [first, last] {
+                    write_bytes(out, member);
+                    out.extend_from_slice(&score.to_le_bytes());
+                }
+            }
+            Self::RemoveMatches {
+                start,
+                count,
+                value,
+            } => {
+                out.push(7);
+                write_varint(out, start as u64);
+                write_varint(out, count as u64);
+                write_bytes(out, value);
+            }
             Self::Extend(encoded) => {
                 out.push(4);
                 write_bytes(out, encoded);
@@ -77,6 +113,16 @@ impl<'a> Edit<'a> {
                 packed: read_bytes(from)?,
             },
             4 => Self::Extend(read_bytes(from)?),
+            5 => Self::SetField(read_bytes(from)?, read_bytes(from)?),
+            6 => Self::RemoveBetween(
+                (read_bytes(from)?, read_score(from)?),
+                (read_bytes(from)?, read_score(from)?),
+            ),
+            7 => Self::RemoveMatches {
+                start: read_varint(from)? as usize,
+                count: read_varint(from)? as usize,
+                value: read_bytes(from)?,
+            },
             _ => return None,
         })
     }

@@ -1,4 +1,4 @@
-//! An element of a list, set or sorted set. A short one needs no allocation.
+//! An element of a collection. A short one needs no allocation.
 
 use std::ops::Deref;
 
@@ -40,11 +40,14 @@ pub(super) struct Sizes {
     pub payload: usize,
     /// Their allocations, with malloc's header and alignment.
     pub heap: usize,
+    /// The longest element so far, which may have been removed.
+    pub longest: usize,
 }
 
 impl Sizes {
     pub fn add(&mut self, element: &[u8]) {
         self.payload += element.len();
+        self.longest = self.longest.max(element.len());
         self.heap += allocation(element);
     }
 
@@ -61,11 +64,22 @@ fn allocation(element: &[u8]) -> usize {
     }
 }
 
+/// From this length on, an array may be much of the memory, and keeps little spare capacity.
+const LONG_ARRAY: usize = 1 << 16;
+
 /// The capacity to add before an insertion. Doubling a large array would overshoot the memory limit.
 pub(super) fn growth(len: usize, capacity: usize) -> usize {
-    if len == capacity {
-        len / 8 + len.clamp(1, 32)
-    } else {
-        0
+    match len {
+        _ if len < capacity => 0,
+        LONG_ARRAY.. => len / 32,
+        _ => len / 8 + len.clamp(1, 32),
+    }
+}
+
+/// The capacity to shrink to after a removal, if too much is spare.
+pub(super) fn shrunk(len: usize, capacity: usize) -> Option<usize> {
+    match len {
+        LONG_ARRAY.. => (len + len / 16 < capacity).then_some(len + len / 64),
+        _ => (len + 4 < capacity / 2).then_some(len + len / 4),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::element::{Element, Sizes, growth};
+use super::element::{Element, Sizes, growth, shrunk};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct List {
@@ -52,8 +52,27 @@ impl List {
             values.for_each(|value| self.insert(usize::MAX, value));
             self.elements.rotate_left(tail);
         }
-        if self.len() + 4 < self.elements.capacity() / 2 {
-            self.elements.shrink_to(self.len() + self.len() / 4);
+        if let Some(capacity) = shrunk(self.len(), self.elements.capacity()) {
+            self.elements.shrink_to(capacity);
         }
+    }
+
+    /// The range from `start` through the next `count` elements that equal `value`.
+    pub fn span_of_matches(&self, start: usize, count: usize, value: &[u8]) -> Range<usize> {
+        let start = start.min(self.len());
+        let matches = (start..self.len()).filter(|at| self.get(*at) == value);
+        start..matches.take(count).last().map_or(start, |last| last + 1)
+    }
+
+    /// Removes the next `count` elements that equal `value`, without copying the others.
+    pub fn remove_matches(&mut self, start: usize, count: usize, value: &[u8]) {
+        let mut span = self.span_of_matches(start, count, value);
+        for at in span.clone() {
+            if self.get(at) != value {
+                self.elements.swap(span.start, at);
+                span.start += 1;
+            }
+        }
+        self.splice(span, std::iter::empty());
     }
 }

@@ -1,25 +1,36 @@
-//! Lists, sets and sorted sets. They live on the heap, and a key's entry holds only a handle.
+//! Lists, sets, sorted sets and large hashes. They live on the heap, and a key's entry holds only a handle.
 
 mod edit;
 mod element;
+mod garbage;
+mod hash;
 mod list;
+mod piece;
 mod rank_tree;
 mod set;
 mod sorted_set;
 
-use self::element::Element;
+use std::collections::BTreeMap;
+
+use self::element::{Element, Sizes};
 use self::list::List;
 use self::set::Set;
 use crate::encoding::{pack, read_bytes, read_score, unpack, write_bytes};
 use crate::hashing::Hashing;
 use crate::memory::Kind;
+use crate::memory::fields::{fields, write_name, write_value};
 use crate::table::Table;
 
 pub use edit::Edit;
+pub(crate) use garbage::Garbage;
+pub(crate) use hash::HashTable;
+pub(crate) use piece::PieceCursor;
 pub(crate) use sorted_set::SortedSet;
 
 /// The bytes that an element takes in the encoding besides its own: its length and its score.
 pub(crate) const ENCODED_OVERHEAD: usize = 10;
+/// The same for a short field of a hash: two lengths.
+pub(crate) const FIELD_OVERHEAD: usize = 2;
 /// The memory that an element takes besides its own bytes, at most.
 pub(crate) const MEMORY_OVERHEAD: usize = 80;
 
@@ -28,6 +39,7 @@ pub(crate) enum Collection {
     List(List),
     Set(Set),
     SortedSet(Box<SortedSet>),
+    Hash(Box<HashTable>),
 }
 
 impl Collection {
@@ -35,6 +47,7 @@ impl Collection {
         match kind {
             Kind::Set => Self::Set(Set::default()),
             Kind::SortedSet => Self::SortedSet(Box::default()),
+            Kind::HashTable => Self::Hash(Box::default()),
             _ => Self::List(List::default()),
         }
     }
@@ -44,6 +57,7 @@ impl Collection {
             Self::List(_) => Kind::List,
             Self::Set(_) => Kind::Set,
             Self::SortedSet(_) => Kind::SortedSet,
+            Self::Hash(_) => Kind::HashTable,
         }
     }
 
@@ -51,7 +65,8 @@ impl Collection {
         match self {
             Self::List(list) => list.len(),
             Self::Set(set) => set.len(),
-            Self::SortedSet(sorted) => sorted.len(),
+            Self::SortedSet(sorted) => sorted.members.len(),
+            Self::Hash(hash) => hash.len(),
         }
     }
 
@@ -61,17 +76,39 @@ impl Collection {
             Self::List(list) => list.bytes(),
             Self::Set(set) => set.bytes(),
             Self::SortedSet(sorted) => size_of::<SortedSet>() + sorted.bytes(),
+            Self::Hash(hash) => size_of::<HashTable>() + hash.names.bytes() + hash.values.bytes(),
+        }
+    }
+
+    fn sizes(&self) -> Sizes {
+        match self {
+            Self::List(list) => list.sizes,
+            Self::Set(set) => set.sizes,
+            Self::SortedSet(sorted) => sorted.members.sizes,
+            Self::Hash(hash) => {
+                let (names, values) = (hash.names.sizes, hash.values.sizes);
+                Sizes {
+                    payload: names.payload + values.payload,
+                    heap: names.heap + values.heap,
+                    longest: names.longest + values.longest,
+                }
+            }
         }
     }
 
     /// The approximate length of [`Self::encode`].
     pub fn encoded_bytes(&self) -> usize {
-        let sizes = match self {
-            Self::List(list) => list.sizes,
-            Self::Set(set) => set.sizes,
-            Self::SortedSet(sorted) => sorted.members.sizes,
+        let overhead = match self {
+            Self::Hash(_) => FIELD_OVERHEAD,
+            _ => ENCODED_OVERHEAD,
         };
-        sizes.payload + self.len() * ENCODED_OVERHEAD
+        self.sizes().payload + self.len() * overhead
+    }
+
+    /// An upper bound on the length of an element.
+    pub fn longest_element(&self) -> usize {
+        let sizes = self.sizes();
+        sizes.longest.min(sizes.payload)
     }
 
     /// The element at a position in storage order, with its score. The score is 1 unless the set is sorted.
@@ -80,6 +117,7 @@ impl Collection {
             Self::List(list) => (list.get(position), 1.0),
             Self::Set(set) => (set.get(position), 1.0),
             Self::SortedSet(sorted) => (sorted.members.get(position), sorted.scores[position]),
+            Self::Hash(hash) => (hash.names.get(position), 1.0),
         }
     }
 
@@ -87,10 +125,26 @@ impl Collection {
         (0..self.len()).map(|position| self.get(position))
     }
 
+    /// The positions in random order: a Fisher-Yates shuffle that stores only the swapped ones.
+    pub fn shuffled(&self, random: &mut fastrand::Rng) -> impl Iterator<Item = usize> {
+        let (len, mut swapped) = (self.len(), BTreeMap::new());
+        (0..len).map(move |step| {
+            let chosen = random.usize(step..len);
+            let displaced = swapped.get(&step).copied().unwrap_or(step);
+            swapped.insert(chosen, displaced).unwrap_or(chosen)
+        })
+    }
+
+    /// Appends the positions in one segment of the index: see [`Table::scan`].
+    pub fn scan(&self, from: u32, hashing: &Hashing, out: &mut Vec<u32>) -> Option<u32> {
+        let hash = |at: &u32| hashing.hash(self.get(*at as usize).0);
+        self.index()?.scan(from, hash, out)
+    }
+
     /// The score of a member, if it exists.
     pub fn score(&self, member: &[u8], hashing: &Hashing) -> Option<f64> {
         match self {
-            Self::List(_) => None,
+            Self::List(_) | Self::Hash(_) => None,
             Self::Set(set) => set.position(member, hashing).map(|_| 1.0),
             Self::SortedSet(sorted) => sorted
                 .members
@@ -99,19 +153,29 @@ impl Collection {
         }
     }
 
-    /// Replaces an element's own allocation of up to `max_bytes` by a copy, and returns the original.
-    pub fn reallocate(&mut self, position: usize, max_bytes: usize) -> Option<Box<[u8]>> {
-        let element = match self {
-            Self::List(list) => &mut list.elements[position],
-            Self::Set(set) => &mut set.members[position],
-            Self::SortedSet(sorted) => &mut sorted.members.members[position],
+    /// Replaces an element's own allocations of up to `max_bytes` by copies, and yields the originals.
+    pub fn reallocate(
+        &mut self,
+        position: usize,
+        max_bytes: usize,
+    ) -> impl Iterator<Item = Box<[u8]>> {
+        let (element, value) = match self {
+            Self::List(list) => (&mut list.elements[position], None),
+            Self::Set(set) => (&mut set.members[position], None),
+            Self::SortedSet(sorted) => (&mut sorted.members.members[position], None),
+            Self::Hash(hash) => (
+                &mut hash.names.members[position],
+                Some(&mut hash.values.elements[position]),
+            ),
         };
-        match element {
-            Element::Heap(bytes) if bytes.len() <= max_bytes => {
-                Some(std::mem::replace(bytes, bytes.clone()))
-            }
-            _ => None,
-        }
+        std::iter::once(element)
+            .chain(value)
+            .filter_map(move |element| match element {
+                Element::Heap(bytes) if bytes.len() <= max_bytes => {
+                    Some(std::mem::replace(bytes, bytes.clone()))
+                }
+                _ => None,
+            })
     }
 
     /// The positions of the members by their hashes, unless it is a list.
@@ -120,6 +184,7 @@ impl Collection {
             Self::List(_) => None,
             Self::Set(set) => Some(&set.index),
             Self::SortedSet(sorted) => Some(&sorted.members.index),
+            Self::Hash(hash) => Some(&hash.names.index),
         }
     }
 
@@ -165,6 +230,22 @@ impl Collection {
             (Self::SortedSet(sorted), Edit::Splice { start, removed, .. }) => {
                 sorted.remove_ranks(clamp(start, removed), hashing);
             }
+            (Self::SortedSet(sorted), Edit::RemoveBetween(first, last)) => {
+                let start = sorted.rank(first.0, first.1);
+                let end =
+                    sorted.partition_point(|member, score| (score, member) <= (last.1, last.0));
+                sorted.remove_ranks(start..end.max(start), hashing);
+            }
+            (
+                Self::List(list),
+                Edit::RemoveMatches {
+                    start,
+                    count,
+                    value,
+                },
+            ) => list.remove_matches(start, count, value),
+            (Self::Hash(hash), Edit::SetField(name, value)) => hash.insert(name, value, hashing),
+            (Self::Hash(hash), Edit::Remove(name)) => hash.remove(name, hashing),
             (collection, Edit::Extend(encoded)) => {
                 collection.extend(encoded, hashing, usize::MAX);
             }
@@ -172,16 +253,56 @@ impl Collection {
         }
     }
 
+    /// An edit with the same effect that is also valid on a partial copy.
+    pub fn without_ranks<'a>(&'a self, edit: Edit<'a>) -> Edit<'a> {
+        if let (
+            Self::SortedSet(sorted),
+            Edit::Splice {
+                start,
+                removed: removed @ 1..,
+                ..
+            },
+        ) = (self, edit)
+        {
+            let mut ends = sorted.at_ranks([start, start + removed - 1].into_iter());
+            match ends.next().zip(ends.next()).expect("two ranks were given") {
+                ((member, _), _) if removed == 1 => Edit::Remove(member),
+                (first, last) => Edit::RemoveBetween(first, last),
+            }
+        } else {
+            edit
+        }
+    }
+
     /// Emits the edits that undo `edit`, which has not been applied yet.
     pub fn invert(&self, edit: Edit<'_>, hashing: &Hashing, mut emit: impl FnMut(Edit<'_>)) {
         match edit {
-            Edit::Add(member, _) | Edit::Remove(member) => {
-                emit(match self.score(member, hashing) {
-                    Some(score) => Edit::Add(member, score),
-                    None => Edit::Remove(member),
-                })
+            Edit::Add(member, _) | Edit::Remove(member) | Edit::SetField(member, _) => {
+                let restore = match self {
+                    Self::Hash(hash) => hash
+                        .value(member, hashing)
+                        .map(|value| Edit::SetField(member, value)),
+                    _ => self
+                        .score(member, hashing)
+                        .map(|score| Edit::Add(member, score)),
+                };
+                emit(restore.unwrap_or(Edit::Remove(member)));
             }
-            Edit::Extend(_) => unreachable!("scripts apply no snapshots"),
+            Edit::Extend(_) | Edit::RemoveBetween(..) => unreachable!("only replicas apply these"),
+            Edit::RemoveMatches {
+                start,
+                count,
+                value,
+            } => {
+                if let Self::List(list) = self {
+                    let span = list.span_of_matches(start, count, value);
+                    emit(Edit::Splice {
+                        start,
+                        removed: span.len() - count,
+                        packed: &pack(span.map(|at| list.get(at))),
+                    });
+                }
+            }
             Edit::Insert(index, _) => emit(Edit::remove_range(index..index + 1)),
             Edit::Splice {
                 start,
@@ -210,14 +331,23 @@ impl Collection {
     /// Encodes the elements from a position on, until `out` has `max_bytes`. Returns the next position.
     pub fn encode_part(&self, mut position: usize, max_bytes: usize, out: &mut Vec<u8>) -> usize {
         while position < self.len() && out.len() < max_bytes {
-            let (element, score) = self.get(position);
-            write_bytes(out, element);
-            if self.kind() == Kind::SortedSet {
-                out.extend_from_slice(&score.to_le_bytes());
-            }
+            self.encode_element(position, out);
             position += 1;
         }
         position
+    }
+
+    /// A field has the encoding of a packed hash.
+    fn encode_element(&self, position: usize, out: &mut Vec<u8>) {
+        let (element, score) = self.get(position);
+        if let Self::Hash(hash) = self {
+            write_name(out, element);
+            return write_value(out, hash.values.get(position));
+        }
+        write_bytes(out, element);
+        if self.kind() == Kind::SortedSet {
+            out.extend_from_slice(&score.to_le_bytes());
+        }
     }
 
     /// Returns `None` if the bytes are malformed, or the result needs more memory than `max_bytes`.
@@ -228,6 +358,10 @@ impl Collection {
     }
 
     fn extend(&mut self, mut bytes: &[u8], hashing: &Hashing, max_bytes: usize) -> Option<()> {
+        if let Self::Hash(hash) = self {
+            fields(bytes).for_each(|field| hash.insert(field.name, field.value, hashing));
+            return (self.bytes() <= max_bytes).then_some(());
+        }
         while !bytes.is_empty() && self.bytes() <= max_bytes {
             let element = read_bytes(&mut bytes)?;
             let edit = match self.kind() {

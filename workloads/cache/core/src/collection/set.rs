@@ -2,7 +2,7 @@
 //!
 //! A removal moves the last member into the gap. Members therefore only move down, so a scan from the top misses none.
 
-use super::element::{Element, Sizes, growth};
+use super::element::{Element, Sizes, growth, shrunk};
 use crate::hashing::Hashing;
 use crate::table::Table;
 
@@ -50,8 +50,8 @@ impl Set {
         self.index.remove(hash(&gap), gap, hash);
         self.index.replace(hash(&last), last, gap);
         self.sizes.remove(&self.members.swap_remove(position));
-        if self.len() + 4 < self.members.capacity() / 2 {
-            self.members.shrink_to(self.len() + self.len() / 4);
+        if let Some(capacity) = shrunk(self.len(), self.members.capacity()) {
+            self.members.shrink_to(capacity);
         }
     }
 }

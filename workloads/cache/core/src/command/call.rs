@@ -65,9 +65,10 @@ impl<'a> Call<'a> {
         addr: Option<EntryAddr>,
         kind: Kind,
     ) -> Result<Option<EntryAddr>, CommandError> {
-        match addr {
-            Some(addr) if self.entry(addr).kind() != kind => Err(CommandError::WrongType),
-            addr => Ok(addr),
+        match addr.map(|addr| self.entry(addr).kind()) {
+            Some(Kind::HashTable) if kind == Kind::Hash => Ok(addr),
+            Some(found) if found != kind => Err(CommandError::WrongType),
+            _ => Ok(addr),
         }
     }
 

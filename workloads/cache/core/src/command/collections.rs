@@ -1,6 +1,5 @@
 //! What the commands for lists, sets and sorted sets share: creation, index ranges, length, removal, sampling and scans.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quorate_resp::{Reply, Version, glob};
@@ -45,16 +44,19 @@ impl Call<'_> {
         found: Option<EntryAddr>,
         elements: impl IntoIterator<Item = &'e [u8]>,
     ) -> Result<EntryAddr, super::Stop> {
-        if self.keyspace.journal.is_enabled() {
-            let before = found.map_or(0, |addr| self.keyspace.collection(addr).encoded_bytes());
-            let (count, bytes) = elements
-                .into_iter()
-                .fold((0, before), |(count, bytes), it| {
-                    (count + 1, bytes + it.len() + ENCODED_OVERHEAD)
-                });
-            self.check_edits(key, count)?;
-            self.keyspace.check_collection_size(bytes)?;
+        let before = found.map_or(0, |addr| self.keyspace.collection(addr).encoded_bytes());
+        // At the limit, existing members can still be updated. Without one, the lookups are saved.
+        let limited = found.filter(|_| self.keyspace.max_collection_bytes.is_some());
+        let (mut count, mut after) = (0, before);
+        for element in elements {
+            self.keyspace.check_growth(0, element.len())?;
+            count += 1;
+            if self.keyspace.score(limited, element).is_none() {
+                after += element.len() + ENCODED_OVERHEAD;
+            }
         }
+        self.check_edits(key, count)?;
+        self.keyspace.check_collection_growth(before, after)?;
         match found {
             Some(addr) => Ok(addr),
             None => Ok(self
@@ -201,13 +203,8 @@ pub(super) fn random(call: &mut Call<'_>) -> Done {
             reply_members(&mut call.reply, len, set.iter(), with_scores)
         }
         (Some(set), Some(count)) => {
-            // The first steps of a Fisher-Yates shuffle, storing only the swapped positions.
-            let mut swapped = BTreeMap::new();
-            let members = (0..count as usize).map(|step| {
-                let chosen = call.random.usize(step..len);
-                let displaced = swapped.get(&step).copied().unwrap_or(step);
-                set.get(swapped.insert(chosen, displaced).unwrap_or(chosen))
-            });
+            let positions = set.shuffled(call.random).take(count as usize);
+            let members = positions.map(|position| set.get(position));
             reply_members(&mut call.reply, count as usize, members, with_scores);
         }
     }

@@ -38,7 +38,11 @@ pub(super) fn dump(call: &mut Call<'_>) -> Done {
         Kind::Hash => live_fields(entry.value()),
         _ => call.keyspace.collection(addr).encode(),
     };
-    payload.extend([entry.kind().bits(), VERSION]);
+    let kind = match entry.kind() {
+        Kind::HashTable => Kind::Hash,
+        kind => kind,
+    };
+    payload.extend([kind.bits(), VERSION]);
     payload.extend(crc32c::crc32c(&payload).to_le_bytes());
     call.reply.bulk(&payload);
     Ok(())
@@ -48,7 +52,8 @@ fn open(payload: &[u8]) -> Option<(Kind, &[u8])> {
     let (body, checksum) = payload.split_last_chunk()?;
     match body {
         [value @ .., kind, VERSION] if crc32c::crc32c(body).to_le_bytes() == *checksum => {
-            Some((Kind::from_bits(*kind)?, value))
+            let kind = Kind::from_bits(*kind).filter(|kind| *kind != Kind::HashTable)?;
+            Some((kind, value))
         }
         _ => None,
     }
@@ -88,6 +93,9 @@ pub(super) fn restore(call: &mut Call<'_>) -> Done {
     } else if kind == Kind::Hash && !is_valid_hash(value) {
         return Err(malformed().into());
     } else {
+        if kind == Kind::Hash {
+            call.keyspace.check_collection_limit(0, value.len())?;
+        }
         let layout = EntryLayout {
             kind,
             database: key.database,

@@ -4,8 +4,8 @@ use quorate_resp::{Decimal, Version, glob, integer};
 
 use super::keys::Scan;
 use super::{Call, CommandError, Done, numbers};
-use crate::memory::Kind;
-use crate::memory::fields::{Field, fields, fields_from};
+use crate::keyspace::Key;
+use crate::memory::{EntryAddr, Kind};
 
 /// HSET and HMSET.
 pub(super) fn hset(call: &mut Call<'_>) -> Done {
@@ -15,10 +15,15 @@ pub(super) fn hset(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
     let mut hash = call.lookup(&key, Kind::Hash)?;
     let mut new = 0;
-    for at in (2..call.args.len()).step_by(2) {
-        let (is_new, addr) = call
-            .keyspace
-            .set_field(&key, hash, call.arg(at), call.arg(at + 1))?;
+    let args = call.args;
+    let fields = || {
+        (2..args.len())
+            .step_by(2)
+            .filter_map(|at| args.get(at).zip(args.get(at + 1)))
+    };
+    call.keyspace.check_fields(&key, hash, fields())?;
+    for (name, value) in fields() {
+        let (is_new, addr) = call.keyspace.set_field(&key, hash, name, value)?;
         hash = Some(addr);
         new += i64::from(is_new);
     }
@@ -29,12 +34,20 @@ pub(super) fn hset(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
+/// Sets the field that follows the key in the arguments.
+fn set_one(call: &mut Call<'_>, key: &Key<'_>, hash: Option<EntryAddr>, value: &[u8]) -> Done {
+    let name = call.arg(2);
+    call.keyspace.check_fields(key, hash, [(name, value)])?;
+    call.keyspace.set_field(key, hash, name, value)?;
+    Ok(())
+}
+
 pub(super) fn hsetnx(call: &mut Call<'_>) -> Done {
     let (key, name) = (call.key(1), call.arg(2));
     let hash = call.lookup(&key, Kind::Hash)?;
     let is_there = hash.is_some_and(|addr| call.keyspace.field(&key, addr, name).is_some());
     if !is_there {
-        call.keyspace.set_field(&key, hash, name, call.arg(3))?;
+        set_one(call, &key, hash, call.arg(3))?;
     }
     call.reply.integer((!is_there).into());
     Ok(())
@@ -44,7 +57,7 @@ pub(super) fn hget(call: &mut Call<'_>) -> Done {
     let (key, name) = (call.key(1), call.arg(2));
     let hash = call.read(&key, Kind::Hash)?;
     match hash.and_then(|addr| call.keyspace.field(&key, addr, name)) {
-        Some(field) => call.reply.bulk(field.value),
+        Some(value) => call.reply.bulk(value),
         None => call.reply.null(),
     }
     Ok(())
@@ -56,7 +69,7 @@ pub(super) fn hmget(call: &mut Call<'_>) -> Done {
     call.reply.array(call.args.len() - 2);
     for name in call.args.from(2).iter() {
         match hash.and_then(|addr| call.keyspace.field(&key, addr, name)) {
-            Some(field) => call.reply.bulk(field.value),
+            Some(value) => call.reply.bulk(value),
             None => call.reply.null(),
         }
     }
@@ -94,7 +107,7 @@ pub(super) fn hstrlen(call: &mut Call<'_>) -> Done {
     let field = hash.and_then(|addr| call.keyspace.field(&key, addr, name));
     let result = match call.command.name {
         "hexists" => field.is_some().into(),
-        _ => field.map_or(0, |field| field.value.len() as i64),
+        _ => field.map_or(0, |value| value.len() as i64),
     };
     call.reply.integer(result);
     Ok(())
@@ -103,19 +116,23 @@ pub(super) fn hstrlen(call: &mut Call<'_>) -> Done {
 /// HKEYS, HVALS and HGETALL.
 pub(super) fn hgetall(call: &mut Call<'_>) -> Done {
     let found = call.read(&call.key(1), Kind::Hash)?;
-    let hash = found.map_or(&b""[..], |addr| call.keyspace.entry(addr).value());
-    let length = fields(hash).count();
+    let fields = || {
+        found
+            .into_iter()
+            .flat_map(|addr| call.keyspace.all_fields(addr))
+    };
+    let length = fields().count();
     let name = call.command.name;
     match name {
         "hgetall" => call.reply.map(length),
         _ => call.reply.array(length),
     }
-    for field in fields(hash) {
+    for (field, value) in fields() {
         if name != "hvals" {
-            call.reply.bulk(field.name);
+            call.reply.bulk(field);
         }
         if name != "hkeys" {
-            call.reply.bulk(field.value);
+            call.reply.bulk(value);
         }
     }
     Ok(())
@@ -127,12 +144,11 @@ pub(super) fn hincrby(call: &mut Call<'_>) -> Done {
     let hash = call.lookup(&key, Kind::Hash)?;
     let field = hash.and_then(|addr| call.keyspace.field(&key, addr, name));
     let old = match field {
-        Some(field) => integer(field.value).ok_or(CommandError::HashNotInteger)?,
+        Some(value) => integer(value).ok_or(CommandError::HashNotInteger)?,
         None => 0,
     };
     let new = old.checked_add(by).ok_or(CommandError::Overflow)?;
-    call.keyspace
-        .set_field(&key, hash, name, Decimal::of(new).bytes())?;
+    set_one(call, &key, hash, Decimal::of(new).bytes())?;
     call.reply.integer(new);
     Ok(())
 }
@@ -145,12 +161,8 @@ pub(super) fn hincrbyfloat(call: &mut Call<'_>) -> Done {
     }
     let hash = call.lookup(&key, Kind::Hash)?;
     let field = hash.and_then(|addr| call.keyspace.field(&key, addr, name));
-    let new = numbers::sum(
-        field.map_or(b"0", |field| field.value),
-        by,
-        CommandError::HashNotFloat,
-    )?;
-    call.keyspace.set_field(&key, hash, name, new.as_bytes())?;
+    let new = numbers::sum(field.unwrap_or(b"0"), by, CommandError::HashNotFloat)?;
+    set_one(call, &key, hash, new.as_bytes())?;
     call.reply.bulk(new.as_bytes());
     Ok(())
 }
@@ -174,11 +186,10 @@ pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     let wanted = count.map_or((1, false), |it| (it.unsigned_abs() as usize, it < 0));
     let starts = found.map(|addr| call.keyspace.sample_fields(&key, addr, wanted, call.random));
     let starts = starts.unwrap_or_default();
-    let hash = found.map_or(&b""[..], |addr| call.keyspace.entry(addr).value());
-    let field = |start: &u32| fields_from(hash, *start as usize).next();
+    let field = |start: &u32| call.keyspace.field_at(found?, *start);
     if count.is_none() {
         match starts.first().and_then(field) {
-            Some(field) => call.reply.bulk(field.name),
+            Some((name, _)) => call.reply.bulk(name),
             None => call.reply.null(),
         }
         return Ok(());
@@ -186,13 +197,13 @@ pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     let in_pairs = with_values && call.reply.version == Version::Resp3;
     let elements_per_field = if with_values && !in_pairs { 2 } else { 1 };
     call.reply.array(elements_per_field * starts.len());
-    for field in starts.iter().filter_map(field) {
+    for (field, value) in starts.iter().filter_map(field) {
         if in_pairs {
             call.reply.array(2);
         }
-        call.reply.bulk(field.name);
+        call.reply.bulk(field);
         if with_values {
-            call.reply.bulk(field.value);
+            call.reply.bulk(value);
         }
     }
     Ok(())
@@ -212,19 +223,18 @@ pub(super) fn hscan(call: &mut Call<'_>) -> Done {
         Some((addr, from)) => call.keyspace.scan_fields(&key, addr, from, wanted),
         None => (Vec::new(), None),
     };
-    let hash = found.map_or(&b""[..], |addr| call.keyspace.entry(addr).value());
-    let is_match = |field: &Field<'_>| {
+    let is_match = |(field, _): &(&[u8], &[u8])| {
         scan.pattern
-            .is_none_or(|pattern| glob::matches(pattern, field.name))
+            .is_none_or(|pattern| glob::matches(pattern, field))
     };
-    let field = |start: &u32| fields_from(hash, *start as usize).next();
+    let field = |start: &u32| call.keyspace.field_at(found?, *start);
     let result: Vec<_> = starts.iter().filter_map(field).filter(is_match).collect();
     call.reply.array(2);
     call.reply.text(next.unwrap_or(0));
     call.reply.array(2 * result.len());
-    for field in result {
-        call.reply.bulk(field.name);
-        call.reply.bulk(field.value);
+    for (field, value) in result {
+        call.reply.bulk(field);
+        call.reply.bulk(value);
     }
     Ok(())
 }

@@ -171,6 +171,18 @@ fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> D
         if !call.keyspace.has_level_2 {
             return Err(WriteError::FeatureLevel.into());
         }
+        if call.keyspace.is_large(from) {
+            let source = call.key(1);
+            // A resync or a migration may cover only one of two slots.
+            let is_same_stream = source.slot == key.slot || !call.keyspace.journal.is_enabled();
+            if source.database == database && is_same_stream {
+                call.keyspace.release_transient();
+                let is_move = call.command.name != "copy";
+                return Ok(call.keyspace.copy_by_name(&source, &key, is_move)?);
+            }
+            call.keyspace
+                .check_collection_size(call.keyspace.collection(from).encoded_bytes())?;
+        }
         let collection = match call.command.name {
             "copy" => call.keyspace.collection(from).clone(),
             _ => call.keyspace.take_collection(from),
@@ -324,7 +336,7 @@ fn encoding(call: &Call<'_>, addr: EntryAddr) -> &'static str {
         Kind::String | Kind::Demoted => "raw",
         Kind::List => "quicklist",
         Kind::Set if is_compact(SET_MAX_INTEGERS, &|member| integer(member).is_some()) => "intset",
-        Kind::Set => "hashtable",
+        Kind::Set | Kind::HashTable => "hashtable",
         Kind::SortedSet if is_compact(ZSET_MAX_ENTRIES, &is_short) => "listpack",
         Kind::SortedSet => "skiplist",
         Kind::Hash if exceeds_listpack() => "hashtable",

@@ -58,7 +58,11 @@ pub(super) fn lset(call: &mut Call<'_>) -> Done {
         .ok_or(CommandError::NoSuchKey)?;
     let start = index(call, call.len(Some(addr)))?
         .ok_or_else(|| CommandError::other("index out of range"))?;
-    call.prepare(&key, Some(addr), [value])?;
+    let list = call.keyspace.collection(addr);
+    let (before, replaced) = (list.encoded_bytes(), list.get(start).0.len());
+    call.keyspace.check_growth(replaced, value.len())?;
+    call.keyspace
+        .check_collection_growth(before, before - replaced + value.len())?;
     call.keyspace.edit(
         &key,
         addr,
@@ -112,7 +116,7 @@ pub(super) fn ltrim(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// One splice replaces the span from the first to the last match. Removing the matches one by one would be quadratic.
+/// One edit covers the span from the first to the last match. Removing the matches one by one would be quadratic.
 pub(super) fn lrem(call: &mut Call<'_>) -> Done {
     let (key, count, value) = (call.key(1), call.integer(2)?, call.arg(3));
     let mut removed = 0;
@@ -124,7 +128,18 @@ pub(super) fn lrem(call: &mut Call<'_>) -> Done {
         for index in matches.take(unlimited_if_zero(count.unsigned_abs() as usize)) {
             (start, end, removed) = (start.min(index), end.max(index + 1), removed + 1);
         }
-        if removed > 0 {
+        if removed > 1 && call.keyspace.is_large(addr) {
+            let count = removed as usize;
+            call.keyspace.edit(
+                &key,
+                addr,
+                Edit::RemoveMatches {
+                    start,
+                    count,
+                    value,
+                },
+            );
+        } else if removed > 0 {
             let packed = &pack(
                 (start..end)
                     .map(|index| list.get(index).0)
@@ -139,8 +154,8 @@ pub(super) fn lrem(call: &mut Call<'_>) -> Done {
                     packed,
                 },
             );
-            call.keyspace.delete_if_empty(addr);
         }
+        call.keyspace.delete_if_empty(addr);
     }
     call.reply.integer(removed);
     Ok(())

@@ -143,6 +143,7 @@ pub(super) fn combine(call: &mut Call<'_>) -> Done {
         with_scores,
         limit,
     } = Options::read(call, keys)?;
+    call.keyspace.free_garbage_for(&addrs);
     let (empty, hashing) = (Collection::new(Kind::Set), call.keyspace.hashing());
     let sets = addrs
         .iter()

@@ -136,6 +136,9 @@ pub(super) fn zrange(call: &mut Call<'_>) -> Done {
         call.read(&call.key(source), Kind::SortedSet)?,
         SortedSet::default(),
     );
+    if stores {
+        call.keyspace.free_garbage_for(&[found]);
+    }
     let sorted = found
         .and_then(|addr| call.keyspace.collection(addr).as_sorted())
         .unwrap_or(&empty);

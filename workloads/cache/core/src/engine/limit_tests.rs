@@ -50,7 +50,8 @@ fn an_oversized_reply_is_not_built() {
 
 #[test]
 fn no_value_grows_beyond_its_limit() {
-    let mut client = Client::new(Settings::default());
+    // Below feature level 3, the limit covers a whole hash.
+    let mut client = super::journal_tests::cluster_member();
     client.engine.set_size_limits(16, usize::MAX);
     let refused = "-ERR value exceeds maximum allowed size (limits.maxValueBytes)";
     client.check(&[

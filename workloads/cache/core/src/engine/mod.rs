@@ -16,6 +16,8 @@ mod info;
 #[cfg(test)]
 mod journal_tests;
 #[cfg(test)]
+mod large_collection_tests;
+#[cfg(test)]
 mod limit_tests;
 #[cfg(test)]
 mod model_tests;
@@ -174,7 +176,7 @@ impl Engine {
         }
     }
 
-    /// Runs a bounded amount of active expiry. Returns the time of the next tick.
+    /// Runs a bounded amount of active expiry and lazy freeing. Returns the time of the next tick.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.keyspace.now = now;
         self.hot_keys.rotate_window(now);
@@ -183,7 +185,8 @@ impl Engine {
             .set_engine_bytes(self.scripting.bytes() + self.services.tracking.bytes());
         let is_done = self.keyspace.expire_due(MAX_EXPIRY_STEPS);
         self.keyspace.journal.end_frame();
-        match is_done {
+        let has_freed = self.keyspace.free_garbage_step();
+        match is_done && !has_freed {
             false => now,
             true if self.keyspace.expires_any() => now + EXPIRY_TICK_INTERVAL,
             true => now + IDLE_TICK_INTERVAL,
@@ -234,6 +237,9 @@ impl Engine {
     /// Allows the commands and replication formats of the cluster's feature level. The level never falls.
     pub fn raise_feature_level(&mut self, level: u32) {
         self.keyspace.has_level_2 |= level >= 2;
+        if level >= 3 {
+            self.keyspace.enable_level_3();
+        }
     }
 
     /// Whether collections, demotions and relayed messages may be sent to other members.

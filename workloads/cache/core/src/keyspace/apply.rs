@@ -2,8 +2,8 @@
 
 use super::{Cause, DATABASES, Key, Keyspace, MAX_VALUE_LEN};
 use crate::change::{Change, CorruptFrame};
-use crate::collection::Collection;
-use crate::memory::EntryLayout;
+use crate::collection::{Collection, Edit};
+use crate::memory::{EntryLayout, Kind};
 use crate::slot::Slots;
 
 impl Keyspace {
@@ -28,12 +28,25 @@ impl Keyspace {
                 edit,
             } => {
                 let key = self.checked_key(database, key)?;
-                if let Some(addr) = self.index.find(&self.pages, &key)
-                    && self.entry(addr).kind().is_collection()
-                {
-                    self.edit(&key, addr, edit);
+                let found = self.index.find(&self.pages, &key);
+                match found.map(|addr| (addr, self.entry(addr).kind())) {
+                    Some((addr, Kind::Hash)) if matches!(edit, Edit::SetField(..)) => {
+                        let addr = self.unpack_hash(&key, addr).map_err(|_| CorruptFrame)?;
+                        self.edit(&key, addr, edit);
+                    }
+                    Some((addr, kind)) if kind.is_collection() => self.edit(&key, addr, edit),
+                    _ => {}
                 }
                 Ok(())
+            }
+            Change::Copy {
+                database,
+                from,
+                key,
+                is_move,
+            } => {
+                let from = self.checked_key(database, from)?;
+                self.copy_by_name(&from, &self.key(database, key), is_move)
             }
             Change::Demote { database, key } => {
                 let key = self.checked_key(database, key)?;

@@ -104,6 +104,9 @@ impl Keyspace {
 
     /// Frees some memory, if possible. A replica never evicts: its primary decides that.
     fn reclaim(&mut self) -> bool {
+        if self.free_garbage_step() {
+            return true;
+        }
         if self.defers_eviction {
             return false;
         }
@@ -146,14 +149,21 @@ impl Keyspace {
     }
 
     /// Whether the running script has written more than memory can hold.
-    pub fn is_script_over_budget(&self) -> bool {
-        self.data_bytes() + self.undo.bytes() > self.undo.limit
+    pub fn is_script_over_budget(&mut self) -> bool {
+        while self.data_bytes() + self.undo.bytes() > self.undo.limit {
+            if !self.free_garbage_step() {
+                return true;
+            }
+        }
+        false
     }
 
-    pub(super) fn max_collection_bytes(&self) -> usize {
-        (self.budget.configured / FRAME_DIVISOR)
+    /// Whether a collection of this encoded size can be replicated in one step.
+    pub(super) fn fits_one_frame(&self, bytes: usize) -> bool {
+        let max = (self.budget.configured / FRAME_DIVISOR)
             .max(self.max_value_bytes)
-            .min(MAX_VALUE_LEN / 2)
+            .min(MAX_VALUE_LEN / 2);
+        !self.journal.is_enabled() || bytes <= max
     }
 
     /// The memory for a collection that a command builds from others, which it must not evict: what is free, and a margin.
@@ -209,12 +219,13 @@ impl Keyspace {
     pub fn max_external_bytes(&self) -> usize {
         let mut max = self.budget.bytes;
         let mut unevictable = self.overhead();
+        let live = self.data_bytes() - self.collections.garbage.bytes();
         if self.is_replica {
             max += max / REPLICA_CLIENTS_DIVISOR;
             // The primary may send the largest value at any time.
-            unevictable += self.data_bytes() + self.pages.largest_dedicated();
+            unevictable += live + self.pages.largest_dedicated();
         } else if self.eviction == Eviction::Disabled {
-            unevictable += self.data_bytes();
+            unevictable += live;
         }
         max.saturating_sub(unevictable)
     }

@@ -1,19 +1,17 @@
-//! Stores the lists, sets and sorted sets of the keyspace, and accounts for their memory.
+//! Stores the collections of the keyspace, and accounts for their memory.
 
 use super::defrag::{DefragCursor, Originals, STEP_BYTES};
 use super::events::Cause;
 use super::{Key, Keyspace, WriteError};
 use crate::Millis;
 use crate::change::Journal;
-use crate::collection::{Collection, Edit, MEMORY_OVERHEAD};
+use crate::collection::{Collection, Edit, Garbage, MEMORY_OVERHEAD};
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind};
 
 /// An entry's value is the collection's type and its handle.
 const VALUE_BYTES: usize = 5;
 /// The memory of a collection's box.
 const BOX_BYTES: usize = size_of::<Collection>() + 16;
-/// The encoded size of one part of a collection in a snapshot.
-const PART_BYTES: usize = 64 << 10;
 
 /// All collections, by handle.
 #[derive(Debug, Default)]
@@ -21,31 +19,38 @@ pub(super) struct Collections {
     slab: Vec<Option<Box<Collection>>>,
     free: Vec<u32>,
     totals: Totals,
+    pub garbage: Garbage,
 }
 
 #[derive(Debug, Default)]
 struct Totals {
     bytes: usize,
-    /// The number of collections by the binary logarithm of their encoded size.
+    is_copied_in_pieces: bool,
+    /// The number of collections by the binary logarithm of what is copied at once.
     counts: [u32; 32],
     /// One bit for each count that is not zero.
     occupied: u32,
 }
 
 impl Totals {
-    fn class(collection: &Collection) -> usize {
-        collection.encoded_bytes().max(1).ilog2().min(31) as usize
+    fn class(&self, collection: &Collection) -> usize {
+        let bytes = if self.is_copied_in_pieces {
+            collection.longest_element()
+        } else {
+            collection.encoded_bytes()
+        };
+        bytes.max(1).ilog2().min(31) as usize
     }
 
     fn add(&mut self, collection: &Collection) {
-        let class = Self::class(collection);
+        let class = self.class(collection);
         self.bytes += BOX_BYTES + collection.bytes();
         self.counts[class] += 1;
         self.occupied |= 1 << class;
     }
 
     fn remove(&mut self, collection: &Collection) {
-        let class = Self::class(collection);
+        let class = self.class(collection);
         self.bytes -= BOX_BYTES + collection.bytes();
         self.counts[class] -= 1;
         if self.counts[class] == 0 {
@@ -62,13 +67,43 @@ fn handle(entry: Entry<'_>) -> usize {
 }
 
 impl Collections {
+    pub fn new(is_copied_in_pieces: bool) -> Self {
+        let mut collections = Self::default();
+        collections.totals.is_copied_in_pieces = is_copied_in_pieces;
+        collections
+    }
+
+    pub fn is_copied_in_pieces(&self) -> bool {
+        self.totals.is_copied_in_pieces
+    }
+
+    pub fn copy_in_pieces(&mut self) {
+        if !self.is_copied_in_pieces() {
+            self.totals = Self::new(true).totals;
+            self.slab
+                .iter()
+                .flatten()
+                .for_each(|it| self.totals.add(it));
+        }
+    }
+
+    pub fn clear(&mut self) {
+        let old = std::mem::replace(self, Self::new(self.is_copied_in_pieces()));
+        self.garbage = old.garbage;
+        old.slab
+            .into_iter()
+            .flatten()
+            .for_each(|it| self.garbage.push(*it));
+    }
+
     pub fn bytes(&self) -> usize {
         self.totals.bytes
+            + self.garbage.bytes()
             + self.slab.len() * size_of::<usize>()
             + self.free.len() * size_of::<u32>()
     }
 
-    /// The encoded size of the largest collection, to within a half.
+    /// The size of the largest element, to within a half. Below feature level 3, of the largest collection.
     pub fn largest(&self) -> usize {
         self.totals
             .occupied
@@ -106,8 +141,11 @@ impl Collections {
             Some(Some(large)) if cursor.element < large.len() => {
                 let (mut elements, mut bytes) = (Vec::new(), 0);
                 while cursor.element < large.len() && bytes < STEP_BYTES {
-                    bytes += MEMORY_OVERHEAD + large.get(cursor.element).0.len();
-                    elements.extend(large.reallocate(cursor.element, STEP_BYTES));
+                    bytes += MEMORY_OVERHEAD;
+                    for original in large.reallocate(cursor.element, STEP_BYTES) {
+                        bytes += original.len();
+                        elements.push(original);
+                    }
                     cursor.element += 1;
                 }
                 originals.push(Box::new(elements), bytes);
@@ -132,7 +170,7 @@ impl Collections {
 }
 
 impl Keyspace {
-    /// The value of an entry that is a list, set or sorted set.
+    /// The value of an entry that is a collection.
     pub fn collection(&self, addr: EntryAddr) -> &Collection {
         self.collections.get(self.entry(addr))
     }
@@ -140,14 +178,6 @@ impl Keyspace {
     /// The score of a member of a set or sorted set, if both exist.
     pub fn score(&self, addr: Option<EntryAddr>, member: &[u8]) -> Option<f64> {
         self.collection(addr?).score(member, self.hashing())
-    }
-
-    /// Checks that a collection of this encoded size can be replicated. A snapshot encodes it in one step.
-    pub fn check_collection_size(&self, bytes: usize) -> Result<(), WriteError> {
-        match self.journal.is_enabled() && bytes > self.max_collection_bytes() {
-            true => Err(WriteError::CollectionTooLarge),
-            false => Ok(()),
-        }
     }
 
     /// Creates or replaces a key. It evicts nothing, so the addresses of other entries stay valid.
@@ -195,6 +225,8 @@ impl Keyspace {
 
     /// Changes a collection. It evicts nothing. Call [`Self::delete_if_empty`] after the last removal.
     pub fn edit(&mut self, key: &Key<'_>, addr: EntryAddr, edit: Edit<'_>) {
+        let avoids_ranks =
+            self.journal.is_enabled() && matches!(edit, Edit::Splice { .. }) && self.is_large(addr);
         let Collections { slab, totals, .. } = &mut self.collections;
         let Some(collection) = &mut slab[handle(self.pages.entry(addr))] else {
             return;
@@ -205,6 +237,12 @@ impl Keyspace {
                     .record(|log| log.edit(key.database, key.name, inverse))
             });
         }
+        let replicated = if avoids_ranks {
+            collection.without_ranks(edit)
+        } else {
+            edit
+        };
+        self.journal.edit(key.database, key.name, replicated);
         totals.remove(collection);
         collection.apply(edit, &self.index.hashing);
         totals.add(collection);
@@ -212,7 +250,6 @@ impl Keyspace {
         self.touch(addr);
         self.events.record(key, Cause::Written);
         self.journal.touch(key.slot);
-        self.journal.edit(key.database, key.name, edit);
     }
 
     pub fn delete_if_empty(&mut self, addr: EntryAddr) {
@@ -230,14 +267,14 @@ impl Keyspace {
         }
     }
 
-    /// Writes a large collection as many frames. Loading it in one step could outlast the receiver's lease.
+    /// Writes a whole collection as many frames. Loading it in one step could outlast the receiver's lease.
     fn write_parts(&self, addr: EntryAddr, to: &mut Journal) {
         let (entry, collection, mut part) = (self.entry(addr), self.collection(addr), Vec::new());
-        let mut next = collection.encode_part(0, PART_BYTES, &mut part);
+        let mut next = collection.encode_part(0, self.piece_bytes, &mut part);
         to.put_value(entry, &part);
         while next < collection.len() {
             part.clear();
-            next = collection.encode_part(next, PART_BYTES, &mut part);
+            next = collection.encode_part(next, self.piece_bytes, &mut part);
             to.end_frame();
             to.edit(entry.database(), entry.key(), Edit::Extend(&part));
         }

@@ -1,4 +1,4 @@
-//! Reads and writes the fields of Redis hashes. A small hash is searched linearly. A large one gets an index of field offsets.
+//! Reads and writes the fields of packed hashes. A small hash is searched linearly. A large one gets an index of field offsets.
 //!
 //! An index is built on first use and dropped when the value changes by another path. It is never replicated.
 
@@ -108,7 +108,12 @@ impl Keyspace {
     }
 
     /// A field of a hash.
-    pub fn field(&mut self, key: &Key<'_>, addr: EntryAddr, name: &[u8]) -> Option<Field<'_>> {
+    pub(super) fn packed_field(
+        &mut self,
+        key: &Key<'_>,
+        addr: EntryAddr,
+        name: &[u8],
+    ) -> Option<Field<'_>> {
         if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
             return find(self.pages.entry(addr).value(), name);
         }
@@ -118,8 +123,20 @@ impl Keyspace {
         found
     }
 
+    /// The size of a hash without its deleted fields.
+    pub(super) fn packed_bytes(&mut self, key: &Key<'_>, addr: EntryAddr) -> usize {
+        let length = self.pages.entry(addr).value().len();
+        if length <= MAX_SMALL_HASH_BYTES {
+            return length;
+        }
+        let index = self.take_field_index(key, addr);
+        let live = length - index.dead;
+        self.large_hashes.keep(index);
+        live
+    }
+
     /// How many fields a hash has.
-    pub fn count_fields(&mut self, key: &Key<'_>, addr: EntryAddr) -> usize {
+    pub(super) fn count_packed_fields(&mut self, key: &Key<'_>, addr: EntryAddr) -> usize {
         if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
             return fields(self.pages.entry(addr).value()).count();
         }
@@ -131,7 +148,7 @@ impl Keyspace {
 
     /// The offsets of at least `wanted` fields from position `from` on, unless the hash ends first, and where to continue. A
     /// small hash is returned whole, as in Redis.
-    pub fn scan_fields(
+    pub(super) fn scan_packed_fields(
         &mut self,
         key: &Key<'_>,
         addr: EntryAddr,
@@ -154,7 +171,7 @@ impl Keyspace {
     }
 
     /// The offsets of `count` random fields, or of all fields if there are fewer and none may repeat.
-    pub fn sample_fields(
+    pub(super) fn sample_packed_fields(
         &mut self,
         key: &Key<'_>,
         addr: EntryAddr,
@@ -163,7 +180,7 @@ impl Keyspace {
     ) -> Vec<u32> {
         let is_small = self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES;
         // Drawing distinct fields one by one is only fast while few draws collide.
-        if is_small || count > self.count_fields(key, addr) / 4 {
+        if is_small || count > self.count_packed_fields(key, addr) / 4 {
             let mut starts = self.field_offsets(addr);
             if may_repeat {
                 return (0..count)
@@ -190,15 +207,13 @@ impl Keyspace {
     }
 
     /// Sets a field. Returns whether it is new, and the hash's new address.
-    pub fn set_field(
+    pub(super) fn set_packed_field(
         &mut self,
         key: &Key<'_>,
         hash: Option<EntryAddr>,
         name: &[u8],
         value: &[u8],
     ) -> Result<(bool, EntryAddr), WriteError> {
-        // The journal repeats the key for each field.
-        self.check_frame_size(|| 0)?;
         let mut bytes = Vec::with_capacity(name.len() + value.len() + 10);
         write_name(&mut bytes, name);
         let head = bytes.len();
@@ -218,7 +233,7 @@ impl Keyspace {
         };
         let length = self.pages.entry(addr).value().len();
         let found = self
-            .field(key, addr, name)
+            .packed_field(key, addr, name)
             .map(|field| (field.all, field.tail));
         let replaced = found.as_ref().map_or(0, |(all, _)| all.len());
         if length <= MAX_SMALL_HASH_BYTES {
@@ -257,18 +272,17 @@ impl Keyspace {
     }
 
     /// Deletes a field. Returns whether it existed, and the hash's new address. A hash without fields is deleted.
-    pub fn delete_field(
+    pub(super) fn delete_packed_field(
         &mut self,
         key: &Key<'_>,
         addr: EntryAddr,
         name: &[u8],
     ) -> Result<(bool, Option<EntryAddr>), WriteError> {
-        self.check_frame_size(|| 0)?;
         let length = self.pages.entry(addr).value().len();
-        let Some(all) = self.field(key, addr, name).map(|field| field.all) else {
+        let Some(all) = self.packed_field(key, addr, name).map(|field| field.all) else {
             return Ok((false, Some(addr)));
         };
-        if self.count_fields(key, addr) == 1 {
+        if self.count_packed_fields(key, addr) == 1 {
             self.events.record(key, Cause::Written);
             self.delete(addr);
             return Ok((true, None));

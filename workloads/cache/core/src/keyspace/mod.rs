@@ -9,7 +9,9 @@ mod collections;
 mod defrag;
 mod events;
 mod fields;
+mod hashes;
 mod index;
+mod large;
 mod lease;
 mod prefetch;
 mod removal;
@@ -74,9 +76,11 @@ pub(crate) enum WriteError {
     )]
     FrameTooLarge,
     #[error(
-        "OOM a replicated list, set or sorted set may not exceed both limits.maxValueBytes and a sixteenth of 'maxmemory'."
+        "OOM a replicated list, set or sorted set may not exceed both limits.maxValueBytes and a sixteenth of 'maxmemory' until all members are upgraded (feature level 3)."
     )]
     CollectionTooLarge,
+    #[error("ERR collection exceeds maximum allowed size (limits.maxCollectionBytes)")]
+    CollectionOverLimit,
     #[error(
         "TRYAGAIN This command needs feature level 2, which starts once all members are upgraded and ready"
     )]
@@ -114,8 +118,10 @@ pub(crate) struct Keyspace {
     pub now: Millis,
     /// A replica applies its primary's changes, and neither expires nor evicts keys itself.
     pub is_replica: bool,
-    /// The limit to which a value may grow. A value is copied whole when it moves, and for each replica.
+    /// The limit of a string, an element or a packed hash. Each is copied whole when it moves, and for each replica.
     pub max_value_bytes: usize,
+    pub max_collection_bytes: Option<usize>,
+    piece_bytes: usize,
     /// Whether all members can apply collections and demotions.
     pub has_level_2: bool,
     /// Whether the current request has changed a value.
@@ -152,10 +158,12 @@ impl Keyspace {
             defers_eviction: false,
             events: Events::default(),
             tier: Tier::new(settings.tier_bytes),
-            collections: Collections::default(),
+            collections: Collections::new(!settings.cluster),
             undo: UndoLog::new(),
             is_replica: false,
             max_value_bytes: MAX_VALUE_LEN,
+            max_collection_bytes: settings.max_collection_bytes,
+            piece_bytes: settings.piece_bytes,
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
             versions: Versions::default(),

@@ -1,6 +1,6 @@
 //! Frees the memory of the Cache's keyspace: deletion, eviction, defragmentation and flushes.
 
-use super::{Cause, Collections, DATABASES, Index, Keyspace, TimingWheel};
+use super::{Cause, DATABASES, Index, Keyspace, TimingWheel};
 use crate::memory::{EntryAddr, Kind, Pages};
 use crate::slot::{SLOTS, Slots};
 use crate::table::Table;
@@ -36,8 +36,12 @@ impl Keyspace {
         self.versions.changed(key.identity());
         self.large_hashes.invalidate(&key);
         self.events.record(&key, cause);
-        self.undo
-            .record_deletion(entry, self.collections.remove(entry));
+        self.undo.record_deletion(entry);
+        match self.collections.remove(entry) {
+            Some(collection) if self.undo.is_active => self.undo.keep(*collection),
+            Some(collection) => self.collections.garbage.push(*collection),
+            None => {}
+        }
         self.journal.touch(key.slot);
         self.journal.delete(key.database, key.name);
         self.index.remove(&self.pages, &key, addr);
@@ -137,7 +141,7 @@ impl Keyspace {
             self.pages = Pages::new();
             self.index = Index::new(self.index.hashing.clone());
             self.large_hashes.clear();
-            self.collections = Collections::default();
+            self.collections.clear();
             self.tier.clear();
             self.wheel = TimingWheel::new();
             self.expiring = Default::default();

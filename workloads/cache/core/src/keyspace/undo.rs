@@ -45,15 +45,17 @@ impl UndoLog {
         }
     }
 
-    pub fn record_deletion(&mut self, entry: Entry<'_>, collection: Option<Box<Collection>>) {
+    pub fn record_deletion(&mut self, entry: Entry<'_>) {
         self.record(|log| match entry.kind() {
             Kind::Demoted => log.demote(entry.database(), entry.key()),
             _ => log.put(entry),
         });
-        if let Some(collection) = collection.filter(|_| self.is_active) {
-            self.collection_bytes += size_of::<Collection>() + collection.bytes();
-            self.collections.push(*collection);
-        }
+    }
+
+    /// Keeps the collection of the entry whose deletion was just recorded.
+    pub fn keep(&mut self, collection: Collection) {
+        self.collection_bytes += size_of::<Collection>() + collection.bytes();
+        self.collections.push(collection);
     }
 }
 
@@ -69,7 +71,10 @@ impl Keyspace {
     pub fn commit(&mut self) {
         (self.undo.is_active, self.defers_eviction) = (false, false);
         self.undo.log.clear();
-        (self.undo.collections, self.undo.collection_bytes) = (Vec::new(), 0);
+        self.undo.collection_bytes = 0;
+        for collection in std::mem::take(&mut self.undo.collections) {
+            self.collections.garbage.push(collection);
+        }
     }
 
     /// Takes back the writes since [`Self::begin_undo`]. Replicas never see them.

@@ -48,6 +48,8 @@ pub enum Kind {
     SortedSet,
     /// A string whose value is in the second tier.
     Demoted,
+    /// A large hash, stored as a collection (feature level 3).
+    HashTable,
 }
 
 impl Kind {
@@ -58,7 +60,7 @@ impl Kind {
             Self::List => "list",
             Self::Set => "set",
             Self::SortedSet => "zset",
-            Self::Hash => "hash",
+            Self::Hash | Self::HashTable => "hash",
         }
     }
 
@@ -70,11 +72,15 @@ impl Kind {
             Self::Set => 3,
             Self::SortedSet => 4,
             Self::Demoted => 5,
+            Self::HashTable => 6,
         }
     }
 
     pub(crate) fn is_collection(self) -> bool {
-        matches!(self, Self::List | Self::Set | Self::SortedSet)
+        matches!(
+            self,
+            Self::List | Self::Set | Self::SortedSet | Self::HashTable
+        )
     }
 
     /// Whether the entry holds the value itself.
@@ -99,6 +105,7 @@ impl Kind {
             Self::List,
             Self::Set,
             Self::SortedSet,
+            Self::HashTable,
         ]
         .into_iter()
         .find(|kind| kind.bits() == bits)

@@ -4,6 +4,7 @@
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
@@ -74,6 +75,16 @@ def query_cache() -> None:
         print("django-cacheops rows and queries:", read(), read())
 
 
+def schedule_large_tasks() -> int:
+    """The worker keeps scheduled tasks in one hash, here of more than 8 MiB."""
+    for _ in range(1000):
+        add.apply_async(("x" * 8000, ""), countdown=1800, ignore_result=True)
+    client, deadline = redis.Redis.from_url(URL), time.monotonic() + 60
+    while client.hlen("unacked") != 1000 and time.monotonic() < deadline:
+        time.sleep(0.1)
+    return int(client.hlen("unacked"))
+
+
 def tasks() -> None:
     command = [
         sys.executable,
@@ -84,6 +95,7 @@ def tasks() -> None:
             chord = celery.chord(add.s(n, n) for n in range(20))(total.s())
             print("celery chord:", chord.get(timeout=60))
             print("celery countdown:", add.apply_async((1, 2), countdown=1).get(60))
+            print("celery scheduled:", schedule_large_tasks())
             print("celery workers:", len(app.control.ping(timeout=30, limit=1)))
         finally:
             worker.terminate()

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::backlog::Backlog;
 use super::history::ReplicationState;
 use super::{Effect, EngineHandle};
 use crate::CorruptFrame;
@@ -81,10 +82,7 @@ impl Importing {
         data: &mut EngineHandle<'_>,
     ) -> Result<(), CorruptFrame> {
         if let Payload::Snapshot(frames) | Payload::Frames(frames) = payload {
-            data.apply(&frames)?;
-            replication
-                .backlog
-                .write(&frames, &change::touched_slots(&frames));
+            import(&frames, &mut replication.backlog, data)?;
         }
         self.next += 1;
         self.has_applied = true;
@@ -140,5 +138,72 @@ impl Importing {
             to: id.name,
             message: Message::Replication(stream),
         });
+    }
+}
+
+/// Applies frames and appends them to the backlog. It evicts after each frame, because a whole send
+/// window may arrive in one round. Replicas get the evictions at the same points.
+fn import(
+    mut bytes: &[u8],
+    backlog: &mut Backlog,
+    data: &mut EngineHandle<'_>,
+) -> Result<(), CorruptFrame> {
+    loop {
+        data.engine.enforce_budget();
+        let journal = data.engine.journal();
+        backlog.write(journal.bytes(), journal.touched());
+        journal.clear();
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let mut frames = change::frames(bytes);
+        data.engine
+            .apply(frames.next().ok_or(CorruptFrame)?, data.now)?;
+        let (frame, rest) = bytes.split_at(bytes.len() - frames.rest().len());
+        backlog.write(frame, &change::touched_slots(frame));
+        bytes = rest;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Settings;
+    use crate::engine::tests::Client;
+
+    #[test]
+    fn an_importing_primary_and_its_replica_stay_within_the_budget_between_rounds() {
+        const MEMORY: u64 = 4 << 20;
+        let [mut source, mut target, mut replica] = [16 * MEMORY, MEMORY, MEMORY].map(|memory| {
+            Client::new(Settings {
+                memory,
+                journal: true,
+                ..Settings::default()
+            })
+        });
+        for key in 0..400 {
+            source.request(&format!("setrange {key} 20000 x"));
+        }
+        let payload = Payload::Snapshot(source.engine.journal().bytes().to_vec().into());
+        let mut replication = ReplicationState::new(16 * MEMORY);
+        let mut data = EngineHandle {
+            engine: &mut target.engine,
+            now: 0,
+        };
+        Importing::default()
+            .apply(payload, &mut replication, &mut data)
+            .unwrap();
+        assert!(target.engine.memory_usage().used() <= MEMORY);
+
+        replication.backlog.seal();
+        let mut offset = 0;
+        while let Some(block) = replication.backlog.block(offset) {
+            for frame in change::frames(block) {
+                replica.engine.apply(frame, 0).unwrap();
+                assert!(replica.engine.memory_usage().used() <= MEMORY);
+            }
+            offset += block.len() as u64;
+        }
+        assert_eq!(replica.engine.len(0), target.engine.len(0));
     }
 }

@@ -1,8 +1,8 @@
 //! A Cache primary's replication stream to one replica: resync state, flow control and what to send next.
 //!
 //! A snapshot is sent while writes continue, in one order with the stream's frames. A snapshot chunk is read only after all
-//! earlier writes were sent, so a frame never follows a chunk that already contains its effect. A chunk with a large
-//! collection takes many messages, and later writes wait in the backlog until all of them are sent.
+//! earlier writes were sent, so a frame never follows a chunk that already contains its effect. A chunk with a whole
+//! collection may take many messages, and later writes wait in the backlog until all of them are sent.
 //!
 //! A replica that falls out of the backlog keeps its data and gets a snapshot of the slots that have changed.
 
@@ -39,6 +39,8 @@ pub(super) struct ReplicaLink {
     chunk: Bytes,
     /// Whether that chunk needs more than one message.
     is_chunk_split: bool,
+    /// Whether the snapshot has reached a large collection, which is too costly to copy again.
+    has_large_collection: bool,
     /// The offset up to which the stream was sent.
     sent: u64,
     /// The next sequence number. `in_flight` has each unacknowledged message's resulting offset and size.
@@ -83,6 +85,7 @@ impl ReplicaLink {
             },
             chunk: Bytes::new(),
             is_chunk_split: false,
+            has_large_collection: false,
             sent: offset.unwrap_or(0),
             next_sequence: 0,
             in_flight: VecDeque::new(),
@@ -123,7 +126,9 @@ impl ReplicaLink {
     pub fn holds_backlog_before(&self, end: u64, now: Duration, timeout: Duration) -> bool {
         self.sent < end
             && self.last_heard.is_some_and(|at| now < at + timeout)
-            && (self.is_chunk_split || self.slot_filter.is_none() && self.acked_offset.is_some())
+            && (self.is_chunk_split
+                || self.has_large_collection
+                || self.slot_filter.is_none() && self.acked_offset.is_some())
     }
 
     /// Acknowledges all messages before `next`.
@@ -220,6 +225,9 @@ impl ReplicaLink {
                 Some(only) => change::filter_slots(frames, only).into(),
                 None => frames.clone(),
             };
+            if let SyncState::SendingSnapshot(snapshot) = &mut self.sync_state {
+                snapshot.observe(&frames);
+            }
             if !frames.is_empty() {
                 return Some(Payload::Frames(frames));
             }
@@ -227,6 +235,7 @@ impl ReplicaLink {
         match &mut self.sync_state {
             SyncState::SendingSnapshot(snapshot) => {
                 let (frames, more) = data.snapshot_chunk(snapshot, context.snapshot_chunk_bytes);
+                self.has_large_collection |= snapshot.has_pending_pieces();
                 if !more {
                     self.sync_state = SyncState::SnapshotSent;
                 }

@@ -1,0 +1,130 @@
+//! Large collections, which are never encoded whole (feature level 3), and the limits on the size
+//! of a collection.
+
+use super::{Key, Keyspace, WriteError};
+use crate::change::Journal;
+use crate::collection::PieceCursor;
+use crate::memory::EntryAddr;
+
+/// A collection is large if it has more than this many pieces.
+const MAX_WHOLE_PIECES: usize = 16;
+
+impl Keyspace {
+    /// Whether all members can apply the changes to large collections.
+    pub fn has_level_3(&self) -> bool {
+        self.collections.is_copied_in_pieces()
+    }
+
+    pub fn enable_level_3(&mut self) {
+        self.collections.copy_in_pieces();
+    }
+
+    pub(super) fn large_bytes(&self) -> usize {
+        MAX_WHOLE_PIECES * self.piece_bytes
+    }
+
+    pub fn is_large(&self, addr: EntryAddr) -> bool {
+        self.has_level_3()
+            && self.entry(addr).kind().is_collection()
+            && self.collection(addr).encoded_bytes() > self.large_bytes()
+    }
+
+    /// Checks a change of the encoded size against `maxCollectionBytes`.
+    pub fn check_collection_limit(&self, from: usize, to: usize) -> Result<(), WriteError> {
+        if self
+            .max_collection_bytes
+            .is_some_and(|max| to > max.max(from))
+        {
+            return Err(WriteError::CollectionOverLimit);
+        }
+        Ok(())
+    }
+
+    /// Checks that edits may take a collection from one encoded size to another.
+    pub fn check_collection_growth(&self, from: usize, to: usize) -> Result<(), WriteError> {
+        if !self.has_level_3() && !self.fits_one_frame(to) {
+            return Err(WriteError::CollectionTooLarge);
+        }
+        self.check_collection_limit(from, to)
+    }
+
+    /// Checks that one command may store a whole collection of this encoded size.
+    pub fn check_collection_size(&self, bytes: usize) -> Result<(), WriteError> {
+        if !self.fits_one_frame(bytes) {
+            return Err(WriteError::FrameTooLarge);
+        }
+        self.check_collection_limit(0, bytes)
+    }
+
+    /// Renames or copies a collection within its database, and journals only the two names.
+    pub fn copy_by_name(
+        &mut self,
+        from: &Key<'_>,
+        to: &Key<'_>,
+        is_move: bool,
+    ) -> Result<(), WriteError> {
+        if let Some(old) = self.index.find(&self.pages, to) {
+            self.without_events(|keyspace| keyspace.delete(old));
+        }
+        let source = self.index.find(&self.pages, from);
+        let Some(addr) = source.filter(|addr| self.entry(*addr).kind().is_collection()) else {
+            return Ok(());
+        };
+        self.undo.record(|log| {
+            if is_move {
+                log.copy_key(to.database, to.name, from.name, true);
+            } else {
+                log.delete(to.database, to.name);
+            }
+        });
+        self.journal.touch(to.slot);
+        self.journal
+            .copy_key(to.database, from.name, to.name, is_move);
+        let was_enabled = self.journal.pause();
+        let was_active = std::mem::take(&mut self.undo.is_active);
+        let expires = self.entry(addr).expires();
+        let collection = if is_move {
+            self.take_collection(addr)
+        } else {
+            self.collection(addr).clone()
+        };
+        let stored = self.put_collection(to, collection, expires);
+        self.undo.is_active = was_active;
+        self.journal.resume(was_enabled);
+        stored.map(drop)
+    }
+
+    /// Appends a piece of a key to a snapshot: the first if there is no cursor. Returns the next
+    /// cursor, or `None` if the key is complete or gone.
+    pub fn write_piece(
+        &self,
+        name: &[u8],
+        cursor: Option<PieceCursor>,
+        to: &mut Journal,
+    ) -> Option<PieceCursor> {
+        let addr = self.index.find(&self.pages, &self.key(0, name))?;
+        if !self.is_large(addr) {
+            self.write_snapshot(addr, to);
+            return None;
+        }
+        let (collection, mut buffer) = (self.collection(addr), Vec::new());
+        let cursor = cursor.unwrap_or_else(|| {
+            to.put_value(self.entry(addr), &[]);
+            PieceCursor::start(collection)
+        });
+        let (edit, next) = collection.piece(cursor, self.piece_bytes, self.hashing(), &mut buffer);
+        to.edit(0, name, edit);
+        next
+    }
+
+    /// Runs one step of freeing deleted collections. Returns false if there are none.
+    pub fn free_garbage_step(&mut self) -> bool {
+        self.collections.garbage.free_step()
+    }
+
+    /// Frees deleted collections until a result as large as these inputs fits.
+    pub fn free_garbage_for(&mut self, inputs: &[Option<EntryAddr>]) {
+        let bytes: usize = inputs.iter().flatten().map(|addr| self.bytes(*addr)).sum();
+        while self.max_result_bytes() < bytes && self.free_garbage_step() {}
+    }
+}
