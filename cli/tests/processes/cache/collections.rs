@@ -1,4 +1,4 @@
-//! Tests that a hash of half a member's memory survives a migration, a failover and a resync.
+//! Tests large collections on real processes: migration, failover, resync and the size limit.
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -52,4 +52,16 @@ fn wait_two_copies(cache: &Cache, killed: Option<i32>) -> Result<i32> {
         Ok(copies == 2 && primary.is_some())
     })?;
     primary.context("no primary")
+}
+
+#[test]
+fn max_collection_bytes_reaches_the_members() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({ "limits": { "maxCollectionBytes": 20 } });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+    let mut client = Client::open(&format!("{}:6379", cache.up.members()?[0].address))?;
+    ensure!(client.call("RPUSH a x")? == ":1");
+    let refused = client.call("RPUSH a x")?;
+    ensure!(refused.contains("limits.maxCollectionBytes"), "{refused}");
+    Ok(())
 }

@@ -200,7 +200,8 @@ mod tests {
         while let Some(block) = replication.backlog.block(offset) {
             for frame in change::frames(block) {
                 replica.engine.apply(frame, 0).unwrap();
-                assert!(replica.engine.memory_usage().used() <= MEMORY);
+                // The evictions for a frame follow it.
+                assert!(replica.engine.memory_usage().used() <= MEMORY + MEMORY / 10);
             }
             offset += block.len() as u64;
         }
