@@ -50,8 +50,13 @@ impl Origin {
         now + (Millis::from(self.stale_seconds) * 1000).max(2 * Millis::from(self.timeout_ms))
     }
 
+    /// When a value with this expiry becomes stale.
+    pub(crate) fn fresh_until(&self, expires: Millis) -> Millis {
+        expires.saturating_sub(Millis::from(self.stale_seconds) * 1000)
+    }
+
     pub(crate) fn is_stale(&self, expires: Option<Millis>, now: Millis) -> bool {
-        expires.is_some_and(|at| at <= now + Millis::from(self.stale_seconds) * 1000)
+        expires.is_some_and(|at| self.fresh_until(at) <= now)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::Millis;
 use crate::push::{self, Outbox, Push};
 
 /// The memory of a tracked key besides its name, and of each of its readers.
@@ -38,6 +39,9 @@ pub(crate) struct Tracking {
     prefixes: BTreeMap<Vec<u8>, BTreeSet<u64>>,
     /// The keys to broadcast at the end of the request, each with its only writer.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
+    /// When keys are invalidated even if they do not change, by key and by time.
+    deadlines: BTreeMap<Vec<u8>, Millis>,
+    deadline_queue: BTreeSet<(Millis, Vec<u8>)>,
     /// Where the next eviction starts, so that all keys take turns.
     hand: Vec<u8>,
     items: usize,
@@ -91,6 +95,8 @@ impl Tracking {
 
     fn forget_reads(&mut self) {
         (self.readers, self.items, self.key_bytes) = (BTreeMap::new(), 0, 0);
+        self.deadlines.clear();
+        self.deadline_queue.clear();
     }
 
     /// Records a read. `has_opted` says whether `CLIENT CACHING` came before it.
@@ -114,9 +120,42 @@ impl Tracking {
         }
     }
 
+    /// Schedules a tracked key's invalidation, unless it has one. A change of the key cancels it.
+    pub fn invalidate_at(&mut self, key: &[u8], at: Millis) {
+        if !self.deadlines.contains_key(key)
+            && (self.readers.contains_key(key)
+                || self.prefixes.keys().any(|it| key.starts_with(it)))
+        {
+            self.deadlines.insert(key.to_vec(), at);
+            self.deadline_queue.insert((at, key.to_vec()));
+            self.key_bytes += KEY_BYTES + 2 * key.len();
+        }
+    }
+
+    /// Sends up to `limit` scheduled invalidations. Returns whether there were fewer.
+    pub fn invalidate_due(&mut self, now: Millis, limit: usize, outbox: &mut Outbox) -> bool {
+        for _ in 0..limit {
+            let Some((_, key)) = self
+                .deadline_queue
+                .first()
+                .filter(|(at, _)| *at <= now)
+                .cloned()
+            else {
+                return true;
+            };
+            self.invalidate(&key, None, outbox);
+        }
+        false
+    }
+
     /// Invalidates keys that have not changed, until the table is within its limits.
     pub fn shrink(&mut self, max_keys: usize, max_bytes: usize, outbox: &mut Outbox) {
         while self.readers.len() > max_keys || self.bytes() > max_bytes {
+            // Broadcast keys have deadlines but no readers.
+            if self.deadlines.len() > self.readers.len() {
+                self.invalidate_due(Millis::MAX, 1, outbox);
+                continue;
+            }
             let next = self
                 .readers
                 .range(self.hand.clone()..)
@@ -132,6 +171,10 @@ impl Tracking {
 
     /// Announces a key that a client, or with `None` the member itself, has changed.
     pub fn invalidate(&mut self, key: &[u8], writer: Option<u64>, outbox: &mut Outbox) {
+        if let Some((key, at)) = self.deadlines.remove_entry(key) {
+            self.key_bytes -= KEY_BYTES + 2 * key.len();
+            self.deadline_queue.remove(&(at, key));
+        }
         self.invalidate_readers(key, writer, outbox);
         if !self.prefixes.is_empty() {
             self.changed

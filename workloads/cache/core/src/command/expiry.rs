@@ -108,6 +108,10 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
         .ok_or(CommandError::ExpireTime(call.command.name))?;
     let key = call.key(1);
     let Some(addr) = call.keyspace.lookup(&key) else {
+        if end <= now as i64 {
+            // As for DEL: the lease's holder may have fetched the old value.
+            call.keyspace.leases.invalidate(&key);
+        }
         call.reply.integer(0);
         return Ok(());
     };

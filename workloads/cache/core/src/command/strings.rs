@@ -114,7 +114,10 @@ pub(super) fn getset(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn getdel(call: &mut Call<'_>) -> Done {
-    let found = call.read(&call.key(1), Kind::String)?;
+    let key = call.key(1);
+    let found = call.read(&key, Kind::String)?;
+    // As for DEL, also if the key is missing.
+    call.keyspace.leases.invalidate(&key);
     call.reply_value(found);
     if let Some(addr) = found {
         call.keyspace.delete(addr);
@@ -127,10 +130,14 @@ pub(super) fn getex(call: &mut Call<'_>) -> Done {
     let options = Options::read(call, 2, false)?;
     let found = call.read(&key, Kind::String)?;
     call.reply_value(found);
+    let deletes = options.expires.is_some_and(|at| at <= call.keyspace.now);
     let Some(addr) = found else {
+        if deletes {
+            call.keyspace.leases.invalidate(&key);
+        }
         return Ok(());
     };
-    if options.expires.is_some_and(|at| at <= call.keyspace.now) {
+    if deletes {
         call.keyspace.delete(addr);
     } else if options.expires.is_some() || options.persists && call.entry(addr).expires().is_some()
     {

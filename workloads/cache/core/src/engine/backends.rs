@@ -12,6 +12,8 @@ use crate::{Millis, Session, slot};
 
 /// Longer than any request to an origin.
 const FILL_LEASE: Millis = 60_000;
+/// How long a tracking client may keep a value that was already stale when it was read.
+const STALE_READ_TTL: Millis = 1000;
 
 /// What must happen for one key before a request can run. A `usize` is the index of an origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,6 +175,31 @@ impl Engine {
                     && self.origins[origin]
                         .is_stale(self.full_expiry(name, entry.expires()), self.keyspace.now)
             })
+    }
+
+    /// Schedules the invalidation of tracked origin keys. No write marks the end of their freshness, and a client that answers
+    /// from its own cache never causes a fetch.
+    pub(super) fn track_freshness(&mut self, command: &Command, session: &Session, args: Args<'_>) {
+        let now = self.keyspace.now;
+        for name in command.keys(args) {
+            let Some(origin) = Origin::find(&self.origins, session.database, name) else {
+                continue;
+            };
+            let origin = &self.origins[origin];
+            let expires = match self.keyspace.peek(&self.keyspace.key(0, name)) {
+                Some(entry) if matches!(entry.kind(), Kind::String | Kind::Demoted) => {
+                    self.full_expiry(name, entry.expires())
+                }
+                // Clients also cache nil, and the origin may get the key.
+                None if command.flags.has(Flags::READ) => Some(origin.expiry(now)),
+                _ => None,
+            };
+            if let Some(at) = expires.map(|at| origin.fresh_until(at)) {
+                let at = if at > now { at } else { now + STALE_READ_TTL };
+                self.services.tracking.invalidate_at(name, at);
+            }
+        }
+        self.shrink_tracking();
     }
 
     /// Counts a request that failed in its I/O, with its error reply.

@@ -204,6 +204,9 @@ impl Engine {
         if session.is_tracking {
             self.track_reads(command, session, args);
         }
+        if !self.origins.is_empty() && self.services.tracking.count_clients() > 0 {
+            self.track_freshness(command, session, args);
+        }
         done
     }
 

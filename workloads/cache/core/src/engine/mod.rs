@@ -181,12 +181,16 @@ impl Engine {
         self.keyspace.now = now;
         self.hot_keys.rotate_window(now);
         self.shrink_tracking();
+        let Services {
+            tracking, outbox, ..
+        } = &mut self.services;
+        let is_tracking_done = tracking.invalidate_due(now, MAX_EXPIRY_STEPS, outbox);
         self.keyspace
             .set_engine_bytes(self.scripting.bytes() + self.services.tracking.bytes());
         let is_done = self.keyspace.expire_due(MAX_EXPIRY_STEPS);
         self.keyspace.journal.end_frame();
         let has_freed = self.keyspace.free_garbage_step();
-        match is_done && !has_freed {
+        match is_done && is_tracking_done && !has_freed {
             false => now,
             true if self.keyspace.expires_any() => now + EXPIRY_TICK_INTERVAL,
             true => now + IDLE_TICK_INTERVAL,
@@ -200,6 +204,10 @@ impl Engine {
 
     /// Switches replica mode, in which the engine neither expires nor evicts keys itself.
     pub fn set_replica(&mut self, is_replica: bool) {
+        if is_replica {
+            // The new primary does not replicate the deletion of a missing key, which would void a lease.
+            self.keyspace.leases.clear();
+        }
         self.keyspace.is_replica = is_replica;
         self.enforce_budget();
     }

@@ -180,3 +180,66 @@ fn a_failed_fetch_counts_as_one_request_and_one_error() {
     let statistics = client.engine.statistics();
     assert_eq!((statistics.commands, statistics.errors), (1, 1));
 }
+
+#[test]
+fn every_deletion_of_a_missing_key_voids_its_fetch() {
+    for (request, is_current) in [
+        ("del r", false),
+        ("expire r 0", false),
+        ("pexpire r -1", false),
+        ("expireat r 0", false),
+        ("getdel r", false),
+        ("getex r pxat 1", false),
+        ("flushall", false),
+        ("expire r 100", true),
+        ("getex r", true),
+    ] {
+        let mut client = member();
+        let token = client.engine.begin_fill(b"r", client.now).unwrap();
+        client.request(request);
+        assert_eq!(
+            client.engine.end_fill(b"r", token, client.now),
+            is_current,
+            "{request}"
+        );
+    }
+}
+
+fn pushes_after(client: &mut Client, millis: u64) -> usize {
+    client.now += millis;
+    client.engine.tick(client.now);
+    client.engine.take_outbox().pushes.len()
+}
+
+#[test]
+fn tracking_clients_are_told_when_a_read_is_no_longer_fresh() {
+    let value = Some(&b"v"[..]);
+    for tracking in ["client tracking on", "client tracking on bcast prefix r"] {
+        for (value, age, kept_for) in [
+            (value, 10_000, 50_000),
+            (value, 60_000, 1000),
+            (None, 0, 60_000),
+        ] {
+            let mut client = member();
+            fill(&mut client, value);
+            client.now += age;
+            client.session.io = IoMode::Completed;
+            client.check(&[(tracking, "+OK")]);
+            client.request("get rw");
+            let pushes = [kept_for - 1, 1, 1].map(|millis| pushes_after(&mut client, millis));
+            assert_eq!(pushes, [0, 1, 0], "{tracking}, {age}");
+            assert_eq!(client.engine.services.tracking.bytes(), 0);
+        }
+    }
+}
+
+#[test]
+fn scheduled_invalidations_stay_within_the_tracking_budget() {
+    let mut client = member();
+    client.request("client tracking on bcast");
+    client.request("exists r1 r2 r3");
+    let services = &mut client.engine.services;
+    services.tracking.shrink(0, 0, &mut services.outbox);
+    assert_eq!(services.tracking.bytes(), 0);
+    assert_eq!(pushes_after(&mut client, 0), 1);
+}

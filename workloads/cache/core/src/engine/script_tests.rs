@@ -45,6 +45,10 @@ fn a_script_past_a_limit_is_aborted_and_undone() {
             "time",
             "local t = {} for i = 1, 60 do t = {t, t} end return t",
         ),
+        (
+            "memory",
+            "pcall(cjson.decode, '[' .. ('{},'):rep(5e4) .. '1]')",
+        ),
         ("memory", "pcall(string.rep, 'x', 1e9)"),
         (
             "memory",
@@ -139,4 +143,34 @@ fn generated_scripts_are_evicted_and_loaded_ones_stay() {
         client.check(&[(&format!("eval return({number}) 0"), &format!(":{number}"))]);
     }
     client.check(&[(&format!("evalsha {sha} 0"), ":1")]);
+}
+
+/// Lua checks its stack frames only if `lua-src` is built with debug assertions.
+#[test]
+fn any_number_of_results_fits_the_stack() {
+    let mut client = Client::new(Settings::default());
+    for count in (1..50).chain([1000, 3999]) {
+        for body in [
+            "return unpack(t)",
+            "return select(-1, pcall(unpack, t))",
+            "return select(-1, xpcall(function() return unpack(t) end, error))",
+            "return cmsgpack.unpack(cmsgpack.pack(unpack(t)))",
+            "return struct.unpack(('b'):rep(#t), string.char(unpack(t)))",
+        ] {
+            let script = format!("local t = {{}} for i = 1, {count} do t[i] = 7 end {body}");
+            assert_eq!(eval(&mut client, &script), ":7\r\n", "{script}");
+        }
+    }
+}
+
+#[test]
+fn cjson_decodes_numbers_exactly() {
+    let script = "for i = 1, 1000 do
+        local text = string.format('%.17g', 1.7e9 + math.random() * 1e8)
+        if cjson.decode(text) ~= tonumber(text) then return text end
+    end";
+    assert_eq!(
+        eval(&mut Client::new(Settings::default()), script),
+        "$-1\r\n"
+    );
 }

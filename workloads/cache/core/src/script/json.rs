@@ -1,14 +1,11 @@
-//! The `cjson` library of scripts, with Lua CJSON's default settings.
+//! `cjson.encode`, with Lua CJSON's default settings.
 //!
 //! Encoding does not use serde, because applications compare the text: slashes are escaped, and strings need not be UTF-8.
 
-use std::fmt;
-
-use mlua::{Error, IntoLua, Lua, LuaString, Result, Table, Value};
-use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
+use mlua::{Error, Lua, LuaString, Result, Table, Value};
 
 use super::convert::{MAX_DEPTH, number, shape};
-use super::limits::{Abort, Limits};
+use super::limits::Limits;
 
 pub(super) fn encode(lua: &Lua, limits: &Limits, value: Value) -> Result<LuaString> {
     let mut encoder = Encoder {
@@ -95,85 +92,5 @@ impl Encoder<'_> {
             }
         }
         Ok(())
-    }
-}
-
-pub(super) fn decode(lua: &Lua, limits: &Limits, text: LuaString) -> Result<Value> {
-    let bytes = text.as_bytes();
-    let mut input = serde_json::Deserializer::from_slice(&bytes);
-    let value = Decoder { lua, limits }.deserialize(&mut input);
-    value
-        .and_then(|value| input.end().map(|()| value))
-        .map_err(Error::runtime)
-}
-
-/// Builds Lua values directly, so that they count against the heap limit.
-#[derive(Clone, Copy)]
-struct Decoder<'a> {
-    lua: &'a Lua,
-    limits: &'a Limits,
-}
-
-type Decoded<E, T = Value> = std::result::Result<T, E>;
-
-impl Decoder<'_> {
-    fn allocated<T, E: de::Error>(self, result: Result<T>) -> Decoded<E, T> {
-        result.map_err(|_| E::custom(self.limits.abort(Abort::Memory)))
-    }
-}
-
-impl<'de> DeserializeSeed<'de> for Decoder<'_> {
-    type Value = Value;
-
-    fn deserialize<D: de::Deserializer<'de>>(self, input: D) -> Decoded<D::Error> {
-        input.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Decoder<'_> {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E>(self) -> Decoded<E> {
-        Ok(Value::NULL)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Decoded<E> {
-        Ok(Value::Boolean(value))
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Decoded<E> {
-        Ok(Value::Number(value as f64))
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Decoded<E> {
-        Ok(Value::Number(value as f64))
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Decoded<E> {
-        Ok(Value::Number(value))
-    }
-
-    fn visit_str<E: de::Error>(self, value: &str) -> Decoded<E> {
-        self.allocated(value.into_lua(self.lua))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Decoded<A::Error> {
-        let table = self.allocated(self.lua.create_table())?;
-        while let Some(item) = items.next_element_seed(self)? {
-            self.allocated(table.raw_push(item))?;
-        }
-        Ok(Value::Table(table))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Decoded<A::Error> {
-        let table = self.allocated(self.lua.create_table())?;
-        while let Some((key, value)) = entries.next_entry_seed(self, self)? {
-            self.allocated(table.raw_set(key, value))?;
-        }
-        Ok(Value::Table(table))
     }
 }

@@ -4,9 +4,11 @@ mod bit;
 mod convert;
 mod dispatcher;
 mod json;
+mod json_decode;
 mod limits;
 mod msgpack;
 mod pattern;
+mod pcall;
 mod sandbox;
 mod structs;
 

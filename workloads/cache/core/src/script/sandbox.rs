@@ -10,7 +10,7 @@ use mlua::{
 
 use super::dispatcher::Dispatcher;
 use super::limits::{Abort, Limits};
-use super::{bit, json, msgpack, pattern, structs};
+use super::{bit, json, json_decode, msgpack, pattern, pcall, structs};
 
 /// The name of every script in error messages.
 pub(super) const CHUNK_NAME: &str = "@user_script";
@@ -58,6 +58,7 @@ impl Sandbox {
             StdLib::STRING | StdLib::TABLE | StdLib::MATH,
             LuaOptions::default(),
         )?;
+        pcall::install(&lua)?;
         let error_line = Rc::new(Cell::new(None));
         let line = Rc::clone(&error_line);
         let locate = lua.create_function(move |lua, error: Value| {
@@ -105,7 +106,7 @@ fn libraries(lua: &Lua, limits: &Rc<Limits>) -> Result<Table> {
     )?;
     let cjson = lua.create_table_from([
         ("encode", define(lua, limits, json::encode)?),
-        ("decode", define(lua, limits, json::decode)?),
+        ("decode", define(lua, limits, json_decode::decode)?),
     ])?;
     cjson.set("null", Value::NULL)?;
     let cmsgpack = lua.create_table_from([
