@@ -23,7 +23,7 @@ const KEYSPACE_EVENTS: &str = "notify-keyspace-events";
 const LATENCY_THRESHOLD: &str = "latency-monitor-threshold";
 const MAX_TRACKED_KEYS: &str = "tracking-table-max-keys";
 const SCRIPT_TIME_LIMIT: &str = "lua-time-limit";
-/// A longer script could cost a primary its lease, or its replicas their place in the in-sync set.
+/// A running script delays replication and planned failovers.
 const MAX_CLUSTER_SCRIPT_MILLIS: i64 = 500;
 
 /// The values that CONFIG SET accepts for a parameter.

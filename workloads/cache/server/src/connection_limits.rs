@@ -8,7 +8,7 @@ use crate::settings::{MemberSettings, Mode};
 
 /// File descriptors for the health and admin listeners and the Raft member's storage.
 const CLUSTER_FDS: usize = 2 * ADMIN_MAX_FDS + 256;
-/// File descriptors per peer: Raft connections, the bus in both directions, and a stale bus connection after a restart.
+/// File descriptors per peer: two bus connections in each direction, and a stale one after a restart.
 const FDS_PER_PEER: usize = 5;
 /// Descriptors are reserved for this many members. Larger clusters need a file limit above what clients may use.
 const RESERVED_PEERS: usize = 64;

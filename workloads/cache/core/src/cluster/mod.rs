@@ -6,6 +6,7 @@
 //! | `map` | the state in the Raft group: nodes, shards, primaries, in-sync sets |
 //! | `controller` | runs beside the group: grants leases, promotes primaries |
 //! | `node` | runs beside the engine: role, lease, replication |
+//! | `keepalive` | renews a primary's lease while a long command blocks its node |
 //! | `bus` | the messages between them |
 //!
 //! # Invariants
@@ -41,12 +42,14 @@
 
 mod bus;
 mod controller;
+mod keepalive;
 mod map;
 mod node;
 mod settings;
 mod wire;
 
 pub use bus::*;
+pub use keepalive::Keepalive;
 pub use map::{
     ActiveController, ClusterMap, Command, Endpoint, Layout, MapStateMachine, Member, Name,
     ProcessId, Role, Shard, SlotMigration,

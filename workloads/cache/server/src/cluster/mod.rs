@@ -2,6 +2,7 @@
 //! replication state.
 
 mod admin;
+pub mod bus_thread;
 mod clock;
 pub mod commands;
 mod node_driver;
@@ -27,7 +28,7 @@ pub use node_driver::{NodeDriver, NodeStatus};
 use crate::settings::MemberSettings;
 use admin::AdminApi;
 
-/// What the data thread needs to run a cluster node.
+/// What the data thread and the bus thread need to run a cluster node.
 pub struct ClusterContext {
     pub id: ProcessId,
     pub endpoint: Endpoint,

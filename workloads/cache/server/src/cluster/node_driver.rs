@@ -6,14 +6,12 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use bytes::Bytes;
 use prometheus::IntCounter;
-use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::member::{
     AdmitError, Barrier, Effect, EngineHandle, Input, Node, Release, Route, WaitError,
 };
 use quorate_cache_core::cluster::{
-    ClusterMap, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
+    ClusterMap, ControllerRequest, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
 };
 use quorate_cache_core::{Engine, Millis, Publication};
 use quorate_member::bus::Bus;
@@ -22,8 +20,15 @@ use tokio::sync::{Notify, mpsc, watch};
 use super::clock::Clock;
 use super::relay::Relay;
 
-/// After scripts have run for this long without a lease renewal in between, writes pause for a fifth of that time.
-const MAX_SCRIPT_TIME: Duration = Duration::from_millis(100);
+/// The longest time between two rounds of an idle node.
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// After this long without a round the node has stalled, and no further request starts.
+const STALL_THRESHOLD: Duration = Duration::from_millis(150);
+/// This much of each stall counts against timeouts, so that a node that is always busy still notices a dead peer.
+const COUNTED_STALL: Duration = Duration::from_millis(50);
+/// After a stall, requests pause for 1/N of its length, so that the node can exchange messages with its peers.
+const PAUSE_DIVISOR: u32 = 20;
+const MAX_PAUSE: Duration = Duration::from_millis(50);
 
 /// The node's status, as published to other threads.
 #[derive(Clone, Debug, Default)]
@@ -47,13 +52,13 @@ pub struct NodeDriver {
     node: Node,
     clock: Clock,
     bus: Bus,
-    controller: mpsc::Sender<Event>,
+    controller: mpsc::Sender<(Name, ControllerRequest)>,
     status: watch::Sender<NodeStatus>,
     effects: Vec<Effect>,
     relay: Relay,
-    /// The time spent in slow scripts since the controller was last heard.
-    script_time: Duration,
-    /// The end of the pause after them.
+    /// When the node last ran.
+    last_active: Duration,
+    /// The end of the pause after a stall.
     paused_until: Option<Duration>,
     /// The connections that wait for the next round.
     waiting: Vec<Waker>,
@@ -71,13 +76,13 @@ impl NodeDriver {
         (id, endpoint, settings): (ProcessId, Endpoint, Settings),
         clock: Clock,
         bus: Bus,
-        controller: mpsc::Sender<Event>,
+        controller: mpsc::Sender<(Name, ControllerRequest)>,
         status: watch::Sender<NodeStatus>,
         dropped_messages: IntCounter,
     ) -> Self {
         Self {
             relay: Relay::new(settings.backlog as usize, dropped_messages),
-            script_time: Duration::ZERO,
+            last_active: clock.now(),
             paused_until: None,
             node: Node::new(id, endpoint, settings, clock.now()),
             clock,
@@ -87,7 +92,7 @@ impl NodeDriver {
             effects: Vec::new(),
             waiting: Vec::new(),
             throttles_writes: false,
-            is_failing_over: false,
+            is_failing_over: true,
             flush_needed: Rc::default(),
         }
     }
@@ -118,77 +123,44 @@ impl NodeDriver {
         }
     }
 
-    /// Keeps a series of slow scripts from starving lease renewals and replication.
-    pub fn on_slow_script(&mut self, duration: Duration) {
-        self.script_time += duration;
-        if self.script_time >= MAX_SCRIPT_TIME {
-            self.paused_until = Some(self.clock.now() + std::mem::take(&mut self.script_time) / 5);
-            self.flush_needed.notify_one();
+    /// Tells the node if it has stalled since it last ran. Returns the time.
+    fn detect_stall(&mut self) -> Duration {
+        let now = self.clock.now();
+        let gap = now - std::mem::replace(&mut self.last_active, now);
+        if gap >= STALL_THRESHOLD {
+            self.node.on_stall(gap - COUNTED_STALL, now);
+            // A pause is never extended, or a process that is short of CPU would serve nothing.
+            self.paused_until
+                .get_or_insert(now + MAX_PAUSE.min(gap / PAUSE_DIVISOR));
         }
+        now
     }
 
     /// Handles one input and flushes.
     pub fn step(&mut self, input: Input, engine: &mut Engine, now: Millis) {
-        if let Input::Message {
-            message: Message::Response(_),
-            ..
-        } = input
-        {
-            self.script_time = Duration::ZERO;
-        }
-        let data = &mut EngineHandle { engine, now };
-        self.node
-            .step(input, self.clock.now(), data, &mut self.effects);
+        let (time, data) = (self.detect_stall(), &mut EngineHandle { engine, now });
+        self.node.step(input, time, data, &mut self.effects);
         self.flush(engine, now);
     }
 
-    /// Handles a message from another node.
-    ///
-    /// # Errors
-    /// The message cannot be decoded.
-    pub fn on_bus_message(
-        &mut self,
-        message: Bytes,
-        engine: &mut Engine,
-        now: Millis,
-    ) -> std::io::Result<()> {
-        let Envelope { from, message } =
-            Envelope::decode(message).map_err(std::io::Error::other)?;
-        match message {
-            // Drop the request if the controller is slow: the node retries.
-            Message::Request(request) => {
-                drop(self.controller.try_send(Event::Request(from, request)))
-            }
-            message => self.step(Input::Message { from, message }, engine, now),
+    /// Ends a round, unless that would give up the lease: the event loop lets the connections reply first.
+    pub fn flush(&mut self, engine: &mut Engine, now: Millis) {
+        if !self.node.is_about_to_resign() {
+            self.end_round(engine, now);
         }
-        Ok(())
-    }
-
-    /// Sends a message of the local controller.
-    pub fn send_from_controller(
-        &mut self,
-        to: Name,
-        message: Message,
-        engine: &mut Engine,
-        now: Millis,
-    ) {
-        if to == self.node.id().name {
-            self.script_time = Duration::ZERO;
-        }
-        self.effects.push(Effect::Send { to, message });
-        self.flush(engine, now);
     }
 
     /// Ends a round (one event-loop iteration): sends writes to the replicas, and wakes the waiting connections.
-    pub fn flush(&mut self, engine: &mut Engine, now: Millis) {
-        let data = &mut EngineHandle { engine, now };
-        self.node.flush(self.clock.now(), data, &mut self.effects);
-        self.node.poll_failures(self.clock.now(), &mut self.effects);
+    pub fn end_round(&mut self, engine: &mut Engine, now: Millis) {
+        let (time, data) = (self.detect_stall(), &mut EngineHandle { engine, now });
+        self.node.flush(time, data, &mut self.effects);
+        self.node.poll_failures(time, &mut self.effects);
         while !self.effects.is_empty() {
             for effect in std::mem::take(&mut self.effects) {
                 self.apply_effect(effect, data);
             }
         }
+        self.detect_stall();
         self.publish();
         self.relay.flush(&self.node, &mut self.bus);
         let was_paused = self
@@ -206,18 +178,17 @@ impl NodeDriver {
 
     fn apply_effect(&mut self, effect: Effect, data: &mut EngineHandle<'_>) {
         match effect {
-            Effect::Send { to, message } if to == self.node.id().name => match message {
-                Message::Request(request) => {
-                    let request = Event::Request(self.node.id().clone(), request);
-                    drop(self.controller.try_send(request));
-                }
-                message => {
-                    let from = self.node.id().clone();
-                    let input = Input::Message { from, message };
-                    self.node
-                        .step(input, self.clock.now(), data, &mut self.effects);
-                }
-            },
+            // If the queue is full, the node retries.
+            Effect::Send {
+                to,
+                message: Message::Request(request),
+            } => drop(self.controller.try_send((to, request))),
+            Effect::Send { to, message } if to == self.node.id().name => {
+                let from = self.node.id().clone();
+                let input = Input::Message { from, message };
+                self.node
+                    .step(input, self.clock.now(), data, &mut self.effects);
+            }
             Effect::Send { to, message } => {
                 let from = self.node.id().clone();
                 self.bus.send(&to, Envelope { from, message }.encode());
@@ -237,7 +208,9 @@ impl NodeDriver {
         let is_ready = match role {
             // An idle node only redirects clients.
             Role::Idle => map.has_all_members() && map.is_registered(self.node.id()),
-            Role::Primary { .. } => self.node.admits(false, self.clock.now()).is_ok(),
+            Role::Primary { .. } => {
+                self.admits(false).is_ok() || self.node.awaits_grant(self.clock.now())
+            }
             Role::Replica { .. } => {
                 let id = self.node.id();
                 self.node.is_complete()
@@ -262,7 +235,10 @@ impl NodeDriver {
     pub fn until_deadline(&self) -> Duration {
         self.node
             .deadline()
-            .min(self.paused_until.unwrap_or(Duration::MAX))
+            .min(
+                self.paused_until
+                    .unwrap_or(self.last_active + TICK_INTERVAL),
+            )
             .saturating_sub(self.clock.now())
     }
 
@@ -313,14 +289,27 @@ impl NodeDriver {
         self.node.count_acked_replicas(wrote, self.clock.now())
     }
 
-    /// Whether writes wait: for slow replicas, for the end of a failover, or after slow scripts.
-    pub fn pauses_writes(&self) -> bool {
-        self.throttles_writes || self.is_failing_over || self.paused_until.is_some()
+    /// Whether all requests wait, until the node has caught up after a stall.
+    pub fn pauses_all(&self) -> bool {
+        let now = self.clock.now();
+        self.paused_until.is_some()
+            || now >= self.last_active + STALL_THRESHOLD
+            || self.node.awaits_grant(now)
     }
 
-    /// Whether reads wait too: a failover is in progress and this node has no lease.
+    /// Whether writes wait: for slow replicas, for the end of a failover, or after a stall.
+    pub fn pauses_writes(&self) -> bool {
+        self.throttles_writes || self.is_failing_over || self.pauses_all()
+    }
+
+    /// Whether reads wait too: this node has no map yet, or no lease during a failover.
     pub fn pauses_reads(&self) -> bool {
-        self.is_failing_over && self.admits(false).is_err()
+        self.awaits_first_map() || self.is_failing_over && self.admits(false).is_err()
+    }
+
+    /// Whether the process has just started, and cannot tell clients where the slots are.
+    pub fn awaits_first_map(&self) -> bool {
+        self.is_failing_over && self.map().version == 0
     }
 
     /// See [`Node::slots_ok`].

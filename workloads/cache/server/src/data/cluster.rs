@@ -1,55 +1,41 @@
-//! The Cache server's cluster tasks: the node's event loop and the cluster bus listener. They run on the data thread, which owns
-//! the keys.
+//! The event loop of the Cache server's cluster node. It runs on the data thread, which owns the keys.
 
 use std::cell::RefCell;
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quorate_cache_core::cluster::MAX_FRAME;
+use quorate_cache_core::cluster::Envelope;
 use quorate_cache_core::cluster::member::Input;
 use quorate_member::bus::Bus;
-use quorate_wire::cache::MAX_MEMBERS;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
 use super::server::Server;
 use super::{delivery, now};
-use crate::cluster::{ClusterContext, NodeDriver, NodeStatus};
-
-/// Two per member: its connection, and a stale one from its previous process.
-const MAX_CONNECTIONS: usize = 2 * MAX_MEMBERS;
+use crate::cluster::{ClusterContext, NodeDriver, NodeStatus, bus_thread};
 
 type Shared = Rc<RefCell<Server>>;
 
-/// Starts the node and its bus listener. Returns a receiver of its status.
-pub fn start(server: &Shared, context: ClusterContext) -> watch::Receiver<NodeStatus> {
-    let ClusterContext {
-        id,
-        endpoint,
-        settings,
-        clock,
-        peer_config,
-        listener,
-        requests,
-        mut responses,
-        step_down,
-        node_status,
-    } = context;
+/// Starts the node and the bus thread. Returns a receiver of the node's status.
+pub fn start(server: &Shared, context: ClusterContext) -> io::Result<watch::Receiver<NodeStatus>> {
     let (lost, mut disconnects) = mpsc::unbounded_channel();
+    let bus = Bus::new(context.peer_config.clone(), lost);
+    let node = (
+        context.id.clone(),
+        context.endpoint.clone(),
+        context.settings.clone(),
+    );
+    let (clock, step_down) = (context.clock, context.step_down.clone());
+    let node_status = context.node_status.clone();
     let status_receiver = node_status.subscribe();
-    let (bus, receiver) = (Bus::new(peer_config, lost), Rc::clone(server));
-    bus.listen(listener, MAX_CONNECTIONS, MAX_FRAME, move |message| {
-        with_driver(&receiver, |driver, engine| {
-            driver.on_bus_message(message, engine, now()).err()
-        })
-        .map_or(Ok(()), Err)
-    });
+    let mut queues = bus_thread::start(context)?;
     let driver = NodeDriver::new(
-        (id, endpoint, settings),
+        node,
         clock,
         bus,
-        requests,
-        node_status,
+        queues.requests,
+        node_status.clone(),
         server.borrow().metrics.dropped_messages.clone(),
     );
     let flush_needed = Rc::clone(&driver.flush_needed);
@@ -57,33 +43,37 @@ pub fn start(server: &Shared, context: ClusterContext) -> watch::Receiver<NodeSt
 
     let server = Rc::clone(server);
     spawn_local(async move {
+        let step = |input| with_driver(&server, |driver, engine| driver.step(input, engine, now()));
         loop {
+            if with_driver(&server, |driver, _| driver.node().is_about_to_resign()) {
+                // The connections send their last replies while the lease still allows it.
+                tokio::task::yield_now().await;
+                with_driver(&server, |driver, engine| driver.end_round(engine, now()));
+            }
             let delay = with_driver(&server, |driver, _| driver.until_deadline());
             tokio::select! {
                 // This runs after all ready connections, so their writes are replicated in one batch.
                 () = flush_needed.notified() => with_driver(&server, |driver, engine| driver.flush(engine, now())),
-                Some((to, message)) = responses.recv() => {
-                    with_driver(&server, |driver, engine| driver.send_from_controller(to, message, engine, now()));
-                }
-                Some(name) = disconnects.recv() => {
-                    with_driver(&server, |driver, engine| driver.step(Input::Disconnected(name), engine, now()));
-                }
-                () = step_down.notified() => {
-                    with_driver(&server, |driver, engine| driver.step(Input::StepDown, engine, now()));
-                }
-                () = tokio::time::sleep(delay.max(Duration::from_millis(1))) => {
-                    with_driver(&server, |driver, engine| driver.step(Input::Tick, engine, now()));
-                }
+                response = queues.responses.recv() => match response {
+                    Some(Envelope { from, message }) => step(Input::Message { from, message }),
+                    None => break,
+                },
+                Some(Envelope { from, message }) = queues.data.recv() => step(Input::Message { from, message }),
+                Some(name) = disconnects.recv() => step(Input::Disconnected(name)),
+                () = step_down.notified() => step(Input::StepDown),
+                () = tokio::time::sleep(delay.max(Duration::from_millis(1))) => step(Input::Tick),
             }
         }
+        node_status.send_modify(|status| status.fatal = Some("the cluster bus thread failed"));
     });
-    status_receiver
+    Ok(status_receiver)
 }
 
 /// Shuts the node down gracefully. Clients are still served in the meantime.
 pub async fn shut_down(server: &Shared, mut node_status: watch::Receiver<NodeStatus>) {
     with_driver(server, |driver, engine| {
-        driver.step(Input::Shutdown, engine, now())
+        driver.step(Input::Shutdown, engine, now());
+        driver.flush_needed.notify_one();
     });
     // The sender is dropped only when the thread ends.
     let _ = node_status

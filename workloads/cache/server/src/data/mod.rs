@@ -193,7 +193,9 @@ async fn serve(
     let server = Rc::new(RefCell::new(server));
     server.borrow_mut().this = Rc::downgrade(&server);
     spawn_local(deferred::write_tier(Rc::clone(&server)));
-    let node_status = cluster.map(|cluster| cluster::start(&server, cluster));
+    let node_status = cluster
+        .map(|cluster| cluster::start(&server, cluster))
+        .transpose()?;
     let jobs = spawn_local(jobs.run(Rc::clone(&server)));
     spawn_local(tick(Rc::clone(&server), reports, heartbeat));
     // Keep accepting during the failover, so that new clients are redirected to the new primary.

@@ -108,7 +108,7 @@ pub fn execute(
     executed
 }
 
-/// Whether a request has to wait, for slow replicas or for the end of a failover.
+/// Whether a request has to wait: for slow replicas, for the end of a failover, or after a stall.
 pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
     let Some(driver) = server
         .driver
@@ -118,9 +118,13 @@ pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
         return false;
     };
     let command = args.get(0).and_then(command::find);
-    command.is_some_and(|it| {
-        may_write(it) || it.is_script() || is_for_keys(it, args) && driver.pauses_reads()
-    })
+    driver.pauses_all()
+        || command.is_some_and(|it| {
+            may_write(it)
+                || it.is_script()
+                || is_for_keys(it, args) && driver.pauses_reads()
+                || it.name == "cluster" && driver.awaits_first_map()
+        })
 }
 
 fn looks_like_http(name: &[u8]) -> bool {

@@ -41,6 +41,11 @@ impl ControllerClient {
         self.next = Duration::ZERO;
     }
 
+    /// Gives the controller more time to respond.
+    pub fn extend_timeout(&mut self, by: Duration) {
+        self.last_heard += by;
+    }
+
     /// Records a controller's report of the active one. Only the active controller names itself.
     pub fn on_active_controller(&mut self, from: &Name, active: Option<Name>, now: Duration) {
         let is_active = active.as_ref() == Some(from);

@@ -16,9 +16,11 @@ mod replica_link;
 mod replica_link_tests;
 mod role;
 mod shutdown;
+mod stall;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -142,6 +144,12 @@ pub struct Node {
     role: Role,
     /// When the primary's lease expires.
     lease: Option<Duration>,
+    /// See [`Self::awaits_grant`].
+    awaits_grant_until: Duration,
+    /// Until then a non-primary delays its redirects, because it expects its first map or a promotion.
+    awaits_map_until: Duration,
+    /// Each replica's latest `Psync` for an epoch that this node's map does not have yet.
+    early_psyncs: BTreeMap<Name, (ProcessId, ReplicationMessage)>,
     replication: ReplicationState,
     /// Set while this node is a primary.
     primary: Option<Primary>,
@@ -165,6 +173,9 @@ impl Node {
             controller: ControllerClient::new(now),
             role: Role::Idle,
             lease: None,
+            awaits_grant_until: Duration::ZERO,
+            awaits_map_until: now + settings.lease * 2,
+            early_psyncs: BTreeMap::new(),
             replication: ReplicationState::new(settings.backlog),
             primary: None,
             replica: Replica::default(),
@@ -263,6 +274,8 @@ impl Node {
         match self.role {
             Role::Idle => {}
             Role::Primary { shard, epoch } => self.flush_primary(shard, epoch, now, data, out),
+            // It would rejoin the in-sync set just before it exits, and writes would wait for it.
+            Role::Replica { .. } if self.has_left() => {}
             Role::Replica { shard, .. } => {
                 let primary = self
                     .map
@@ -315,7 +328,11 @@ impl Node {
             }
             ControllerResponse::Level(level) => data.engine.raise_feature_level(level),
             ControllerResponse::Failed(failed) => self.failures.failed = failed,
-            ControllerResponse::ReportPosition => self.controller.renew_now(),
+            ControllerResponse::ReportPosition => {
+                // The old primary may learn of a promotion first. The two would then redirect clients to each other.
+                self.awaits_map_until = now + self.settings.replication_timeout;
+                self.controller.renew_now();
+            }
             ControllerResponse::Lease {
                 to,
                 sent,
@@ -345,6 +362,14 @@ impl Node {
         now: Duration,
         data: &mut EngineHandle<'_>,
     ) {
+        if let ReplicationMessage::Psync { epoch, .. } = stream
+            && self.shard().is_none_or(|state| state.epoch < epoch)
+        {
+            // The replica learned of this node's promotion first, and would ask again only after its timeout.
+            self.early_psyncs
+                .insert(from.name.clone(), (from.clone(), stream));
+            return;
+        }
         let (Some(primary), Some(state)) = (&mut self.primary, self.role.shard(&self.map)) else {
             return;
         };
@@ -451,11 +476,11 @@ impl Node {
     }
 
     /// Whether requests that [`Self::admits`] would refuse should wait instead, because the primary is being replaced. This
-    /// covers the old primary until it learns its successor, and the new one until it has its lease and its replicas follow. Both
-    /// waits are bounded.
+    /// covers the old primary until it learns its successor, and the new one until it has its lease and its replicas follow. It
+    /// also covers the candidates, and a new process until it has a map. All waits are bounded.
     pub fn is_failing_over(&self, now: Duration) -> bool {
         let Some(primary) = &self.primary else {
-            return false;
+            return now < self.awaits_map_until;
         };
         if let Some(since) = self.handover.since() {
             return now <= since + self.settings.lease * 2;

@@ -113,6 +113,14 @@ impl Primary {
         }
     }
 
+    /// Gives the replicas more time to connect and respond.
+    pub fn extend_timeouts(&mut self, by: Duration) {
+        self.since += by;
+        for link in self.links.values_mut() {
+            link.last_heard = link.last_heard.map(|at| at + by);
+        }
+    }
+
     /// Sends each replica what it is missing.
     pub fn send_pending(
         &mut self,

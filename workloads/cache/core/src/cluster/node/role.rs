@@ -34,8 +34,20 @@ impl Node {
         let mut stale = self
             .shard()
             .map_or_else(Slots::none, |state| state.slots.clone());
+        if map.controller_epoch != self.map.controller_epoch
+            && let Some(active) = &map.controller
+        {
+            // Finding the new controller by timeouts can take longer than the lease lasts.
+            let name = &active.id.name;
+            self.controller
+                .on_active_controller(name, Some(name.clone()), now);
+            self.controller.renew_now();
+        }
+        let role = map.role(&self.id);
+        if role != self.role || self.map.version == 0 {
+            self.awaits_map_until = Duration::ZERO;
+        }
         self.map = map;
-        let role = self.map.role(&self.id);
         if role != self.role {
             self.change_role(role, now, data);
             self.controller.renew_now();
@@ -52,6 +64,9 @@ impl Node {
             if !stale.is_empty() {
                 data.engine.drop_slots(&stale);
             }
+        }
+        for (from, psync) in std::mem::take(&mut self.early_psyncs).into_values() {
+            self.handle_replication(&from, psync, now, data);
         }
     }
 

@@ -37,6 +37,13 @@ impl Handover {
         };
     }
 
+    pub fn extend_timeout(&mut self, by: Duration) {
+        if let Handover::Draining(since) | Handover::Ready(since) | Handover::Resigned(since) = self
+        {
+            *since += by;
+        }
+    }
+
     pub fn has_begun(self) -> bool {
         !matches!(self, Handover::Inactive)
     }
@@ -57,6 +64,19 @@ impl Handover {
 }
 
 impl Node {
+    /// Whether the next flush gives up the lease. Replies that are not sent before it are discarded.
+    pub fn is_about_to_resign(&self) -> bool {
+        matches!(self.handover, Handover::Ready(_))
+    }
+
+    /// Whether it is shutting down and has left the in-sync set.
+    pub(super) fn has_left(&self) -> bool {
+        self.is_shutting_down
+            && !self
+                .shard()
+                .is_some_and(|state| state.has_in_sync(&self.id))
+    }
+
     /// Whether this is a primary whose shard has all its final members without it.
     fn is_surplus_primary(&self) -> bool {
         let is_surplus = self.primary.is_some() && !self.map.layout.keeps(&self.id.name);

@@ -1,5 +1,7 @@
 //! Replication tests of two Cache nodes with their storage engines. The test controls the cluster map and the clock.
 
+mod availability;
+
 use quorate_resp::Request;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Executes the requests that a connection has received, until one has to wait.
 
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quorate_cache_core::cluster::member::Barrier;
 use quorate_resp::Args;
@@ -11,9 +11,6 @@ use crate::data::requests::{self, Executed};
 use crate::data::server::Server;
 use crate::data::wait::{BlockedWait, Waiting};
 use crate::data::{deferred, delivery, now};
-
-/// Shorter scripts cannot hold up the event loop for long, because a batch of requests is bounded.
-const SLOW_SCRIPT: Duration = Duration::from_micros(200);
 
 impl Connection {
     /// Executes the received requests and buffers the remainder.
@@ -80,13 +77,6 @@ impl Connection {
                         let ended = Instant::now();
                         let duration = ended.duration_since(begun);
                         server.engine.record_duration(session, args, duration, now);
-                        if duration > SLOW_SCRIPT
-                            && let Some(driver) = &mut server.driver
-                            && (session.last_command.starts_with("eval")
-                                || session.last_command == "exec")
-                        {
-                            driver.on_slow_script(duration);
-                        }
                         begun = ended;
                         self.is_closing = executed.closes;
                         self.waiting = self.suspend(server, &executed, args, taken);
