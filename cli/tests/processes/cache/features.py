@@ -1,4 +1,4 @@
-"""The clients of features.rs. The argument is the URL of a member of the cluster in features.yaml."""
+"""The clients of features.rs. The arguments are the URLs of the members of the cluster in features.yaml."""
 
 # mypy: disable-error-code="import-not-found,import-untyped"
 import os
@@ -52,7 +52,13 @@ def connect(
     host: str, user: str | None = "admin", password: str | None = "secret"
 ) -> Any:
     client = redis.Redis(
-        host, username=user, password=password, decode_responses=True, socket_timeout=90
+        host,
+        username=user,
+        password=password,
+        decode_responses=True,
+        socket_timeout=90,
+        protocol=2,
+        retry=None,
     )
     for command in ["CLUSTER", "SMEMBERS", "BLPOP"]:
         client.response_callbacks.pop(command, None)
@@ -128,7 +134,9 @@ def users() -> None:
     )
     subprocess.run(["quorate", "apply", "-f", "-"], input=rotated, check=True)
     eventually(lambda: connect(host, "reader", "second").get("public:a") is None)
-    assert "WRONGPASS" in error_of(connect(host, "reader", "first"), "GET", "public:a")
+    assert "invalid username-password" in error_of(
+        connect(host, "reader", "first"), "GET", "public:a"
+    )
 
 
 def origin() -> None:

@@ -1,6 +1,7 @@
 //! Cache tests on real processes: the fixture, and a test that the example commands that `quorate up` prints work with Redis's
 //! own tools.
 
+mod availability;
 mod collections;
 mod connections;
 mod failover;
@@ -16,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::cache::Clients;
-use quorate_testkit::{Load, Up, certificates};
+use quorate_testkit::{Load, Up, certificates, redis_py_path};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -26,6 +27,7 @@ use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "caches";
 const DEADLINE: Duration = Duration::from_secs(60);
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/cache");
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/cache.yaml");
 
 struct Cache {
@@ -70,6 +72,14 @@ impl Cache {
     /// Runs these lines in a shell, and returns their output.
     fn run_shell(&self, lines: &[&str]) -> Result<String> {
         run_shell(self.folder.path(), lines)
+    }
+
+    /// Runs a script of this folder with redis-py. The members' URLs are its last arguments.
+    fn run_python(&self, script: &str) -> Result<()> {
+        let (path, urls) = (redis_py_path()?, self.up.endpoints(KIND, "demo")?.join(" "));
+        let command = format!("PYTHONPATH='{path}' python3 {FOLDER}/{script} {urls}");
+        print!("{}", self.run_shell(&[&command])?);
+        Ok(())
     }
 
     /// Runs the client commands that `up` suggested, except those that inspect the resource.

@@ -96,7 +96,10 @@ fn redis_cli_and_redis_py_work_against_any_member() -> Result<()> {
              p.incrby('total', 10).sadd('set', 'kept{number}', 'gone{number}').srem('set', 'gone{number}'); \
              print(p.hset('hash', 'f{number}', {number}).hget('hash', 'f{number}').execute()[1:])"
         );
-        let printed = store.sh(&format!("/usr/bin/python3 -c \"{pipeline}\""))?;
+        let printed = store.sh(&format!(
+            "PYTHONPATH='{}' python3 -c \"{pipeline}\"",
+            quorate_testkit::redis_py_path()?
+        ))?;
         ensure!(
             printed == format!("[2, 1, 1, b'{number}']\n"),
             "{host}: {printed}"

@@ -23,9 +23,7 @@ CLIENTS, KEYS = 8, 50
 # A client reconnects with the latest addresses after this many seconds without an acknowledgement.
 RECONNECT_AFTER = 5
 PAUSE, addresses = float(sys.argv[1]), sys.argv[2:]
-# redis-py 4.3 raises IndexError when no slot has a primary.
-CLUSTER_ERRORS = (RedisClusterException, IndexError)
-FAILURES = (RedisError, OSError, *CLUSTER_ERRORS)
+FAILURES = (RedisError, OSError, RedisClusterException)
 
 
 def connect():
@@ -74,7 +72,7 @@ class Client(threading.Thread):
             except FAILURES as failure:
                 time.sleep(0.005)
                 # The client may know only members that are gone, or its discovery may have failed.
-                is_lost = isinstance(failure, CLUSTER_ERRORS)
+                is_lost = isinstance(failure, RedisClusterException)
                 if is_lost or time.monotonic() > served + RECONNECT_AFTER:
                     client, served = connect(), time.monotonic()
                 continue

@@ -15,11 +15,9 @@ use tokio::runtime::Runtime;
 
 use crate::nameserver::program;
 use crate::progress::Progress;
-use crate::{RunningWorkload, Workload};
+use crate::{RunningWorkload, Workload, redis_py_path};
 
 const CLIENTS: &str = include_str!("clients.py");
-/// Debian's Python, for which python3-redis is installed.
-const PYTHON: &str = "/usr/bin/python3";
 
 /// The workload's configuration.
 #[derive(Clone, Debug, Default)]
@@ -42,7 +40,8 @@ struct Writers {
 
 impl Workload for Clients {
     fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
-        let mut child = program(PYTHON, self.nameserver)
+        let mut child = program("python3", self.nameserver)
+            .env("PYTHONPATH", redis_py_path()?)
             .args(["-c", CLIENTS, &self.pause.as_secs_f64().to_string()])
             .args(addresses(&endpoints)?)
             .stdin(Stdio::piped())
