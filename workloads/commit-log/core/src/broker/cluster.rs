@@ -186,6 +186,9 @@ impl Broker {
         self.clients.usage.expire(now);
         if self.lifecycle.is_registered() {
             self.publish_external_address();
+            if self.replicas.retry_log_creation(now) {
+                self.reconcile_replicas(now);
+            }
             self.report_failed_replicas(now);
         }
     }

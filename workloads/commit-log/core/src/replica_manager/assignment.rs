@@ -11,7 +11,7 @@ use quorate_store::LogError;
 
 use super::replication::Announcements;
 use super::{Effect, ReplicaManager};
-use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, Topic};
+use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, PartitionState, Topic};
 use crate::log::{Log, is_full};
 use crate::log_dirs::{TOPICS_DIR, log_dir, topic_dir};
 use crate::partition::Partition;
@@ -163,6 +163,7 @@ impl ReplicaManager {
                 self.complete_delayed(*id, now);
             }
             self.partitions.remove(id);
+            self.uncreated.remove(id);
         }
         let topics: BTreeSet<_> = gone.iter().map(|id| id.topic).collect();
         // The next start removes whatever cannot be removed now.
@@ -197,9 +198,14 @@ impl ReplicaManager {
             let disk = Arc::clone(&self.disk);
             // An earlier attempt may have left files behind.
             let log = Log::replace(disk, log_dir(id), 0, settings.segment_bytes, now);
+            if log.is_err() {
+                self.uncreated.insert(id);
+            }
             created.push((id, log));
         }
-        let there = ids.iter().filter(|id| !later.contains(id));
+        let there = ids
+            .iter()
+            .filter(|id| !later.contains(id) && !self.uncreated.contains(id));
         let kept = Manifest {
             partitions: there.map(|id| id.index).collect(),
         };
@@ -207,9 +213,49 @@ impl ReplicaManager {
         let written = written.map_err(|error| error.to_string());
         for (id, log) in created {
             let log = written.clone().map_err(manifest_error).and(log);
+            if log.is_err() {
+                self.uncreated.insert(id);
+            }
             self.partitions.insert(id, Partition::new(log));
         }
         count
+    }
+
+    /// Tries again to create the logs that no other replica can replace, which the controller never
+    /// allows to be reset. Returns whether any was created; the metadata must then be applied again.
+    pub fn retry_log_creation(&mut self, now: Millis) -> bool {
+        let due = self
+            .uncreated
+            .iter()
+            .copied()
+            .filter(|id| !self.has_other_candidate(*id));
+        let mut is_changed = false;
+        for id in Vec::from_iter(due.take(MAX_LOGS_CREATED_PER_TICK)) {
+            // A failed write may have listed the log, and a crash must not find it half replaced.
+            if self.write_manifest(id.topic).is_err() {
+                break;
+            }
+            let segment_bytes = self.settings.topic.segment_bytes;
+            let log = Log::replace(Arc::clone(&self.disk), log_dir(id), 0, segment_bytes, now);
+            if log.is_ok() && self.add_to_manifest(id) {
+                let partition = self.partitions.get_mut(&id).expect("it is assigned");
+                partition.replace_log(log);
+                partition.resign();
+                self.repairing.remove(&id);
+                is_changed = true;
+            }
+        }
+        is_changed
+    }
+
+    /// Lists a replica in its topic's manifest. Returns whether that is durable.
+    fn add_to_manifest(&mut self, id: PartitionId) -> bool {
+        let was_uncreated = self.uncreated.remove(&id);
+        let is_written = planted!(RepairSkipsManifest) || self.write_manifest(id.topic).is_ok();
+        if was_uncreated && !is_written {
+            self.uncreated.insert(id);
+        }
+        is_written
     }
 
     /// Deletes the directories of a topic's partitions that are no longer assigned.
@@ -234,6 +280,7 @@ impl ReplicaManager {
         let partitions = self
             .partitions
             .range(PartitionId::all_of(topic))
+            .filter(|(id, _)| !self.uncreated.contains(id))
             .map(|(id, _)| id.index)
             .collect();
         let folder = topic_dir(topic);
@@ -262,9 +309,13 @@ impl ReplicaManager {
         // Allow another report: the log may fail again, or the new metadata may not have arrived yet.
         self.repairing.remove(&id);
         // The replica may have failed because the manifest was not written. The next start would then delete the new log.
-        if !self.partitions.contains_key(&id)
+        if self
+            .partitions
+            .get(&id)
+            .and_then(Partition::fault)
+            .is_none()
             || self.is_leader_candidate(id)
-            || !planted!(RepairSkipsManifest) && self.write_manifest(id.topic).is_err()
+            || !self.add_to_manifest(id)
         {
             return false;
         }
@@ -280,10 +331,24 @@ impl ReplicaManager {
 
     /// Whether this broker may hold the only copy of a record of this partition.
     fn is_leader_candidate(&self, id: PartitionId) -> bool {
-        let topic = self.metadata.topic(id.topic);
-        let partition_state = topic.and_then(|(_, topic)| topic.partitions.get(id.index as usize));
-        partition_state
-            .is_none_or(|partition_state| partition_state.is_leader_candidate(self.settings.broker))
+        self.partition_state_of(id)
+            .is_none_or(|state| state.is_leader_candidate(self.settings.broker))
+    }
+
+    /// Whether another broker can lead this partition.
+    fn has_other_candidate(&self, id: PartitionId) -> bool {
+        self.partition_state_of(id).is_some_and(|state| {
+            let mut others = state
+                .replicas
+                .iter()
+                .filter(|one| **one != self.settings.broker);
+            others.any(|other| state.is_leader_candidate(*other))
+        })
+    }
+
+    fn partition_state_of(&self, id: PartitionId) -> Option<&PartitionState> {
+        let (_, topic) = self.metadata.topic(id.topic)?;
+        topic.partitions.get(id.index as usize)
     }
 }
 

@@ -70,6 +70,8 @@ pub struct ReplicaManager {
     pub(crate) has_controller: bool,
     /// Whether some assigned replicas have no log yet.
     has_missing_logs: bool,
+    /// Offline replicas whose log could not be created. They never held a record.
+    uncreated: BTreeSet<PartitionId>,
     /// The partitions that may need a flush.
     dirty: BTreeSet<PartitionId>,
     followers: BTreeMap<i32, replication::Follower>,
@@ -123,6 +125,7 @@ impl ReplicaManager {
             partitions: BTreeMap::new(),
             has_controller: true,
             has_missing_logs: false,
+            uncreated: BTreeSet::new(),
             dirty: BTreeSet::new(),
             followers: BTreeMap::new(),
             leaders: BTreeMap::new(),

@@ -26,3 +26,48 @@ fn a_recovery_without_space_fails_the_start_and_keeps_the_log() {
     lab.disk.fail_after(None);
     assert_eq!(lab.restart().broker.committed_range("t", 0), Some(0..1));
 }
+
+#[test]
+fn a_sole_replica_is_created_once_the_volume_has_room() {
+    let mut failures = 0;
+    // The disk fails at each step of the creation, and some brokers restart before it recovers.
+    for (room, failed_syncs, restarts) in (0..400)
+        .step_by(7)
+        .map(|room| (Some(room), 0))
+        .chain((1..8).map(|syncs| (None, syncs)))
+        .flat_map(|(room, syncs)| [false, true].map(|restarts| (room, syncs, restarts)))
+    {
+        let (disk, agreed) = (MemFs::default(), MemFs::default());
+        let start = || Harness::with(&disk, &agreed, Harness::settings(), 0);
+        let mut lab = start();
+        let client = lab.broker.connect();
+        disk.fail_after(room);
+        disk.fail_syncs(failed_syncs);
+        let request = MetadataRequest {
+            topics: Some(vec![MetadataRequestTopic::named("t")]),
+            ..MetadataRequest::default()
+        };
+        lab.request(client, 9, &request);
+        failures += lab.broker.offline_replicas().count();
+        if !restarts {
+            lab.advance(100);
+        }
+        disk.fail_after(None);
+        disk.fail_syncs(0);
+        if restarts {
+            lab = start();
+        }
+        lab.advance(100);
+        assert_eq!(
+            lab.broker.offline_replicas().count(),
+            0,
+            "{room:?} {failed_syncs} {restarts}"
+        );
+        let client = lab.broker.connect();
+        let response = lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+        assert_eq!(outcome(&response), (ErrorCode::NONE, 0));
+        disk.crash(&mut fastrand::Rng::with_seed(1));
+        assert_eq!(start().broker.committed_range("t", 0), Some(0..1));
+    }
+    assert!(failures > 0);
+}
