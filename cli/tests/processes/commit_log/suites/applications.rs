@@ -27,19 +27,19 @@ fn clients() -> Result<PathBuf> {
 }
 
 impl Log {
-    /// Runs a script, and kills the next broker whenever the script calls `kill_broker`.
+    /// Runs a script with the clients of `fetch.sh` and Kafka's tools.
     fn scenario(&self, script: &str) -> Result<String> {
-        let (clients, kafka, addresses, folder) = (
-            clients()?,
-            Kafka::get()?.libraries,
-            self.addresses()?,
-            self.folder.path(),
-        );
-        let environment = [
-            ("CLIENTS", path(&clients)?),
-            ("KAFKA", path(&kafka)?),
-            ("BROKERS", &addresses),
-        ];
+        let (clients, kafka) = (clients()?, Kafka::get()?.libraries);
+        self.run_script(
+            script,
+            &[("CLIENTS", path(&clients)?), ("KAFKA", path(&kafka)?)],
+        )
+    }
+
+    /// Runs a script, and kills the next broker whenever the script calls `kill_broker`.
+    fn run_script(&self, script: &str, tools: &[(&str, &str)]) -> Result<String> {
+        let (addresses, folder) = (self.addresses()?, self.folder.path());
+        let environment = [tools, &[("BROKERS", addresses.as_str())]].concat();
         std::thread::scope(|scope| {
             let running = scope.spawn(|| {
                 run(
@@ -71,6 +71,20 @@ impl Log {
 fn on_cluster(script: &str) -> Result<String> {
     let _lock = lock_machine();
     Log::start_cluster(tempfile::tempdir()?)?.scenario(script)
+}
+
+fn on_registry(script: &str) -> Result<()> {
+    let _lock = lock_machine();
+    let clients = cached(
+        "registry-clients-1",
+        &format!("bash {SCRIPTS}/fetch_registry.sh"),
+    )?;
+    let log = Log::start_cluster(tempfile::tempdir()?)?;
+    print!(
+        "{}",
+        log.run_script(script, &[("CLIENTS", path(&clients)?)])?
+    );
+    Ok(())
 }
 
 #[test]
@@ -116,9 +130,21 @@ fn kafkas_tools_abort_transactions_and_move_partitions() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java and Node: make soak PART=clients"]
 fn confluents_serializers_use_the_registry() -> Result<()> {
-    on_cluster("registry.sh").map(drop)
+    on_registry("registry.sh")
+}
+
+#[test]
+#[ignore = "it wants Java and Node: make soak PART=clients"]
+fn serializers_find_files_in_the_registry() -> Result<()> {
+    on_registry("preregistered.sh")
+}
+
+#[test]
+#[ignore = "it wants Java and Node: make soak PART=clients"]
+fn the_registry_agrees_with_javas_avro() -> Result<()> {
+    on_registry("avro_pairs.sh")
 }
 
 #[test]

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use ::http::Uri;
 use axum::Router;
-use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Request};
 use axum::routing::get;
 use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::ClusterMetadata;
@@ -66,7 +66,7 @@ impl Api {
     /// The routes of the listener.
     pub fn routes(self) -> Router {
         let api = Arc::new(self);
-        Router::new()
+        let routes = Router::new()
             .route("/topics", get(topics::list))
             .route("/topics/{topic}", get(topics::describe))
             .route("/topics/{topic}/records", get(records::records).post(produce::produce))
@@ -79,7 +79,11 @@ impl Api {
             })
             .method_not_allowed_fallback(method_not_allowed)
             .layer(axum::middleware::from_fn_with_state(Arc::clone(&api), auth::authenticate))
-            .with_state(api)
+            .with_state(api);
+        // A layer runs after routing, so only an outer router can change the path.
+        Router::new()
+            .fallback_service(routes)
+            .layer(axum::middleware::map_request(trim_trailing_slash))
     }
 
     /// Runs a job on the data thread.
@@ -106,6 +110,17 @@ impl Api {
         };
         format!("{}://{host}:{}{path}", self.scheme, self.port)
     }
+}
+
+/// Confluent's registry ignores a trailing slash, and some of its clients send one.
+async fn trim_trailing_slash(mut request: Request) -> Request {
+    let uri = request.uri();
+    if let Some(path) = uri.path().strip_suffix('/').filter(|path| !path.is_empty())
+        && let Ok(trimmed) = format!("{path}?{}", uri.query().unwrap_or_default()).parse()
+    {
+        *request.uri_mut() = trimmed;
+    }
+    request
 }
 
 fn name(name: Name, field: &str) -> Result<String, ApiError> {

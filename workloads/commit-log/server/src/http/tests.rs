@@ -194,3 +194,75 @@ fn the_registry_works_after_a_client_has_auto_created_its_topic() {
     assert_eq!(registered.1["id"], 1, "{registered:?}");
     server.member.stop();
 }
+
+#[test]
+fn the_registry_takes_the_paths_and_fields_that_confluent_does() {
+    let server = TestServer::start();
+    let body = json!({ "schema": "\"int\"", "subject": "a", "id": -1, "version": 1 });
+    assert_eq!(server.send("POST /subjects/a/versions/", &body).1["id"], 1);
+    for body in [
+        json!({ "schema": "\"long\"", "id": 9 }),
+        json!({ "schema": "\"long\"", "ruleSet": {} }),
+    ] {
+        assert_eq!(
+            server.send("POST /subjects/a/versions", &body).1["error_code"],
+            42205
+        );
+    }
+    for change in [
+        json!({ "compatibility": "FULL" }),
+        json!({ "normalize": true }),
+    ] {
+        assert_eq!(server.send("PUT /config/p", &change), (200, change));
+    }
+    for (path, expected) in [
+        ("/", json!({})),
+        ("/subjects/", json!(["a"])),
+        ("/subjects/?subjectPrefix=b", json!([])),
+        ("/subjects/a/versions", json!([1])),
+        ("/config/", json!({ "compatibilityLevel": "BACKWARD" })),
+        (
+            "/config/p",
+            json!({ "compatibilityLevel": "FULL", "normalize": true }),
+        ),
+        ("/mode/a", json!({ "mode": "READWRITE" })),
+    ] {
+        assert_eq!(server.get(path), expected, "{path}");
+    }
+    for (path, expected) in [
+        ("p/versions", [1, 1]),
+        ("q/versions", [1, 2]),
+        ("r/versions?normalize=true", [1, 1]),
+    ] {
+        let versions = ["bool a = 1; bool b = 2;", "bool b = 2; bool a = 1;"].map(|fields| {
+            let text = format!("syntax = 'proto3'; message M {{ {fields} }}");
+            let body = json!({ "schemaType": "PROTOBUF", "schema": text });
+            server.send(&format!("POST /subjects/{path}"), &body).1["version"].take()
+        });
+        assert_eq!(versions, expected, "{path}");
+    }
+    server.member.stop();
+}
+
+#[test]
+fn the_registry_serves_a_descriptor_as_text() {
+    let server = TestServer::start();
+    let (descriptor, text) = (
+        "CgdkZWZhdWx0IgMKAU0=",
+        "syntax = \"proto2\";\nmessage M {\n}\n",
+    );
+    for sent in [descriptor, text] {
+        let body = json!({ "schemaType": "PROTOBUF", "schema": sent });
+        let (_, version) = server.send("POST /subjects/a/versions", &body);
+        assert_eq!(
+            (&version["id"], &version["schema"]),
+            (&json!(1), &json!(sent))
+        );
+    }
+    assert_eq!(server.get("/schemas/ids/1")["schema"], text);
+    assert_eq!(
+        server.get("/schemas/ids/1?format=serialized")["schema"],
+        descriptor
+    );
+    server.member.stop();
+}

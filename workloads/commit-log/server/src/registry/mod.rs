@@ -6,7 +6,7 @@
 //! | `store` | reads the topic, and appends to it on the condition that nothing was written in between |
 //! | `state` | subjects, versions and compatibility levels, as the records define them |
 //! | `subjects` | registration, lookup and deletion |
-//! | `formats` | parsing and compatibility of Avro, Protobuf and JSON Schema |
+//! | `formats` | parsing, equality and compatibility of Avro, Protobuf and JSON Schema |
 
 mod body;
 mod error;
@@ -15,5 +15,7 @@ mod routes;
 mod state;
 mod store;
 mod subjects;
+#[cfg(test)]
+mod tests;
 
 pub use routes::routes;

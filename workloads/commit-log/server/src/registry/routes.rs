@@ -17,15 +17,26 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::body::BodyBudget;
 use super::error::{Code, Error, Result};
-use super::state::{Key, Level, Record, Schema, State, Version};
+use super::formats::{Encoding, Equality};
+use super::state::{Config, Key, Level, Record, Schema, State, Version};
 use super::store::Store;
 use crate::data::BrokerHandle;
+
+/// The fields of Confluent's schema requests whose features are missing here. Unknown fields are
+/// ignored, as Confluent does.
+const UNSUPPORTED_FIELDS: [&str; 4] = [
+    "metadata",
+    "ruleSet",
+    "schemaTagsToAdd",
+    "schemaTagsToRemove",
+];
 
 type Reply = Result<Json<Value>>;
 
 /// The routes. They need the client's `Access` as an extension.
 pub fn routes<S: Clone + Send + Sync + 'static>(broker: BrokerHandle) -> Router<S> {
     Router::new()
+        .route("/", get(root))
         .route("/subjects", get(subjects))
         .route("/subjects/{subject}", post(look_up).delete(delete))
         .route("/subjects/{subject}/versions", get(versions).post(register))
@@ -54,12 +65,13 @@ pub fn routes<S: Clone + Send + Sync + 'static>(broker: BrokerHandle) -> Router<
             "/compatibility/subjects/{subject}/versions/{version}",
             post(compatibility),
         )
-        .route("/config", get(level).put(set_level).delete(delete_level))
+        .route("/config", get(config).put(set_config).delete(delete_config))
         .route(
             "/config/{subject}",
-            get(level).put(set_level).delete(delete_level),
+            get(config).put(set_config).delete(delete_config),
         )
         .route("/mode", get(mode))
+        .route("/mode/{subject}", get(mode))
         .layer(Extension(BodyBudget::default()))
         .layer(Extension(Arc::new(Store::new(broker))))
 }
@@ -159,18 +171,15 @@ impl Call {
             .collect()
     }
 
-    fn only_fields(&self, known: &[&str]) -> Result<()> {
-        let unknown = self
-            .body
-            .keys()
-            .find(|field| !known.contains(&field.as_str()));
+    fn refuse_fields(&self, is_refused: impl Fn(&str) -> bool) -> Result<()> {
+        let unknown = self.body.keys().find(|field| is_refused(field));
         unknown.map_or(Ok(()), |field| {
             Err(Code::NotPermitted.with(format!("The field {field} is not supported.")))
         })
     }
 
     fn schema(&self, state: &State) -> Result<Schema> {
-        self.only_fields(&["schema", "schemaType", "references"])?;
+        self.refuse_fields(|field| UNSUPPORTED_FIELDS.contains(&field))?;
         let mut schema =
             Schema::deserialize(&self.body).map_err(|why| Code::InvalidSchema.with(why))?;
         for to in &mut schema.references {
@@ -204,15 +213,24 @@ impl Call {
             .map(|()| found)
     }
 
-    /// A version in the requested `format`.
+    /// A version in the requested `format`, or else encoded like the schema in the request.
     fn formatted(&self, state: &State, version: &Version) -> Result<Version> {
-        let mut version = version.clone();
-        if self.parameter("format") == "serialized"
-            && let Some(text) = state.parse(&version.schema)?.serialized()
-        {
-            version.schema.text = text;
+        // Confluent's Python client caches the response to a descriptor, and cannot parse source text.
+        let sent = self.body.get("schema").and_then(Value::as_str);
+        let encoding = match (self.parameter("format"), sent) {
+            ("serialized", _) => Encoding::Serialized,
+            (_, Some(text)) => Encoding::of(version.schema.format, text),
+            _ => Encoding::Source,
+        };
+        state.encoded(version, encoding)
+    }
+
+    fn equality(&self, state: &State) -> Equality {
+        if self.flag("normalize") || state.config(Some(self.subject())).normalize == Some(true) {
+            Equality::Normalized
+        } else {
+            Equality::Canonical
         }
-        Ok(version)
     }
 
     async fn read(self, query: fn(&Self, &State) -> Result<Value>) -> Reply {
@@ -241,6 +259,11 @@ impl Call {
 
 fn text(Json(found): Json<Value>) -> String {
     found["schema"].as_str().unwrap_or_default().into()
+}
+
+/// Clients use it as a health check.
+async fn root() -> Json<Value> {
+    Json(json!({}))
 }
 
 async fn types() -> Json<Value> {
@@ -307,7 +330,12 @@ async fn look_up(call: Call) -> Reply {
     call.read(|call, state| {
         Ok(json!(call.formatted(
             state,
-            state.look_up(call.subject(), &call.schema(state)?, call.flag("deleted"))?
+            state.look_up(
+                call.subject(),
+                &call.schema(state)?,
+                call.equality(state),
+                call.flag("deleted")
+            )?
         )?))
     })
     .await
@@ -315,7 +343,16 @@ async fn look_up(call: Call) -> Reply {
 
 async fn register(call: Call) -> Reply {
     call.write(Write, |call, state| {
-        state.register(call.subject(), &call.schema(state)?)
+        let (version, records) =
+            state.register(call.subject(), &call.schema(state)?, call.equality(state))?;
+        for (field, assigned) in [("id", version.id), ("version", version.version)] {
+            let wanted = call.body.get(field).and_then(Value::as_i64);
+            Code::NotPermitted.unless(
+                wanted.is_none_or(|wanted| wanted <= 0 || wanted == i64::from(assigned)),
+                &format!("The {field} cannot be chosen: the mode IMPORT is not supported."),
+            )?;
+        }
+        Ok((json!(call.formatted(state, &version)?), records))
     })
     .await
 }
@@ -379,46 +416,50 @@ async fn compatibility(call: Call) -> Reply {
     .await
 }
 
-async fn level(call: Call) -> Reply {
+async fn config(call: Call) -> Reply {
     call.read(|call, state| {
         let subject = &call.target.subject;
         Code::LevelNotConfigured.unless(
-            subject.is_none() || call.flag("defaultToGlobal") || state.levels.contains_key(subject),
+            subject.is_none()
+                || call.flag("defaultToGlobal")
+                || state.configs.contains_key(subject),
             "The subject has no compatibility level of its own.",
         )?;
-        Ok(json!({ "compatibilityLevel": state.level(subject.as_deref()) }))
+        Ok(json!(state.config(subject.as_deref())))
     })
     .await
 }
 
-async fn set_level(call: Call) -> Reply {
-    call.write(AlterConfigs, |call, _| {
-        call.only_fields(&["compatibility"])?;
-        let name = call
-            .body
+async fn set_config(call: Call) -> Reply {
+    call.write(AlterConfigs, |call, state| {
+        call.refuse_fields(|field| !["compatibility", "normalize"].contains(&field))?;
+        Code::InvalidLevel.unless(!call.body.is_empty(), "Set compatibility or normalize.")?;
+        let mut body = call.body.clone();
+        if let Some(Value::String(name)) = body.get_mut("compatibility") {
+            name.make_ascii_uppercase();
+        }
+        let level = body
             .get("compatibility")
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_uppercase();
-        let level = Level::deserialize(json!(name)).map_err(|why| Code::InvalidLevel.with(why))?;
-        Ok((
-            json!({ "compatibility": level }),
-            vec![(
-                Key::Config {
-                    subject: call.target.subject.clone(),
-                },
-                json!({ "compatibilityLevel": level }),
-            )],
-        ))
+            .map(Level::deserialize)
+            .transpose();
+        let normalize = body.get("normalize").map(bool::deserialize).transpose();
+        let change = Config {
+            level: level.map_err(|why| Code::InvalidLevel.with(why))?,
+            normalize: normalize
+                .map_err(|why| Code::BadRequest.with(format!("normalize: {why}")))?,
+        };
+        let subject = call.target.subject.clone();
+        let config = json!(change.or(state.configs.get(&subject)));
+        Ok((body.into(), vec![(Key::Config { subject }, config)]))
     })
     .await
 }
 
-async fn delete_level(call: Call) -> Reply {
+async fn delete_config(call: Call) -> Reply {
     call.write(AlterConfigs, |call, state| {
         let subject = call.target.subject.clone();
         Ok((
-            json!({ "compatibilityLevel": state.level(subject.as_deref()) }),
+            json!(state.config(subject.as_deref())),
             vec![(Key::Config { subject }, Value::Null)],
         ))
     })

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_commit_log_core::{Identity, SCHEMAS_TOPIC as TOPIC};
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, Request, build_batch};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::{Mutex, RwLock, oneshot};
 
 use super::error::{Code, Result};
@@ -170,12 +170,7 @@ impl Store {
         };
         let texts: Vec<_> = records
             .iter()
-            .map(|(key, value)| {
-                (
-                    json!(key).to_string(),
-                    (!value.is_null()).then(|| value.to_string()),
-                )
-            })
+            .map(|(key, value)| (key.encode(), (!value.is_null()).then(|| value.to_string())))
             .collect();
         let records: Vec<_> = texts
             .iter()

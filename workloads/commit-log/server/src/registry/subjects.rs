@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::error::{Code, Result};
-use super::formats::{Imports, Parsed};
-use super::state::{Key, Level, Record, Schema, State, Version};
+use super::error::{Code, Error, Result};
+use super::formats::{Encoding, Equality, Format, Imports, Parsed};
+use super::state::{Key, Level, Origin, Record, Schema, State, Version};
 
 /// Limits on all stored versions, which every broker holds in memory.
 const MAX_VERSIONS: usize = 100_000;
 const MAX_BYTES: usize = 64 << 20;
 /// Limit on a schema's direct and indirect references.
 const MAX_REFERENCES: usize = 256;
+
+fn invalid(why: anyhow::Error) -> Error {
+    Code::InvalidSchema.with(format!("Invalid schema: {why}"))
+}
 
 impl State {
     /// Parses a schema. References resolve only to registered versions.
@@ -37,24 +41,58 @@ impl State {
                 "A schema has at most 256 references.",
             )?;
         }
-        Parsed::new(schema.format, &schema.text, imports)
-            .map_err(|why| Code::InvalidSchema.with(format!("Invalid schema: {why}")))
+        Parsed::new(schema.format, &schema.text, imports).map_err(invalid)
     }
 
-    /// The version of a subject that has this schema, however it is formatted.
-    pub fn look_up(&self, subject: &str, schema: &Schema, with_deleted: bool) -> Result<&Version> {
-        let mut versions = self.versions(subject, with_deleted)?.into_iter();
-        if let Some(same) = versions.clone().rfind(|one| one.schema == *schema) {
+    /// A version with its text in an encoding.
+    pub fn encoded(&self, version: &Version, encoding: Encoding) -> Result<Version> {
+        let mut version = version.clone();
+        let Schema { format, text, .. } = &version.schema;
+        // A descriptor is always encoded again, which gives it the file name that clients expect.
+        if *format == Format::Protobuf
+            && [encoding, Encoding::of(*format, text)].contains(&Encoding::Serialized)
+            && let Some(text) = self.parse(&version.schema)?.encode(encoding)
+        {
+            version.schema.text = text;
+        }
+        Ok(version)
+    }
+
+    /// The version of a subject that equals a schema. Of several, the closest match wins, so a
+    /// client keeps the id that it got under a stricter equality.
+    pub fn look_up(
+        &self,
+        subject: &str,
+        schema: &Schema,
+        equality: Equality,
+        with_deleted: bool,
+    ) -> Result<&Version> {
+        let versions = self.versions(subject, with_deleted)?.into_iter().rev();
+        if let Some(same) = versions.clone().find(|one| one.schema == *schema) {
             return Ok(same);
         }
         let parsed = self.parse(schema)?;
-        let same = versions.rfind(|one| {
-            one.schema.references == schema.references
-                && self
-                    .parse(&one.schema)
-                    .is_ok_and(|other| parsed.is_same(&other))
+        let equalities = [Equality::Literal, Equality::Canonical, Equality::Normalized];
+        let keys = equalities.into_iter().filter(|one| *one <= equality);
+        let keys = Vec::from_iter(keys.map(|one| (one, parsed.comparison_key(one))));
+        let references = BTreeSet::from_iter(&schema.references);
+        // Java's generated classes send an Avro schema with its references inlined.
+        let may_be_inlined = schema.format == Format::Avro && references.is_empty();
+        let candidates = versions.filter(|one| {
+            one.schema.format == schema.format
+                && (may_be_inlined || BTreeSet::from_iter(&one.schema.references) == references)
         });
-        same.ok_or_else(|| Code::SchemaNotFound.with("Schema not found."))
+        let matches = candidates.filter_map(|one| {
+            let other = self.parse(&one.schema).ok()?;
+            let distance = keys
+                .iter()
+                .position(|(equality, key)| other.comparison_key(*equality) == *key)?;
+            Some(((distance, one.schema.references != schema.references), one))
+        });
+        let closest = matches.min_by_key(|(distance, _)| *distance);
+        closest
+            .map(|(_, one)| one)
+            .ok_or_else(|| Code::SchemaNotFound.with("Schema not found."))
     }
 
     /// Why a schema may not follow these versions at the subject's level.
@@ -64,7 +102,14 @@ impl State {
         schema: &Schema,
         versions: &[&Version],
     ) -> Result<Option<String>> {
-        let (new, level) = (self.parse(schema)?, self.level(Some(subject)));
+        let new = self.parse(schema)?;
+        // A schema that an earlier release accepted stays valid, also for another subject.
+        if let Err(why) = new.validate()
+            && !self.all().any(|one| one.schema == *schema)
+        {
+            return Err(invalid(why));
+        }
+        let level = self.config(Some(subject)).level.unwrap_or_default();
         let checked = match level {
             Level::None => 0,
             Level::Backward | Level::Forward | Level::Full => 1,
@@ -94,15 +139,20 @@ impl State {
     }
 
     /// Registers a schema unless the subject has it. The same text has the same id in all subjects.
-    pub fn register(&self, subject: &str, schema: &Schema) -> Result<(Value, Vec<Record>)> {
+    pub fn register(
+        &self,
+        subject: &str,
+        schema: &Schema,
+        equality: Equality,
+    ) -> Result<(Version, Vec<Record>)> {
         Code::InvalidSubject.unless(
             subject.len() <= 1024
                 && !subject.starts_with(":.")
                 && !subject.contains(char::is_control),
             "A subject has at most 1024 bytes, no control character and no context.",
         )?;
-        if let Ok(known) = self.look_up(subject, schema, false) {
-            return Ok((json!(known), Vec::new()));
+        if let Ok(known) = self.look_up(subject, schema, equality, false) {
+            return Ok((known.clone(), Vec::new()));
         }
         if let Some(why) = self.incompatibility(
             subject,
@@ -137,8 +187,10 @@ impl State {
                 .map_or(self.last_id + 1, |same| same.id),
             schema: schema.clone(),
             deleted: false,
+            origin: Origin::Local,
         };
-        Ok((json!(new), vec![new.record()]))
+        let records = vec![new.record()];
+        Ok((new, records))
     }
 
     /// Deletes one version or all. A soft-deleted schema can still be read by id, and only such a one can be deleted permanently.
@@ -177,13 +229,16 @@ impl State {
             .referrers(subject)
             .any(|(from, to)| (is_permanent || !from.deleted) && numbers.contains(&to));
         Code::Referenced.unless(!is_used, "Another schema refers to it.")?;
-        let records = chosen.iter().map(|one| match is_permanent {
-            true => (one.key(), Value::Null),
-            false => Version {
-                deleted: true,
-                ..(*one).clone()
+        let records = chosen.iter().flat_map(|one| {
+            if is_permanent {
+                return self.tombstones(one);
             }
-            .record(),
+            let deleted = Version {
+                deleted: true,
+                origin: Origin::Local,
+                ..(*one).clone()
+            };
+            vec![deleted.record()]
         });
         let level = version.is_none().then(|| {
             (
@@ -205,7 +260,6 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use super::super::formats::Format;
     use super::*;
 
     fn avro(text: &str) -> Schema {
@@ -234,10 +288,10 @@ mod tests {
             ),
         ] {
             let mut state = State::default();
-            state.levels.insert(Option::None, None);
+            state.configs.entry(Option::None).or_default().level = Some(None);
             for old in history {
                 state
-                    .register("s", &avro(old))
+                    .register("s", &avro(old), Equality::Canonical)
                     .unwrap()
                     .1
                     .into_iter()
@@ -252,9 +306,9 @@ mod tests {
                 Full,
                 FullTransitive,
             ] {
-                state.levels.insert(Some("s".into()), level);
+                state.configs.entry(Some("s".into())).or_default().level = Some(level);
                 assert_eq!(
-                    state.register("s", &avro(new)).is_ok(),
+                    state.register("s", &avro(new), Equality::Canonical).is_ok(),
                     accepted.contains(&level),
                     "{new} {level:?}"
                 );

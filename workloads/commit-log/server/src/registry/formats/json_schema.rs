@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use super::Imports;
@@ -68,13 +69,19 @@ const MAX_STEPS: usize = 200_000;
 const MAX_DEPTH: usize = 256;
 
 /// A schema, under the empty name, and its references.
-#[derive(PartialEq)]
 pub struct JsonSchema(BTreeMap<String, Value>);
+
+/// What a `$ref` can point to.
+struct Targets<'a> {
+    documents: &'a BTreeMap<String, Value>,
+    /// The subschemas with an anchor, by document and name.
+    anchors: BTreeMap<(*const Value, &'a str), &'a Value>,
+}
 
 /// A subschema. `Null` stands for an absent one, which accepts everything.
 #[derive(Clone, Copy)]
 struct Node<'a> {
-    schema: &'a JsonSchema,
+    targets: &'a Targets<'a>,
     document: &'a Value,
     value: &'a Value,
 }
@@ -90,20 +97,65 @@ impl JsonSchema {
                 .map(|(name, text)| Ok((name.to_owned(), serde_json::from_str(text)?)))
                 .collect::<Result<_>>()?,
         );
-        schema.root().validate()?;
+        schema.targets().root().validate()?;
         Ok(schema)
     }
 
     pub fn can_read(&self, writer: &Self) -> Result<()> {
-        Comparison::default().check(self.root(), writer.root())
+        Comparison::default().check(self.targets().root(), writer.targets().root())
     }
 
+    /// The schema without whitespace, and with sorted keys.
+    pub fn canonical(&self) -> String {
+        self.0[""].to_string()
+    }
+
+    fn targets(&self) -> Targets<'_> {
+        let mut anchors = BTreeMap::new();
+        for document in self.0.values() {
+            let mut open = vec![document];
+            while let Some(value) = open.pop() {
+                for (keyword, content) in value.as_object().into_iter().flatten() {
+                    let name = match keyword.as_str() {
+                        "$anchor" | "$dynamicAnchor" => content.as_str(),
+                        // The form of drafts 4 to 7.
+                        "$id" | "id" => content.as_str().and_then(|id| id.strip_prefix('#')),
+                        _ => None,
+                    };
+                    anchors.extend(name.map(|name| ((&raw const *document, name), value)));
+                    open.extend(subschemas(keyword, content));
+                }
+            }
+        }
+        Targets {
+            documents: &self.0,
+            anchors,
+        }
+    }
+}
+
+impl Targets<'_> {
     fn root(&self) -> Node<'_> {
         Node {
-            schema: self,
-            document: &self.0[""],
-            value: &self.0[""],
+            targets: self,
+            document: &self.documents[""],
+            value: &self.documents[""],
         }
+    }
+}
+
+/// The schemas in the value of a keyword.
+fn subschemas<'a>(keyword: &str, value: &'a Value) -> Vec<&'a Value> {
+    match value {
+        Value::Object(map) if MAPS.contains(&keyword) || keyword == "dependencies" => {
+            map.values().collect()
+        }
+        _ if NESTED.contains(&keyword)
+            || matches!(keyword, "unevaluatedItems" | "unevaluatedProperties") =>
+        {
+            list(value).iter().collect()
+        }
+        _ => Vec::new(),
     }
 }
 
@@ -141,19 +193,25 @@ impl<'a> Node<'a> {
         let Some(reference) = self.value["$ref"].as_str() else {
             return Ok(None);
         };
-        let (name, pointer) = reference.split_once('#').unwrap_or((reference, ""));
+        let (name, fragment) = reference.split_once('#').unwrap_or((reference, ""));
+        let Targets { documents, anchors } = self.targets;
+        let decoded = |text| percent_decode_str(text).decode_utf8_lossy();
+        // The undecoded text comes first, because release 3 resolved only that.
         let document = match name {
             "" => Some(self.document),
-            _ => self
-                .schema
-                .0
+            _ => documents
                 .get(name)
-                .or_else(|| self.schema.0.values().find(|one| one["$id"] == name)),
+                .or_else(|| documents.values().find(|one| one["$id"] == name))
+                .or_else(|| documents.get(&*decoded(name))),
         };
         let target = document.and_then(|document| {
+            let value = document
+                .pointer(fragment)
+                .or_else(|| document.pointer(&decoded(fragment)))
+                .or_else(|| anchors.get(&(&raw const *document, fragment)).copied())?;
             Some(Self {
                 document,
-                value: document.pointer(pointer)?,
+                value,
                 ..self
             })
         });
@@ -302,7 +360,8 @@ impl Comparison {
                     known.contains(name) || reader.property(name).value.get("default").is_some()
                 })
             }
-            _ if new == old => true,
+            "definitions" | "$defs" => true,
+            _ if new == old => self.has_same_targets(keyword, reader, writer),
             "multipleOf" => numbers.is_some_and(|(new, old)| old % new == 0.0),
             _ if LOWER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new <= old),
             _ if UPPER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new >= old),
@@ -310,6 +369,32 @@ impl Comparison {
         };
         ensure!(holds, "{keyword} is new or stricter");
         Ok(())
+    }
+
+    /// Whether all that an unchanged keyword reaches through `$ref` is unchanged too.
+    fn has_same_targets(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>) -> bool {
+        let (mut open, mut seen) = (vec![(keyword, reader, writer)], BTreeSet::new());
+        while let Some((keyword, reader, writer)) = open.pop() {
+            let nested = subschemas(keyword, &reader.value[keyword]).into_iter();
+            let mut pairs = Vec::from_iter(nested.map(|one| (reader.at(one), writer.at(one))));
+            if keyword == "$ref"
+                && let (Ok(Some(new)), Ok(Some(old))) = (reader.target(), writer.target())
+                && seen.insert((&raw const *new.value, &raw const *old.value))
+            {
+                if new.value != old.value {
+                    return false;
+                }
+                pairs.push((new, old));
+            }
+            self.steps += pairs.len();
+            for (new, old) in pairs {
+                open.extend(
+                    new.entries()
+                        .map(|(keyword, _)| (keyword.as_str(), new, old)),
+                );
+            }
+        }
+        true
     }
 
     fn check_properties(

@@ -1,19 +1,21 @@
 //! The schema formats of the registry. No parser reads a file or a URL.
 
+mod avro;
 mod json_schema;
 mod known_types;
+mod proto_printer;
 mod protobuf;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use apache_avro::schema_compatibility::{Compatibility, SchemaCompatibility};
 use protox::prost_reflect::FileDescriptor;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+use avro::AvroSchema;
 use json_schema::JsonSchema;
+use proto_printer::Layout;
 
 /// Limit on the opening brackets of a schema and its references. It bounds the parsers' recursion.
 const MAX_BRACKETS: usize = 20_000;
@@ -33,9 +35,37 @@ pub enum Format {
     Json,
 }
 
-/// A valid schema with its references resolved.
+/// The form of a schema's text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Encoding {
+    Source,
+    /// A Protobuf file descriptor in base64.
+    Serialized,
+}
+
+impl Encoding {
+    pub fn of(format: Format, text: &str) -> Self {
+        if format == Format::Protobuf && protobuf::is_serialized(text) {
+            Self::Serialized
+        } else {
+            Self::Source
+        }
+    }
+}
+
+/// What two schemas may differ in and still be equal, from the strictest to the loosest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Equality {
+    /// The same JSON value or descriptor. Release 3 gave any other difference an id of its own.
+    Literal,
+    Canonical,
+    /// Also ignores the order of Protobuf imports and fields.
+    Normalized,
+}
+
+/// A schema with its references resolved.
 pub enum Parsed {
-    Avro(Value, Box<apache_avro::Schema>),
+    Avro(AvroSchema),
     Protobuf(FileDescriptor),
     Json(JsonSchema),
 }
@@ -48,49 +78,53 @@ impl Parsed {
             "it has more than {MAX_BRACKETS} brackets"
         );
         Ok(match format {
-            Format::Avro => {
-                let distinct = std::collections::BTreeSet::from_iter(imports.values());
-                let (mut schema, named) = apache_avro::Schema::parse_str_with_list(text, distinct)?;
-                schema.denormalize(&named)?;
-                Self::Avro(serde_json::from_str(text)?, Box::new(schema))
-            }
+            Format::Avro => Self::Avro(AvroSchema::parse(text, &imports)?),
             Format::Protobuf => Self::Protobuf(protobuf::parse(text, imports)?),
             Format::Json => Self::Json(JsonSchema::parse(text, &imports)?),
         })
     }
 
-    /// Whether two schemas differ only in their formatting.
-    pub fn is_same(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Avro(one, _), Self::Avro(other, _)) => one == other,
-            (Self::Protobuf(one), Self::Protobuf(other)) => {
-                protobuf::serialized(one) == protobuf::serialized(other)
+    /// Checks the rules that only a new schema must meet.
+    pub fn validate(&self) -> anyhow::Result<()> {
+        match self {
+            Self::Avro(schema) => schema.validate(),
+            Self::Protobuf(_) | Self::Json(_) => Ok(()),
+        }
+    }
+
+    /// A text that equal schemas of one format share. It is never stored.
+    pub fn comparison_key(&self, equality: Equality) -> String {
+        match (self, equality) {
+            (Self::Avro(schema), Equality::Literal) => schema.json.to_string(),
+            (Self::Avro(schema), _) => schema.canonical(),
+            (Self::Protobuf(file), Equality::Literal) => protobuf::serialized(file),
+            (Self::Protobuf(file), Equality::Canonical) => {
+                proto_printer::print(file, Layout::Canonical)
             }
-            (Self::Json(one), Self::Json(other)) => one == other,
-            _ => false,
+            (Self::Protobuf(file), Equality::Normalized) => {
+                proto_printer::print(file, Layout::Normalized)
+            }
+            (Self::Json(schema), _) => schema.canonical(),
         }
     }
 
     /// Checks that this schema can read all data that was written with another.
     pub fn can_read(&self, writer: &Self) -> anyhow::Result<()> {
         match (self, writer) {
-            (Self::Avro(_, reader), Self::Avro(_, writer)) => {
-                anyhow::ensure!(
-                    SchemaCompatibility::can_read(writer, reader)? == Compatibility::Full,
-                    "a union branch or an enum symbol is missing"
-                );
-                Ok(())
-            }
+            (Self::Avro(reader), Self::Avro(writer)) => reader.can_read(writer),
             (Self::Protobuf(reader), Self::Protobuf(writer)) => protobuf::can_read(reader, writer),
             (Self::Json(reader), Self::Json(writer)) => reader.can_read(writer),
             _ => anyhow::bail!("the schema types differ"),
         }
     }
 
-    /// A Protobuf schema as a file descriptor in base64.
-    pub fn serialized(&self) -> Option<String> {
-        match self {
-            Self::Protobuf(file) => Some(protobuf::serialized(file)),
+    /// The text of a Protobuf schema. Other formats have a single encoding.
+    pub fn encode(&self, encoding: Encoding) -> Option<String> {
+        match (self, encoding) {
+            (Self::Protobuf(file), Encoding::Source) => {
+                Some(proto_printer::print(file, Layout::Declared))
+            }
+            (Self::Protobuf(file), Encoding::Serialized) => Some(protobuf::serialized(file)),
             _ => None,
         }
     }

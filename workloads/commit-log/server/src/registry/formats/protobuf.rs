@@ -17,6 +17,7 @@ use super::{Imports, known_types};
 const ROOT: &str = "default";
 /// The parser's memory grows with the square of the nesting.
 const MAX_DEPTH: usize = 32;
+const UNSUPPORTED_SYNTAX: &str = "editions are not supported: use the syntax proto2 or proto3";
 
 /// Resolves imports to references and to the well-known types.
 struct Resolver(Imports);
@@ -39,9 +40,21 @@ impl FileResolver for Resolver {
                     }
                     .encode_to_vec(),
                 );
-                File::decode_file_descriptor_proto(&bytes[..]).map_err(protox::Error::new)
+                let file =
+                    File::decode_file_descriptor_proto(&bytes[..]).map_err(protox::Error::new)?;
+                // prost-reflect panics on any other syntax.
+                match file.file_descriptor_proto().syntax.as_deref() {
+                    None | Some("proto2" | "proto3") => Ok(file),
+                    Some(_) => Err(protox::Error::new(UNSUPPORTED_SYNTAX)),
+                }
             }
-            Err(_) => File::from_source(name, text),
+            Err(_) => File::from_source(name, text).map_err(|error| {
+                if error.to_string().ends_with("found 'edition'") {
+                    protox::Error::new(UNSUPPORTED_SYNTAX)
+                } else {
+                    error
+                }
+            }),
         }
     }
 }
@@ -81,6 +94,10 @@ fn depth(text: &str) -> usize {
         (rest, max) = (&rest[length..], max.max(depth));
     }
     max
+}
+
+pub fn is_serialized(text: &str) -> bool {
+    BASE64_STANDARD.decode(text).is_ok()
 }
 
 pub fn serialized(file: &FileDescriptor) -> String {

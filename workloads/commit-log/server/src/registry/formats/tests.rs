@@ -1,5 +1,7 @@
 //! Tests of the parsing and compatibility of each schema format.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+
 use super::*;
 
 /// Each case has an old schema, a new one, and whether the new one can read the old one's data.
@@ -13,7 +15,9 @@ fn check(format: Format, wrap: fn(&str) -> String, cases: &[(&str, &str, bool)])
             "{old} to {new}"
         );
         assert!(
-            reader.can_read(&reader).is_ok() && !reader.is_same(&writer),
+            reader.can_read(&reader).is_ok()
+                && reader.comparison_key(Equality::Normalized)
+                    != writer.comparison_key(Equality::Normalized),
             "{new}"
         );
     }
@@ -164,4 +168,89 @@ fn protobuf_knows_the_types_that_serializers_do_not_register() {
             ("confluent.type.Decimal a = 1;", decimal, true),
         ],
     );
+}
+
+fn proto(text: &str) -> Parsed {
+    Parsed::new(Format::Protobuf, text, Imports::new()).expect(text)
+}
+
+#[test]
+fn printed_protobuf_compiles_to_the_same_descriptor() {
+    for source in [
+        include_str!("testdata/order.proto"),
+        include_str!("testdata/legacy.proto"),
+    ] {
+        let serialized = proto(source).encode(Encoding::Serialized).unwrap();
+        let printed = proto(&serialized).encode(Encoding::Source).unwrap();
+        let [original, copy] = [source, &printed].map(|text| {
+            let file = protobuf::parse(text, Imports::new()).unwrap();
+            let mut descriptor = file.file_descriptor_proto().clone();
+            descriptor.source_code_info = None;
+            (descriptor, proto(text).comparison_key(Equality::Canonical))
+        });
+        assert_eq!(original, copy, "{printed}");
+    }
+}
+
+#[test]
+fn canonical_protobuf_ignores_only_spelling() {
+    let key = |body| {
+        proto(&format!("syntax = 'proto3'; message M {{ {body} }}"))
+            .comparison_key(Equality::Canonical)
+    };
+    for (one, other, is_equal) in [
+        ("M a_b = 1;", "// Comment\n.M a_b=1 [json_name='aB'];", true),
+        (
+            "oneof o { M a = 1; } M b = 2;",
+            "M b = 2; oneof o { M a = 1; }",
+            true,
+        ),
+        (
+            "map<bool, M> a = 1;",
+            "repeated AEntry a = 1; message AEntry { option map_entry = true; bool key = 1; M value = 2; }",
+            true,
+        ),
+        ("bool a = 1;", "optional bool a = 1;", false),
+        (
+            "message A {} message B {}",
+            "message B {} message A {}",
+            false,
+        ),
+    ] {
+        assert_eq!(key(one) == key(other), is_equal, "{other}");
+    }
+}
+
+#[test]
+fn protobuf_editions_are_refused_by_name() {
+    for text in [
+        "edition = '2023'; message M {}",
+        &BASE64_STANDARD.encode(b"\x62\x08editions"),
+    ] {
+        let error = protobuf::parse(text, Imports::new()).unwrap_err();
+        assert!(
+            error.to_string().contains("editions are not supported"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn json_references_are_followed_in_every_form_and_place() {
+    use serde_json::json;
+    for reference in ["#/$defs/a b", "#/%24defs/a%20b", "#new", "#old"] {
+        for keyword in ["allOf", "prefixItems"] {
+            let [old, new] = ["string", "integer"].map(|kind| {
+                let target = json!({ "$anchor": "new", "$id": "#old", "type": kind });
+                let schema =
+                    json!({ keyword: [{ "$ref": reference }], "$defs": { "a b": target } });
+                Parsed::new(Format::Json, &schema.to_string(), Imports::new()).unwrap()
+            });
+            assert!(
+                new.can_read(&new).is_ok() && new.can_read(&old).is_err(),
+                "{keyword} {reference}"
+            );
+        }
+    }
+    assert!(Parsed::new(Format::Json, r##"{"$ref":"#none"}"##, Imports::new()).is_err());
 }
