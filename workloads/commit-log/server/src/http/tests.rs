@@ -113,7 +113,7 @@ fn topics_and_groups_are_listed_and_errors_name_the_field() {
         ("GET /topics/t/records?partition=1", 400, json!("partition")),
         ("GET /topics/t/records?offset=1", 400, json!("offset")),
         ("GET /groups/g", 404, Value::Null),
-        ("GET /", 404, Value::Null),
+        ("GET /nothing", 404, Value::Null),
         ("DELETE /topics/t", 405, Value::Null),
     ] {
         let (found, problem) = server.request(request);

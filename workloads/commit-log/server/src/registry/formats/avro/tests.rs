@@ -130,6 +130,7 @@ fn new_schemas_are_validated_as_in_java() {
         ("'int','order':'up'", false),
         ("['int',{'type':'int','logicalType':'date'}]", false),
         ("[['int']]", false),
+        ("'R','default':{}", false),
         ("{'type':'fixed','name':'a-b','size':1}", false),
         ("{'type':'fixed','name':'R','size':1}", false),
         ("{'type':'enum','name':'E','symbols':['A','A']}", false),

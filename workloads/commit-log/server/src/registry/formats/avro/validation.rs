@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use super::{AvroSchema, Field, Kind, MAX_STEPS, Type, TypeId};
 
+/// Limit on the nesting of a default. It may contain itself through the defaults of omitted fields.
+const MAX_DEPTH: usize = 256;
+
 impl AvroSchema {
     pub fn validate(&self) -> Result<()> {
         let (own, mut steps) = (&self.types[self.first_own..], 0);
@@ -65,8 +68,11 @@ impl AvroSchema {
         let is_valid = field
             .default
             .iter()
-            .all(|value| self.is_instance(value, field.type_id, steps));
-        ensure!(*steps <= MAX_STEPS, "its defaults are too complex to check");
+            .all(|value| self.is_instance(value, field.type_id, 0, steps));
+        ensure!(
+            *steps <= MAX_STEPS,
+            "the default of {record}.{name} contains itself or is too complex"
+        );
         ensure!(
             is_valid,
             "the default of {record}.{name} does not match its type"
@@ -75,8 +81,8 @@ impl AvroSchema {
     }
 
     /// Whether a default has a type. Logical types do not count.
-    fn is_instance(&self, value: &Value, id: TypeId, steps: &mut usize) -> bool {
-        *steps += 1;
+    fn is_instance(&self, value: &Value, id: TypeId, depth: usize, steps: &mut usize) -> bool {
+        *steps += if depth < MAX_DEPTH { 1 } else { MAX_STEPS };
         let Type { kind, name, .. } = &self.types[id];
         match (kind, value) {
             _ if *steps > MAX_STEPS => false,
@@ -95,22 +101,19 @@ impl AvroSchema {
                 *steps += symbols.len();
                 default.is_some() || symbols.contains(symbol)
             }
-            (Kind::Array(id), Value::Array(items)) => {
-                items.iter().all(|item| self.is_instance(item, *id, steps))
-            }
-            (Kind::Map(id), Value::Object(map)) => {
-                map.values().all(|item| self.is_instance(item, *id, steps))
-            }
+            (Kind::Array(id), Value::Array(items)) => items
+                .iter()
+                .all(|item| self.is_instance(item, *id, depth + 1, steps)),
+            (Kind::Map(id), Value::Object(map)) => map
+                .values()
+                .all(|item| self.is_instance(item, *id, depth + 1, steps)),
             (Kind::Union(branches), _) => branches
                 .iter()
-                .any(|id| self.is_instance(value, *id, steps)),
-            (Kind::Record(fields), Value::Object(map)) => {
-                *steps += fields.len();
-                fields.iter().all(|field| match map.get(&field.name) {
-                    Some(item) => self.is_instance(item, field.type_id, steps),
-                    None => field.default.is_some(),
-                })
-            }
+                .any(|id| self.is_instance(value, *id, depth + 1, steps)),
+            (Kind::Record(fields), Value::Object(map)) => fields.iter().all(|field| {
+                let item = map.get(&field.name).or(field.default.as_ref());
+                item.is_some_and(|item| self.is_instance(item, field.type_id, depth + 1, steps))
+            }),
             _ => false,
         }
     }
