@@ -2,6 +2,7 @@
 
 mod backup;
 mod clients;
+mod corruption;
 mod disks;
 mod faults;
 mod multi_cluster;

@@ -60,10 +60,13 @@ impl World {
         let input = Input::Request(id, request.clone());
         let quorum_id = self.quorum_id(region);
         let sent_ms = self.unix_ms();
-        let removes = request
-            .operations()
-            .any(|it| matches!(it, Operation::Delete | Operation::Remove(_)));
-        let caught_up_id = removes.then(|| self.caught_up_id(region)).flatten();
+        let overwrites = request.operations().any(|it| {
+            matches!(
+                it,
+                Operation::Delete | Operation::Remove(_) | Operation::Set { .. }
+            )
+        });
+        let caught_up_id = overwrites.then(|| self.caught_up_id(region)).flatten();
         self.kind.pending.insert(
             id,
             Pending {
@@ -91,6 +94,10 @@ impl World {
         let (command, index) = match self.rng.u8(..8) {
             0 => (keys::draw_untyped(self.unix_ms(), &mut self.rng), None),
             1 if self.shape.is_large => (keys::draw_bulk(&mut self.rng), None),
+            2 => {
+                let now_ms = self.unix_ms();
+                (self.kind.expiring.draw(now_ms, &mut self.rng), None)
+            }
             _ => (
                 self.draw_operation(client),
                 Some(self.kind.history.len() - 1),
@@ -191,17 +198,20 @@ impl World {
         if let Some((_, token)) = &mut state.session {
             *token = response.session.expect("a session's response has a token");
         }
+        self.kind
+            .expiring
+            .record(&request.command, &response.outcomes);
         let Some(index) = pending.index else { return };
         let region = self.kind.parameters.region_of(*at);
         let quorum_id = self
             .quorum_id(region)
             .filter(|id| pending.quorum_id == Some(*id));
-        // A removal first reads from as many replicas as it writes to.
+        // An overwrite first reads from as many replicas as it writes to.
         let reads_first = request.write != WriteLevel::One
             && pending
                 .caught_up_id
                 .is_some_and(|id| self.caught_up_id(region) == Some(id));
-        self.counters.add_if("quorum removals", reads_first);
+        self.counters.add_if("quorum overwrites", reads_first);
         let end = self.kind.next_number();
         let operation = &mut self.kind.history[index];
         let key = &mut self.kind.keys[operation.key as usize];
@@ -274,6 +284,7 @@ impl World {
         self.counters.add(match error {
             Error::Timeout(_) => "request timeouts",
             Error::Unavailable(_) => "requests refused as unavailable",
+            Error::Loading => "requests refused before the first copy",
             Error::SessionTimeout => "session timeouts",
             _ if pending.index.is_none() => "invalid requests",
             _ => panic!("a valid request fails: {error}: {:?}", pending.request),

@@ -274,13 +274,13 @@ fn amounts(data_type: DataType) -> CounterAmounts {
     }
 }
 
-fn step(path: &[Bytes], operation: Operation) -> Step {
+pub fn step(path: &[Bytes], operation: Operation) -> Step {
     Step {
         path: path.to_vec(),
         operation,
     }
 }
 
-fn text(value: impl ToString) -> Bytes {
+pub fn text(value: impl ToString) -> Bytes {
     value.to_string().into()
 }

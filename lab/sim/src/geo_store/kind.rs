@@ -60,12 +60,14 @@ impl Kind for GeoStore {
         ("Convergence", "regions cut off"),
         ("`write=one`", "durability checks"),
         ("`read=one`", "quorum reads"),
-        ("Deletes", "quorum removals"),
+        ("Puts", "quorum overwrites"),
         ("Other regions", "regions lost and removed"),
         ("Session token", "session timeouts"),
         ("Idempotency key", "increments retried"),
         ("Errors", "requests refused as unavailable"),
         ("Expiry", "reads of keys with an expiry"),
+        ("Renewal", "changed expiries checked"),
+        ("Empty volume", "requests refused before the first copy"),
     ];
     type Process = Process;
     type Message = Bytes;

@@ -8,6 +8,7 @@ use quorate_geo_store_core::replica::Replica;
 use quorate_store::MapStore;
 
 use super::World;
+use super::expiry::has_first;
 use super::keys::UNTYPED_KEYS;
 use super::oracle::read;
 use super::state::Ring;
@@ -83,6 +84,7 @@ impl World {
         }
         let missing = self.check_values(&replicas);
         if missing.is_none() {
+            self.check_expiries(&replicas);
             members.iter().for_each(|at| self.kill(*at));
         }
         missing
@@ -165,6 +167,30 @@ impl World {
             }
         }
         Ok(states.into_iter().map(|(at, _)| at).collect())
+    }
+
+    /// A renewal keeps a key, and no concurrent write undoes a shortened expiry.
+    fn check_expiries(&mut self, replicas: &[Vec<usize>]) {
+        let (parameters, now_ms) = (&self.kind.parameters, self.unix_ms());
+        // A clock that steps back can renew a deleted key, and a disk can take an update with it.
+        if parameters.skew || parameters.lost_disks || parameters.old_disks {
+            return;
+        }
+        for (key, is_renewed) in self.kind.expiring.expected() {
+            let command = Command::Key {
+                key: key.clone(),
+                steps: Vec::new(),
+            };
+            let at = replicas[usize::from(self.kind.parameters.layout.locate(&command).0)][0];
+            let item = read(self.replica(at), key.clone(), now_ms);
+            let change = if is_renewed { "renewed" } else { "shortened" };
+            assert_eq!(
+                has_first(item.as_ref()),
+                is_renewed,
+                "expiry: {key:?} was {change}, and ends as {item:?}"
+            );
+            self.counters.add("changed expiries checked");
+        }
     }
 
     /// Checks the history and the final values, unless an expired key is still stored.

@@ -8,10 +8,12 @@
 //! | `client`, `keys` | sessions and requests; the data types that they use |
 //! | `faults`, `operator` | faults of regions, disks and clocks; changes of the topology |
 //! | `oracle`, `exemptions` | safety checks; the documented exceptions |
+//! | `expiry` | keys whose expiry is renewed or shortened during writes |
 //! | `liveness` | convergence after the faults end |
 
 mod client;
 mod exemptions;
+mod expiry;
 mod faults;
 mod keys;
 mod kind;

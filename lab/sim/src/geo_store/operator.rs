@@ -41,6 +41,7 @@ impl GeoStore {
         let regions = self.revisions[revision].iter().enumerate();
         Topology {
             regions: regions.filter_map(region).collect(),
+            bootstrap: false,
         }
     }
 

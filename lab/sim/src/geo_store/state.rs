@@ -11,6 +11,7 @@ use quorate_geo_store_core::causal::{Dependencies, Dot, VersionVector};
 use quorate_geo_store_core::node::{Input, Node, RequestId};
 use quorate_store::MapStore;
 
+use super::expiry::ExpiringSets;
 use super::keys::Key;
 use super::machine::Machine;
 use super::parameters::Parameters;
@@ -24,6 +25,7 @@ pub struct GeoStore {
     pub(super) revisions: Vec<Vec<Option<Ring>>>,
     pub(super) clients: Vec<Client>,
     pub(super) keys: Vec<Key>,
+    pub(super) expiring: ExpiringSets,
     /// The indexes of the keys that are being written.
     pub(super) active_keys: Vec<usize>,
     /// The requests without a response.
@@ -91,7 +93,7 @@ pub struct Pending {
     pub ticks: u32,
     /// The true time at which it was sent, in Unix milliseconds.
     pub sent_ms: u64,
-    /// For a removal: the region's [`super::World::caught_up_id`] when it was sent.
+    /// For an overwrite: the region's [`super::World::caught_up_id`] when it was sent.
     pub caught_up_id: Option<u64>,
 }
 
@@ -183,6 +185,7 @@ impl GeoStore {
             active_keys: (0..parameters.active_keys).collect(),
             pending: BTreeMap::new(),
             history: Vec::new(),
+            expiring: ExpiringSets::default(),
             dots_of: Vec::new(),
             max_stored_bytes: 0,
             updates: vec![updates; partitions],

@@ -27,9 +27,11 @@ pub fn update_status(
     generation: Option<i64>,
     status: &mut Status,
 ) -> Option<Event> {
-    let problem = member_sets
+    // Corruption in one pool comes before the symptoms that it causes in the others.
+    let problems = member_sets
         .iter()
-        .find_map(|member_set| degradation(*member_set, step));
+        .filter_map(|member_set| degradation(*member_set, step));
+    let problem = problems.min_by_key(|(reason, _)| *reason != Reason::MEMBER_DAMAGED);
     status.observed_generation = generation;
     status.rollout = rollout_status(member_sets, step);
     if let Some(progress) = status.rollout.as_mut().and_then(|r| r.progress.as_mut()) {

@@ -11,6 +11,9 @@ pub const ORDINAL: &str = "{ordinal}";
 pub struct Topology {
     /// The regions.
     pub regions: Vec<Region>,
+    /// Whether the store is new, so that an empty member need not wait for those that it cannot reach.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bootstrap: bool,
 }
 
 /// One region.

@@ -3,12 +3,14 @@
 //! It uses one column family. By default it disables RocksDB's WAL, because the Raft log serves that purpose. A batch goes into
 //! one memtable, memtables are flushed whole and in order, and an SST file counts only once the synced manifest lists it.
 //! A crash therefore keeps a prefix of the batches, as [`StateStore`] requires. With [`RocksOptions::write_ahead_log`], recovery
-//! replays the WAL up to its first damaged record, which also keeps a prefix.
+//! replays the WAL up to its first damaged record, which also keeps a prefix. The store does not open if that prefix lacks a
+//! flushed batch.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cached;
 mod error;
 mod options;
+mod recovery_point;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,7 @@ use rocksdb::{DB, DBRawIterator, FlushOptions, ReadOptions, Snapshot, WriteBatch
 pub use cached::CachedStore;
 use error::state_error;
 pub use options::RocksOptions;
+use recovery_point::RecoveryPoint;
 
 /// The memtable is flushed after this many deletions, even if it is not full. Tombstones are never compacted in memory,
 /// and every scan has to skip them.
@@ -32,7 +35,8 @@ const MAX_DELETIONS: usize = 8192;
 pub struct RocksStore {
     db: Arc<DB>,
     write_options: WriteOptions,
-    has_wal: bool,
+    /// Present if the store has a WAL.
+    recovery_point: Option<RecoveryPoint>,
     /// Approximate number of deletions since the last flush.
     deletions: AtomicUsize,
 }
@@ -40,16 +44,31 @@ pub struct RocksStore {
 impl RocksStore {
     /// Opens or creates the store. Only one instance in one process can have it open.
     pub fn open(path: &Path, options: &RocksOptions) -> Result<Self, StateError> {
+        let recovery_point = options
+            .write_ahead_log
+            .then(|| RecoveryPoint::open(path))
+            .transpose()?;
+        if let Some(point) = &recovery_point {
+            point.check_files(&options.to_rocksdb(), path)?;
+        }
         let db = DB::open(&options.to_rocksdb(), path)
             .map_err(|error| error::open_error(path, error))?;
+        if let Some(point) = &recovery_point {
+            point.check(&db)?;
+        }
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(!options.write_ahead_log);
         Ok(RocksStore {
             db: Arc::new(db),
             write_options,
-            has_wal: options.write_ahead_log,
+            recovery_point,
             deletions: AtomicUsize::new(0),
         })
+    }
+
+    /// Lets a closed store with a damaged WAL open again, with the batches before the damage.
+    pub fn accept_lost_writes(path: &Path) -> Result<(), StateError> {
+        RecoveryPoint::open(path)?.reset()
     }
 
     /// Bytes used by memtables, the block cache and table readers, as reported by RocksDB.
@@ -108,10 +127,13 @@ impl StateStore for RocksStore {
     }
 
     fn flush(&self) -> Result<(), StateError> {
-        match self.has_wal {
-            true => self.db.flush_wal(true).map_err(state_error),
-            false => self.flush_memtable(true),
-        }
+        let Some(point) = &self.recovery_point else {
+            return self.flush_memtable(true);
+        };
+        let sequence = self.db.latest_sequence_number();
+        self.db.flush_wal(true).map_err(state_error)?;
+        point.record(sequence);
+        Ok(())
     }
 
     fn view(&self) -> Result<Box<dyn Read>, StateError> {

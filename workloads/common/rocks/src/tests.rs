@@ -110,6 +110,62 @@ fn with_a_wal_a_flush_survives_a_crash_without_a_table() {
 }
 
 #[test]
+fn damage_to_synced_writes_is_corruption_and_a_torn_tail_is_not() {
+    /// Changes a log, of which this many bytes are synced.
+    type Damage = fn(&mut Vec<u8>, usize);
+    let cases: [(Damage, bool); 8] = [
+        (|log, synced| log[synced / 10] ^= 1, true),
+        (|log, synced| log[synced - 1] ^= 1, true),
+        (|log, synced| log[synced / 2..].fill(0), true),
+        (|log, synced| log.truncate(synced / 2), true),
+        (|log, synced| log.truncate(synced + 3), false),
+        (|log, synced| log.truncate(synced + 12), false),
+        (|log, synced| log[synced + 12] ^= 1, false),
+        (|log, synced| log[synced + 12..].fill(0), false),
+    ];
+    let options = RocksOptions {
+        write_ahead_log: true,
+        ..RocksOptions::default()
+    };
+    for (case, (damage, is_corrupt)) in cases.into_iter().enumerate() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || RocksStore::open(folder.path(), &options);
+        let store = open().unwrap();
+        let write = |key: u32| store.write(put(&key.to_string(), "value")).unwrap();
+        (0..1000).for_each(write);
+        store.flush().unwrap();
+        let (name, synced) = files(folder.path())
+            .into_iter()
+            .rfind(|(name, _)| name.ends_with(".log"))
+            .unwrap();
+        (1000..1010).for_each(write);
+        drop(store);
+        let path = folder.path().join(name);
+        let mut log = fs::read(&path).unwrap();
+        damage(&mut log, synced as usize);
+        fs::write(&path, &log).unwrap();
+
+        if is_corrupt {
+            for _ in 0..2 {
+                assert!(matches!(open(), Err(StateError::Corrupt(_))), "case {case}");
+            }
+            assert_eq!(fs::read(&path).unwrap(), log, "case {case}");
+            RocksStore::accept_lost_writes(folder.path()).unwrap();
+        }
+        for _ in 0..2 {
+            let store = open().unwrap();
+            assert!(store.get(b"0").unwrap().is_some(), "case {case}");
+            assert_eq!(
+                store.get(b"999").unwrap().is_none(),
+                is_corrupt,
+                "case {case}"
+            );
+            store.flush().unwrap();
+        }
+    }
+}
+
+#[test]
 fn second_open_reports_the_lock() {
     let folder = tempfile::tempdir().unwrap();
     let _first = RocksStore::open(folder.path(), &small()).unwrap();

@@ -217,6 +217,15 @@ impl Command {
             || has(|it| matches!(it, Set { timestamp_ms, .. } if timestamp_ms.is_some()))
     }
 
+    /// Whether it replaces or removes the updates that its replica has. It too compares its rows first, so that it observes
+    /// what its region has acknowledged, but no later request overtakes it.
+    #[must_use]
+    pub fn overwrites(&self) -> bool {
+        use Operation::{Delete, Expire, Remove, Set};
+        self.operations()
+            .any(|it| matches!(it, Set { .. } | Delete | Remove(_) | Expire(_)))
+    }
+
     /// Whether one of its increments has an idempotency key.
     #[must_use]
     pub fn has_idempotency_key(&self) -> bool {
@@ -337,6 +346,11 @@ pub enum Error {
     /// Too few replicas are reachable, or the member is overloaded or out of disk space.
     #[error("{0}")]
     Unavailable(String),
+    /// The member has not received its first copy of the key's partition.
+    #[error(
+        "this member is still copying its data from other replicas; retry, or use another region"
+    )]
+    Loading,
     /// Too few replicas acknowledged in time. The write may still take effect.
     #[error("{0}")]
     Timeout(String),

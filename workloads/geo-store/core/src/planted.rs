@@ -21,4 +21,10 @@ quorate_planted::bugs! {
     IgnoresSession,
     /// A leaving member drops its partitions before the new replicas have them.
     DropsBeforeHandoff,
+    /// Maintenance deletes a key as soon as it has expired by the local clock.
+    ExpiresUnconfirmed,
+    /// A write to an expired key deletes contents that another replica may have renewed.
+    DeletesExpiredOnWrite,
+    /// Every write sets the expiry that it observed again.
+    ReassertsExpiry,
 }

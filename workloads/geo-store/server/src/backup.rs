@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::node::backup::{export, import};
 use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
@@ -30,8 +30,14 @@ pub struct ReplicaSnapshot {
 impl ReplicaSnapshot {
     /// Takes the snapshot.
     pub fn take(settings: &MemberSettings, shared: &Shared, store: &CachedStore) -> Result<Self> {
+        let status = shared.status();
+        ensure!(
+            status.loading_partitions == 0,
+            "this member has not received its first copy of {} partitions; take the backup when it is ready",
+            status.loading_partitions
+        );
         Ok(Self {
-            recovered: shared.status().recovered.clone(),
+            recovered: status.recovered.clone(),
             view: store.view()?,
             config: node_config(settings)?.replica,
         })

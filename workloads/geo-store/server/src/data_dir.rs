@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
-use quorate_store::{Disk, RealFs, StateError, atomic_file};
+use quorate_store::{Disk, RealFs, atomic_file};
 use serde::{Deserialize, Serialize};
 
 use crate::settings::MemberSettings;
@@ -21,7 +21,7 @@ const WRITE_BUFFER_BYTES: usize = 8 << 20;
 /// The table files that RocksDB keeps open.
 pub const MAX_OPEN_TABLES: usize = 256;
 /// The advice for a volume that cannot be used.
-const REPLACE_VOLUME: &str =
+pub const REPLACE_VOLUME: &str =
     "give this member an empty volume, which it refills from the other replicas";
 
 /// The opened data directory.
@@ -62,7 +62,7 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
         write_buffer_bytes: WRITE_BUFFER_BYTES,
         write_ahead_log: true,
     };
-    let store = RocksStore::open(&dir.join(folder), &options).map_err(explain)?;
+    let store = RocksStore::open(&dir.join(folder), &options)?;
     // RocksDB does not sync the parent of the directory that it creates.
     disk.sync_dir(Path::new(""))?;
     Ok(DataDir {
@@ -70,14 +70,6 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
         incarnation,
         store: CachedStore::new(store, cache_bytes),
     })
-}
-
-/// Adds the next step to an error of the store.
-pub fn explain(error: StateError) -> anyhow::Error {
-    match error {
-        StateError::Corrupt(_) => anyhow::anyhow!("{error}; {REPLACE_VOLUME}"),
-        _ => error.into(),
-    }
 }
 
 /// Checks the identity file, or writes it on an empty volume. Returns the incarnation.

@@ -18,6 +18,7 @@ mod member;
 mod metrics;
 mod node_metrics;
 mod pending;
+mod repair;
 mod resp;
 mod runtime;
 mod service;

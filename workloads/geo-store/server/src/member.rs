@@ -11,9 +11,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::backup::{self, ReplicaSnapshot};
 use crate::clients::ClientListeners;
+use crate::repair::Unrepairable;
 use crate::runtime::{Environment, Runtime};
 use crate::settings::MemberSettings;
-use crate::shared::Shared;
+use crate::shared::{Integrity, Shared};
 use crate::status::StatusReporter;
 use crate::transport::CONNECT_TIMEOUT;
 
@@ -61,9 +62,25 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         heartbeat: member.heartbeat.clone(),
         shared: Arc::clone(&shared),
     };
-    let mut runtime = tokio::select! {
-        started = Runtime::start(&settings, environment) => started?,
+    let started = tokio::select! {
+        started = Runtime::start(&settings, environment) => started,
         () = keep_alive(&member.heartbeat) => unreachable!("it never returns"),
+    };
+    let mut runtime = match started {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            // A damaged member keeps running, so that the operator can read the cause.
+            let cause = error.downcast::<Unrepairable>()?.to_string();
+            tracing::error!("{cause}");
+            shared
+                .integrity
+                .send_replace(Integrity::Unrepairable(cause));
+            member
+                .stop
+                .run_until_cancelled(keep_alive(&member.heartbeat))
+                .await;
+            return Ok(());
+        }
     };
     if settings.backup.backup_file.is_some() {
         let listener = member.bind("admin", settings.admin_port).await?;

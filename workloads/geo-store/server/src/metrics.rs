@@ -70,7 +70,10 @@ impl RequestMetrics {
         let (protocol, class) = (protocol as usize, usize::from(is_write));
         self.requests[protocol][class].inc();
         self.duration[class].observe(elapsed.as_secs_f64());
-        if matches!(result, Err(Error::Unavailable(_) | Error::Timeout(_))) {
+        if matches!(
+            result,
+            Err(Error::Unavailable(_) | Error::Loading | Error::Timeout(_))
+        ) {
             self.failures[protocol][class].inc();
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::Registry;
-use quorate_geo_store_core::node::{Config, Input, Node};
+use quorate_geo_store_core::node::{Config, Input};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
 use quorate_member::peer::PeerConfig;
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::driver::{Clock, Driver};
+use crate::driver::Driver;
 use crate::handle::Handle;
 use crate::inbox::{self, Inbox};
 use crate::metrics::RequestMetrics;
@@ -26,7 +26,7 @@ use crate::pending::Pending;
 use crate::settings::MemberSettings;
 use crate::shared::{Shared, Snapshot};
 use crate::transport::Transport;
-use crate::{data_dir, topology_file};
+use crate::{data_dir, repair, topology_file};
 
 /// Client timestamps further ahead of the member's clock are refused.
 const MAX_CLOCK_OFFSET_MS: u64 = 60_000;
@@ -80,11 +80,10 @@ impl Runtime {
         } = environment;
         let topology = topology_file::read(&settings.topology_file, &settings.region)?;
         let (own_settings, own_topology) = (settings.clone(), topology.clone());
+        let own_shared = Arc::clone(&shared);
         let opened = tokio::task::spawn_blocking(move || {
-            let (data, clock) = (data_dir::open(&own_settings)?, Clock::start());
             let config = node_config(&own_settings)?;
-            let node = Node::open(data.store.clone(), config, &own_topology, clock.now());
-            anyhow::Ok((node.map_err(data_dir::explain)?, data, clock))
+            repair::open(&own_settings, &config, &own_topology, &own_shared)
         });
         let in_dir = || format!("data-dir: {}", settings.data_dir.display());
         let (node, data, clock) = opened.await?.with_context(in_dir)?;
@@ -110,6 +109,7 @@ impl Runtime {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(driver.transport.listen(listener));
+        tasks.spawn(repair::finish(Arc::clone(&data.disk), Arc::clone(&shared)));
         let (path, region) = (settings.topology_file.clone(), settings.region.clone());
         let problem = shared.topology_problem.clone();
         tasks.spawn(topology_file::reload(

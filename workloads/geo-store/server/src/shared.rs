@@ -16,10 +16,26 @@ pub struct Shared {
     pub snapshot: watch::Sender<Snapshot>,
     /// Why the topology file cannot be used, if it cannot.
     pub topology_problem: watch::Sender<Option<String>>,
+    /// Whether the store was found corrupt.
+    pub integrity: watch::Sender<Integrity>,
     /// Recent conflicts.
     pub conflicts: ConflictLog,
     /// The watched keys.
     pub watches: Watches,
+}
+
+/// What is known about corruption of the store, with its cause.
+#[derive(Clone, Default)]
+pub enum Integrity {
+    /// None was found recently.
+    #[default]
+    Intact,
+    /// The member is copying what it has lost.
+    Repairing(String),
+    /// The member has its data again.
+    Repaired(String),
+    /// The user must act.
+    Unrepairable(String),
 }
 
 /// The state machine's status with the inputs that it reflects. The operator relies on their consistency: a status from before a

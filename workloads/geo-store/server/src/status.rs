@@ -11,24 +11,30 @@ use quorate_geo_store_core::node::MemberId;
 use quorate_node::health::StatusSource;
 use quorate_node::member_info::MemberInfo;
 use quorate_wire::geo_store::{GeoStoreMemberStatus, Region};
-use quorate_wire::{DISK_FULL, MemberProblem, MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::{
+    DISK_FULL, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
+};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::shared::{Shared, Snapshot};
+use crate::shared::{Integrity, Shared, Snapshot};
 
 /// How long a recovering member stays unready if no other member of its region could serve in its place.
 const RECOVERY_WAIT: Duration = Duration::from_secs(5);
 
-/// The longest that a member stays unready. Recovery includes other regions, on which readiness must not depend. Until a
+/// The longest that a member with data stays unready. Recovery includes other regions, on which readiness must not depend. Until a
 /// partition has caught up within the region, its requests are forwarded to another replica.
 const MAX_RECOVERY_WAIT: Duration = Duration::from_secs(30);
+
+/// How long a member waits for its first copy before it reports the members that it cannot reach. Pods start at different times.
+const FIRST_COPY_GRACE: Duration = Duration::from_secs(10);
 
 /// The member as the health listener sees it.
 pub struct StatusReporter {
     info: MemberInfo,
     me: MemberId,
     shared: Arc<Shared>,
+    started: Instant,
     is_ready: AtomicBool,
     stop: CancellationToken,
 }
@@ -45,6 +51,7 @@ impl StatusReporter {
             info,
             me,
             shared,
+            started: Instant::now(),
             is_ready: AtomicBool::new(false),
             stop,
         }
@@ -72,6 +79,28 @@ impl StatusReporter {
         if let Some(message) = self.shared.topology_problem.borrow().clone() {
             report("BadTopology", message);
         }
+        if let Integrity::Repaired(cause) = &*self.shared.integrity.borrow() {
+            report(
+                "CorruptionRepaired",
+                format!(
+                    "{cause}; it was repaired from other replicas. Check the volume and its node"
+                ),
+            );
+        }
+        let node = &snapshot.status;
+        if node.loading_partitions > 0
+            && !node.unreachable.is_empty()
+            && self.started.elapsed() > FIRST_COPY_GRACE
+        {
+            let names: Vec<_> = node.unreachable.iter().map(ToString::to_string).collect();
+            report(
+                "AwaitingFirstCopy",
+                format!(
+                    "it has not received its first copy of the data, and cannot reach {}",
+                    names.join(", ")
+                ),
+            );
+        }
         let others = snapshot.topology.regions.iter();
         let others = others.filter(|it| *it.name != *self.me.region && it.members > 0);
         let lost = others.filter(|region| !reaches_any(snapshot, region, &self.me));
@@ -94,6 +123,16 @@ impl StatusSource for StatusReporter {
         let snapshot = self.shared.snapshot.borrow().clone();
         let incarnation = format!("{:016x}", snapshot.incarnation);
         let mut status = self.info.status(incarnation, self.readiness().is_ok());
+        let damage = match self.shared.integrity.borrow().clone() {
+            Integrity::Intact | Integrity::Repaired(_) => None,
+            Integrity::Repairing(cause) => Some(format!(
+                "{cause}; it serves again once it has caught up with an intact replica"
+            )),
+            Integrity::Unrepairable(cause) => Some(cause),
+        };
+        if damage.is_some() {
+            (status.state, status.reason) = (MemberState::Damaged, damage);
+        }
         let mut block = |code: &str, blocks_rollback, message: String| {
             let code = code.into();
             status.restart_blockers.push(RestartBlocker {
@@ -164,7 +203,8 @@ fn may_serve(snapshot: &Snapshot, me: &MemberId, elapsed: Duration) -> bool {
         true => RECOVERY_WAIT,
         false => MAX_RECOVERY_WAIT,
     };
-    snapshot.status.recovering_partitions == 0 || elapsed >= wait
+    let node = &snapshot.status;
+    node.loading_partitions == 0 && (node.recovering_partitions == 0 || elapsed >= wait)
 }
 
 /// Whether a member of the region, other than this one, is reachable.
@@ -197,6 +237,7 @@ mod tests {
         };
         let topology = Arc::new(Topology {
             regions: vec![region("eu"), region("us")],
+            bootstrap: false,
         });
         let other_region = vec![member("us", 0), member("us", 1)];
         for (recovering_partitions, unreachable, elapsed, expected) in [
@@ -206,7 +247,7 @@ mod tests {
             (1, vec![member("eu", 1)], Duration::ZERO, false),
             (1, vec![member("eu", 1)], RECOVERY_WAIT, true),
         ] {
-            let snapshot = Snapshot {
+            let mut snapshot = Snapshot {
                 status: Arc::new(Status {
                     recovering_partitions,
                     unreachable,
@@ -217,6 +258,8 @@ mod tests {
             };
             let found = may_serve(&snapshot, &member("eu", 0), elapsed);
             assert_eq!(found, expected, "{:?}", snapshot.status);
+            Arc::make_mut(&mut snapshot.status).loading_partitions = 1;
+            assert!(!may_serve(&snapshot, &member("eu", 0), Duration::MAX));
         }
     }
 }

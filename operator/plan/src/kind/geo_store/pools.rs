@@ -17,7 +17,15 @@ use crate::pool::{ExternalPort, LiveFile, Pool, Port, Problem, Program};
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// A member keeps serving while it cannot reach another region, or cannot load a new topology.
-const PROBLEMS: [Problem; 2] = [
+const PROBLEMS: [Problem; 4] = [
+    Problem {
+        code: "AwaitingFirstCopy",
+        affects_readiness: true,
+    },
+    Problem {
+        code: "CorruptionRepaired",
+        affects_readiness: false,
+    },
     Problem {
         code: "BadTopology",
         affects_readiness: false,
@@ -119,5 +127,8 @@ fn topology(valid: &ValidGeoStore) -> Topology {
     });
     let mut regions: Vec<_> = own.chain(remote).collect();
     regions.sort_by(|a, b| a.name.cmp(&b.name));
-    Topology { regions }
+    Topology {
+        regions,
+        bootstrap: valid.bootstrap,
+    }
 }

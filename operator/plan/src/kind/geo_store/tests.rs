@@ -280,3 +280,18 @@ fn example_commands_use_every_region() {
         ]
     );
 }
+
+#[test]
+fn only_a_store_that_never_served_starts_without_unreachable_members() {
+    for (was_ready, keys, expected) in [(false, 0, true), (true, 0, false), (false, 1, false)] {
+        let mut it = Scenario::new();
+        it.stop("us-0");
+        it.report("eu-0", "unreachable", json!(["us-0"]));
+        it.report("us-1", "keys", keys);
+        let mut status = it.decide().status;
+        status.common.stable = was_ready.then(|| it.desired().pools[0].release.clone());
+        it.resource["status"] = json!(status);
+        let file = it.desired().pools[0].program.live_file.clone().unwrap();
+        assert_eq!(file.content.contains("bootstrap"), expected);
+    }
+}

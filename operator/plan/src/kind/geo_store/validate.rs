@@ -6,7 +6,7 @@ use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{GeoStore, GeoStoreRemoteRegion, GeoStoreSpec, quantity};
 
 use super::constants::NAMES;
-use super::regions::{Region, regions};
+use super::regions::{Region, needs_bootstrap, regions};
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::memory::{MIB, with_memory};
@@ -20,6 +20,7 @@ pub struct ValidGeoStore {
     pub(super) common: CommonSpec,
     pub(super) spec: Checked<GeoStoreSpec>,
     pub(super) regions: Vec<Region>,
+    pub(super) bootstrap: bool,
     pub(super) cache_bytes: u128,
     pub(super) max_hint_bytes: u128,
     /// For the members' DNS names.
@@ -86,6 +87,7 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
         },
         spec: Checked::new(spec.clone()),
         regions: regions(resource),
+        bootstrap: needs_bootstrap(resource),
         cache_bytes,
         max_hint_bytes,
         env: env.clone(),

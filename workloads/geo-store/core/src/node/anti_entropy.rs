@@ -116,7 +116,11 @@ impl<S: Read> Node<S> {
             self.replica.version(partition),
         );
         let mut missing = Vec::new();
-        for recovery in [&state.region_recovery, &state.global_recovery] {
+        for recovery in [
+            &state.first_copy,
+            &state.region_recovery,
+            &state.global_recovery,
+        ] {
             if let Recovery::CatchingUp(target) = recovery
                 && missing.is_empty()
             {

@@ -58,9 +58,11 @@ impl<S: Read> Node<S> {
                 "the other replicas are not keeping up with the writes",
             );
         } else if reads > 1 {
+            self.enqueue(&mut accepted, true);
             self.start_quorum_read(accepted, reads - own)?;
         } else {
-            self.execute(accepted)?;
+            self.enqueue(&mut accepted, false);
+            self.execute_in_order(accepted)?;
         }
         Ok(())
     }
@@ -217,8 +219,9 @@ fn read_copies(request: &Request, replicas: usize) -> usize {
         ReadLevel::One => 1,
         ReadLevel::Quorum => majority(replicas),
     };
-    match request.command.reads_before_writing() {
-        true => copies.max(write_copies(request, replicas)),
-        false => copies,
+    if request.command.reads_before_writing() || request.command.overwrites() {
+        copies.max(write_copies(request, replicas))
+    } else {
+        copies
     }
 }

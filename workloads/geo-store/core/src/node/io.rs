@@ -112,6 +112,8 @@ pub struct Status {
     pub recovered: Vec<crate::causal::Partition>,
     /// Owned partitions that have not caught up with the reachable replicas since the start or the last ring change.
     pub recovering_partitions: u32,
+    /// The recovering partitions whose first copy has not arrived yet.
+    pub loading_partitions: u32,
     /// Partitions that this member no longer owns, and keeps until their replicas have its updates.
     pub handoff_partitions: u32,
     /// Partitions with updates from over a second ago that no other member has confirmed.

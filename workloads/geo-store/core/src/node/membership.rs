@@ -133,6 +133,10 @@ impl<S: Read> Node<S> {
 
     /// Advances the recovery of an owned partition.
     pub(super) fn recover(&mut self, partition: Partition) {
+        self.advance_first_copy(partition);
+        if !self.has_copy(partition) {
+            return;
+        }
         let state = self.state(partition);
         let region = self.next_recovery(partition, &state.region_recovery, |peer| {
             self.is_local(peer)
@@ -179,6 +183,7 @@ impl<S: Read> Node<S> {
     /// Drops a partition that this member does not own, once its new replicas have every update.
     pub(super) fn hand_off(&mut self, partition: Partition) {
         if !self.holds(partition) && !self.serves(partition) {
+            self.state_mut(partition).first_copy = Recovery::Collecting;
             return;
         }
         let is_handed_off = match self.placement.members {
@@ -194,6 +199,7 @@ impl<S: Read> Node<S> {
             self.restart_recovery(partition);
             let round = self.round;
             let state = self.state_mut(partition);
+            state.first_copy = Recovery::Collecting;
             state.history.reset(round);
             (
                 state.frontier,

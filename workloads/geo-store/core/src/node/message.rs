@@ -133,6 +133,12 @@ pub(super) struct Report {
     /// Milliseconds by which each other region is behind the sender.
     #[prost(btree_map = "string, uint64", tag = "12")]
     pub divergence: std::collections::BTreeMap<String, u64>,
+    /// The sender's wall clock when it had these versions. Release 3 does not send it.
+    #[prost(uint64, optional, tag = "13")]
+    pub unix_ms: Option<u64>,
+    /// The partitions of which it has no complete copy.
+    #[prost(fixed64, tag = "14")]
+    pub uncopied: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

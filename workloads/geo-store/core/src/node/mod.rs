@@ -2,12 +2,12 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `routing`, `coordinator` | client requests: forwarding, sessions and consistency levels |
+//! | `routing`, `coordinator`, `key_order` | client requests: forwarding, sessions and consistency levels |
 //! | `deltas` | delta replication and hinted handoff |
 //! | `read_repair` | quorum reads |
 //! | `reports` | the periodic exchange of version vectors |
 //! | `anti_entropy` | Merkle-tree repair of what deltas did not deliver |
-//! | `membership` | topology changes, recovery and handoff |
+//! | `membership`, `first_copy` | topology changes, filling an empty replica, recovery and handoff |
 //! | `stability` | the causal stability frontier, and pruning |
 //! | `status` | divergence and other measurements |
 //!
@@ -20,8 +20,10 @@ mod anti_entropy;
 pub mod backup;
 mod coordinator;
 mod deltas;
+mod first_copy;
 mod history;
 mod io;
+mod key_order;
 mod membership;
 mod message;
 mod partition;
@@ -106,6 +108,9 @@ impl<S: Read> Node<S> {
             divergence: Default::default(),
             started_at: now.monotonic,
             saved_at: now.monotonic,
+            saved_uncopied: Default::default(),
+            needs_repair: false,
+            round_unix_ms: 0,
             is_disk_full: false,
             last_id: quorate_ring::hash(&seed.to_be_bytes()) >> 1,
             effects: Vec::new(),
@@ -114,6 +119,7 @@ impl<S: Read> Node<S> {
         };
         node.load_stability()?;
         node.set_topology(topology.clone());
+        node.load_first_copies();
         Ok(node)
     }
 
@@ -133,8 +139,10 @@ impl<S: Read> Node<S> {
                 }
                 self.fail_forwarded(&id);
             }
-            Input::Topology(topology) if topology != self.topology => self.set_topology(topology),
-            Input::Topology(_) => {}
+            Input::Topology(topology) if topology.regions != self.topology.regions => {
+                self.set_topology(topology)
+            }
+            Input::Topology(topology) => self.topology = topology,
             Input::DiskFull(is_full) => self.is_disk_full = is_full,
             Input::Tick => self.tick()?,
         }
@@ -147,6 +155,9 @@ impl<S: Read> Node<S> {
         self.now = now;
         if self.pending.may_progress {
             self.retry_parked()?;
+        }
+        if self.uncopied() != self.saved_uncopied {
+            self.save_state();
         }
         self.send_deltas();
         for (ordinal, gossip) in self.detector.take_messages() {
@@ -197,7 +208,7 @@ impl<S: Read> Node<S> {
             self.run_round()?;
         }
         self.run_anti_entropy();
-        self.retry_reads();
+        self.retry_reads()?;
         self.expire_requests();
         Ok(())
     }

@@ -11,6 +11,8 @@ use crate::causal::{Actor, Dot, VersionVector};
 #[derive(Debug, Default)]
 pub(super) struct PartitionState {
     pub history: History,
+    /// Copying the partition for the first time. The two recoveries follow it.
+    pub first_copy: Recovery,
     /// Catching up with the replicas in this region. Requests wait for it.
     pub region_recovery: Recovery,
     /// Catching up with all replicas. Sessions wait for it, because their tokens leave out stable updates.

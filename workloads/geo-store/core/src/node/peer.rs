@@ -82,6 +82,18 @@ impl Peer {
         PartitionSet(self.report.serving).contains(partition)
     }
 
+    /// Whether it has reported a complete copy of the partition.
+    pub fn has_copy(&self, partition: Partition) -> bool {
+        let keeps =
+            self.owns(partition) || self.serves(partition) || !self.version(partition).is_empty();
+        keeps && !PartitionSet(self.report.uncopied).contains(partition)
+    }
+
+    /// Whether its report comes from release 3 or earlier.
+    pub fn is_release_3(&self) -> bool {
+        self.report.round > 0 && self.report.unix_ms.is_none()
+    }
+
     /// The updates that it has reported to be on its disk.
     pub fn version(&self, partition: Partition) -> &VersionVector {
         &self.versions[usize::from(partition)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_replication::Quorum;
 
 use super::io::RequestId;
+use super::key_order::{KeyQueues, Ticket};
 use super::placement::PartitionSet;
 use crate::api::{Request, Response};
 use crate::causal::Partition;
@@ -38,6 +39,7 @@ pub(super) struct Accepted {
     pub at: Duration,
     /// The report round in which it arrived.
     pub round: u64,
+    pub ticket: Option<Ticket>,
 }
 
 /// A request that waits for its quorum read.
@@ -74,14 +76,16 @@ pub(super) struct Pending {
     /// Requests passed to another member, with its ordinal, by message ID.
     pub forwarded: BTreeMap<u64, (u32, Accepted)>,
     pub reads: BTreeMap<u64, QuorumRead>,
+    pub queues: KeyQueues,
     pub writes: Vec<QuorumWrite>,
     recent_forwards: (BTreeSet<u64>, VecDeque<u64>),
 }
 
 impl Pending {
     pub fn is_full(&self) -> bool {
-        self.parked.len() + self.forwarded.len() + self.reads.len() + self.writes.len()
-            >= MAX_PENDING
+        // Most queued requests are also reading.
+        let waiting = self.reads.len().max(self.queues.len());
+        self.parked.len() + self.forwarded.len() + waiting + self.writes.len() >= MAX_PENDING
     }
 
     /// Remembers the ID of a forwarded request, and returns whether it is new.

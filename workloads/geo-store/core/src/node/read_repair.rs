@@ -29,8 +29,7 @@ impl<S: ReadStore> Node<S> {
     ) -> Result<(), StateError> {
         let (command, now_ms) = (&accepted.request.command, self.now.unix_ms);
         if let Err(error) = self.replica.validate(command, now_ms) {
-            self.respond(accepted.origin, Err(error));
-            return Ok(());
+            return self.fail_queued(accepted, error);
         }
         let rows = self.replica.read_set(command, PAGE_MARGIN, now_ms)?;
         let replicas = self.other_replicas(accepted.partition);
@@ -57,7 +56,7 @@ impl<S: ReadStore> Node<S> {
         let command = &read.accepted.request.command;
         let needed = self.replica.read_set(command, 0, self.now.unix_ms)?;
         match read.rows.contains(&needed) {
-            true => self.execute(read.accepted),
+            true => self.execute_in_order(read.accepted),
             false => self.start_quorum_read(read.accepted, read.required),
         }
     }
@@ -166,7 +165,7 @@ impl<S: ReadStore> Node<S> {
     }
 
     /// Restarts the quorum reads that are stuck, and fails those that have timed out.
-    pub(super) fn retry_reads(&mut self) {
+    pub(super) fn retry_reads(&mut self) -> Result<(), StateError> {
         let now = self.now.monotonic;
         let timeout = self.config.request_timeout;
         let is_due = |_: &u64, read: &mut QuorumRead| {
@@ -183,17 +182,18 @@ impl<S: ReadStore> Node<S> {
                     "{} of the required replicas could not be read in time; retry, or use a lower consistency level",
                     read.quorum.missing()
                 );
-                self.respond(read.accepted.origin, Err(Error::Unavailable(error)));
+                self.fail_queued(read.accepted, Error::Unavailable(error))?;
                 continue;
             }
             read.sent_at = now;
             self.send_digests(id, &read);
             self.pending.reads.insert(id, read);
         }
+        Ok(())
     }
 }
 
-/// A removal stays as available as other writes while new replicas fill. Quorum reads and idempotency keys need complete ones.
+/// An overwrite stays as available as other writes while new replicas fill. Quorum reads and idempotency keys need complete ones.
 fn accepts_recovering(request: &Request) -> bool {
     request.read == ReadLevel::One && !request.command.has_idempotency_key()
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_store::{Read, StateError};
 
 use super::message::{Message, Report};
+use super::peer::Peer;
 use super::placement::PartitionSet;
 use super::state::Node;
 use crate::causal::Actor;
@@ -16,7 +17,11 @@ impl<S: Read> Node<S> {
     pub(super) fn run_round(&mut self) -> Result<(), StateError> {
         self.round += 1;
         self.round_at = self.now.monotonic;
+        self.round_unix_ms = self.now.unix_ms;
         self.forget_departed_peers();
+        // Release 3 would show the contents that a mask hides, and a sole member needs no masks.
+        let uses_masks = !self.peers.is_empty() && !self.peers.iter().any(Peer::is_release_3);
+        self.replica.set_uses_masks(uses_masks);
         let knows_all_replicas = !self.has_unknown_replicas();
         for partition in self.all_partitions() {
             if self.owned.contains(partition) {
@@ -72,6 +77,8 @@ impl<S: Read> Node<S> {
             ring_members: self.placement.members,
             replication_factor: self.placement.replication_factor,
             divergence: self.divergence.clone(),
+            unix_ms: Some(self.round_unix_ms),
+            uncopied: self.uncopied().0,
         };
         self.send(peer.id.clone(), Message::Report(report));
     }

@@ -37,6 +37,7 @@ impl<S: Read> Node<S> {
             leaf,
             at,
             round,
+            ticket: None,
         })
     }
 
@@ -62,6 +63,9 @@ impl<S: Read> Node<S> {
             (None, Origin::Member { ordinal, id }) => {
                 let response = ForwardResponse { id, result: None };
                 self.send(self.local_id(ordinal), Message::ForwardResponse(response));
+            }
+            (None, _) if is_owner && !self.has_copy(partition) && !self.is_contacting_peers() => {
+                self.respond(accepted.origin, Err(Error::Loading));
             }
             (None, _) if is_owner => {
                 self.block(accepted, "this key's replica is still catching up")

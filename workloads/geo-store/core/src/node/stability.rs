@@ -11,6 +11,7 @@ use super::coordinator::is_stable;
 use super::message::Dots;
 use super::partition::NextFrontier;
 use super::peer::Peer;
+use super::placement::PartitionSet;
 use super::state::{Node, reported};
 use crate::causal::{Actor, Partition};
 use crate::planted::planted; // test-only bugs that the simulator must find
@@ -29,6 +30,9 @@ struct SavedState {
     /// When the oldest update beyond them arrived, in Unix seconds, so that divergence does not restart from 0.
     #[prost(uint64, optional, tag = "2")]
     oldest_unstable: Option<u64>,
+    /// The partitions without a complete copy, one bit each.
+    #[prost(fixed64, tag = "3")]
+    uncopied: u64,
 }
 
 impl<S: Read> Node<S> {
@@ -92,6 +96,7 @@ impl<S: Read> Node<S> {
             is_stable: &|of, dot| is_stable(&self.partitions, of, dot),
             running_actors: actors.as_deref(),
             deletes_expired: actors.is_some(),
+            confirmed_ms: self.confirmed_ms(partition),
         };
         let max_rows = MAINTENANCE_ROWS / self.partitions.len();
         let deltas = self
@@ -102,7 +107,7 @@ impl<S: Read> Node<S> {
     }
 
     /// Whether this is the one replica that makes maintenance updates: the first of all regions, while it is in contact with
-    /// the others and has their updates. It therefore never deletes a key whose expiry an unreachable region has extended.
+    /// the others and has their updates.
     fn is_maintainer(&self, partition: Partition) -> bool {
         let own = self.replica.version(partition);
         let allows = |peer: &Peer| {
@@ -115,6 +120,23 @@ impl<S: Read> Node<S> {
         !self.is_disk_full && !self.is_contacting_peers() && self.peers.iter().all(allows)
     }
 
+    /// The earliest wall clock in the last reports of the members that may write the partition. A renewal precedes the expiry
+    /// time on its member's clock, so those reports include every renewal of a key that expired by then.
+    fn confirmed_ms(&self, partition: Partition) -> u64 {
+        let now_ms = self.now.unix_ms;
+        if planted!(ExpiresUnconfirmed) {
+            return now_ms;
+        }
+        let reported_ms = |peer: &Peer| {
+            if peer.is_release_3() && peer.is_reachable(self.now.monotonic) {
+                return now_ms.saturating_sub(self.config.replica.max_clock_offset_ms);
+            }
+            peer.report.unix_ms.unwrap_or(0)
+        };
+        let writers = self.peers.iter().filter(|peer| peer.may_write(partition));
+        writers.map(reported_ms).fold(now_ms, u64::min)
+    }
+
     pub(super) fn running_actors(&self) -> Vec<Actor> {
         let peers = self.peers.iter().filter_map(Peer::actor);
         peers.chain([self.config.replica.actor]).collect()
@@ -125,6 +147,11 @@ impl<S: Read> Node<S> {
             return;
         }
         self.saved_at = self.now.monotonic;
+        self.save_state();
+    }
+
+    pub(super) fn save_state(&mut self) {
+        self.saved_uncopied = self.uncopied();
         let age = self.oldest_age(|_, _| false);
         let saved = SavedState {
             stable: self
@@ -133,6 +160,7 @@ impl<S: Read> Node<S> {
                 .map(|state| Dots::of(&state.stable))
                 .collect(),
             oldest_unstable: age.map(|age| self.now.unix_ms.saturating_sub(age) / 1000),
+            uncopied: self.saved_uncopied.0,
         };
         let saved = saved.encode_to_vec();
         if *self.replica.local_state() != saved {
@@ -145,6 +173,7 @@ impl<S: Read> Node<S> {
         let saved = saved.map_err(|error| {
             StateError::Corrupt(format!("the replication state is malformed: {error}"))
         })?;
+        self.saved_uncopied = PartitionSet(saved.uncopied);
         for (state, stable) in self.partitions.iter_mut().zip(&saved.stable) {
             state.stable = stable.version();
         }

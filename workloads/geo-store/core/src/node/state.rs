@@ -39,10 +39,15 @@ pub struct Node<S> {
     /// The current report round, from 1, and when it began.
     pub(super) round: u64,
     pub(super) round_at: Duration,
+    pub(super) round_unix_ms: u64,
     /// Milliseconds by which each other region was behind this member in that round.
     pub(super) divergence: BTreeMap<String, u64>,
     pub(super) started_at: Duration,
     pub(super) saved_at: Duration,
+    /// The partitions without a complete copy, as last stored.
+    pub(super) saved_uncopied: PartitionSet,
+    /// Whether the store has lost writes that no other replica has supplied yet.
+    pub(super) needs_repair: bool,
     pub(super) is_disk_full: bool,
     /// The last message ID. IDs start at a random number, so that they differ between processes.
     pub(super) last_id: u64,

@@ -93,6 +93,7 @@ impl<S: Read> Node<S> {
             recovering_partitions: count(&|it| {
                 is_owned(it) && self.state(it).global_recovery != Recovery::Done
             }),
+            loading_partitions: count(&|it| is_owned(it) && !self.has_copy(it)),
             handoff_partitions: count(&|it| !is_owned(it) && (self.holds(it) || self.serves(it))),
             unreplicated_partitions: count(&is_unreplicated),
             unreachable: members

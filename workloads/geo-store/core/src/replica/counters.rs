@@ -48,7 +48,10 @@ impl<S: Read> Transaction<'_, S> {
         if (by > 0 && new > i64::MAX.into()) || (by < 0 && new < i64::MIN.into()) {
             return Err(Error::Overflow.into());
         }
-        let own = self.own_entry(kind);
+        let (mut own, row) = (self.own_entry(kind), &target.record.row);
+        // A hidden total keeps its slot.
+        let visible = row.live(kind).find(|entry| entry.id.actor == own.id.actor);
+        own.id = visible.map_or_else(|| row.free_id(own.id), |entry| entry.id);
         match target.record.row.live_mut(own.id) {
             Some(entry) => {
                 (entry.seq, entry.time) = (own.seq, own.time);

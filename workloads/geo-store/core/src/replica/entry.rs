@@ -102,7 +102,7 @@ impl Kind {
 pub struct EntryId {
     pub kind: Kind,
     pub actor: Actor,
-    /// Tells apart one actor's siblings.
+    /// Tells apart one actor's siblings, expiry entries, and hidden and visible counter totals.
     pub index: u16,
 }
 

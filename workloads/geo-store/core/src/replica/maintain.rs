@@ -8,7 +8,7 @@ use quorate_store::{Read, StateError};
 
 use super::entry::{Entry, Kind};
 use super::fold::{COUNTERS, carrier, fold};
-use super::table::{Record, has_only_expiry};
+use super::table::{Record, has_only_expiry, malformed};
 use super::transaction::Environment;
 use super::{Delta, Maintenance, Replica, keys};
 use crate::causal::{Partition, is_running};
@@ -50,7 +50,7 @@ impl<'a, S: Read> Pass<'a, S> {
         while budget > 0
             && let Some((leaf, resume_at)) = self.replica.table.indexes[at]
                 .schedule
-                .next(self.maintenance, self.now_ms)
+                .next(self.maintenance)
         {
             let range = self.replica.leaf_range(self.partition, leaf);
             let (records, next) = self.replica.table.records(
@@ -65,9 +65,8 @@ impl<'a, S: Read> Pass<'a, S> {
                 if record.key < deleted_until {
                     continue;
                 }
-                if self.maintenance.deletes_expired && record.row.is_expired(self.now_ms) {
+                if self.maintenance.deletes_expired && self.expire(&record)? {
                     deleted_until = keys::subtree_end(&record.key);
-                    self.expire(&record.key)?;
                 } else {
                     self.maintain_row(leaf, record)?;
                 }
@@ -87,14 +86,31 @@ impl<'a, S: Read> Pass<'a, S> {
         }
     }
 
-    fn expire(&mut self, head_key: &[u8]) -> Result<(), StateError> {
-        let key = keys::user_key(head_key).unwrap_or_default();
+    /// Deletes an expired key, or the expired contents that its masks hide. Returns whether that changed the key.
+    fn expire(&mut self, head: &Record) -> Result<bool, StateError> {
+        let frontier = self.maintenance.frontier;
+        let is_expired = head.row.is_expired(self.maintenance.confirmed_ms);
+        if !is_expired && !head.row.has_stable_masks(frontier) {
+            return Ok(false);
+        }
+        let key = keys::user_key(&head.key).unwrap_or_default();
         let environment = self.environment();
         let ((), deltas, _) = self.replica.transact(key, environment, |transaction| {
-            transaction.delete_if_expired()
+            if is_expired {
+                transaction.delete(head.clone())
+            } else {
+                transaction.purge_hidden(frontier)
+            }
         })?;
+        let has_changed = !deltas.is_empty();
         self.deltas.extend(deltas);
-        Ok(())
+        Ok(has_changed)
+    }
+
+    /// Whether a row's key has masks. A fold could then mix hidden and visible totals.
+    fn is_masked(&self, key: &Bytes) -> Result<bool, StateError> {
+        let length = keys::head_length(key).ok_or_else(|| malformed(key))?;
+        Ok(self.replica.table.get(key.slice(..length))?.row.has_masks())
     }
 
     fn maintain_row(&mut self, leaf: u16, mut record: Record) -> Result<(), StateError> {
@@ -122,7 +138,8 @@ impl<'a, S: Read> Pass<'a, S> {
         let row = &record.row;
         let can_fold = COUNTERS
             .iter()
-            .any(|kind| carrier(row, *kind, is_foldable).is_some());
+            .any(|kind| carrier(row, *kind, is_foldable).is_some())
+            && !self.is_masked(&record.key)?;
         if can_fold || row.all_live().any(is_obsolete) {
             let key = record.key.clone();
             let environment = self.environment();
@@ -135,7 +152,7 @@ impl<'a, S: Read> Pass<'a, S> {
                         record.row.remove_expiry(transaction.dot);
                     }
                     record.row.remove(transaction.dot, is_obsolete);
-                    for kind in COUNTERS {
+                    for kind in COUNTERS.into_iter().filter(|_| can_fold) {
                         fold(&mut record.row, kind, transaction.dot, is_foldable);
                     }
                     transaction.save(&mut record);

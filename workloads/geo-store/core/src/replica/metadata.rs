@@ -26,14 +26,14 @@ fn versions_range(partition: Partition) -> (Bytes, Bytes) {
     (start, end)
 }
 
-/// Checks the format of the store, or records it in an empty store.
+/// Checks the format of the store, or records it in an empty store. Returns whether it was empty.
 pub fn check_format<S: Read>(
     buffer: &mut WriteBuffer<S>,
     layout: Layout,
-) -> Result<(), StateError> {
+) -> Result<bool, StateError> {
     let expected = [VERSION, layout.partition_bits as u8, layout.leaf_bits as u8];
     match buffer.get(&key(&[FORMAT]))? {
-        Some(found) if found[..] == expected => Ok(()),
+        Some(found) if found[..] == expected => Ok(false),
         Some(found) => Err(StateError::Unsupported(format!(
             "the store has format and layout {:?}, but this build uses {expected:?}",
             &found[..]
@@ -45,7 +45,7 @@ pub fn check_format<S: Read>(
                 ))
             })?;
             buffer.write(key(&[FORMAT]), Some(Bytes::copy_from_slice(&expected)));
-            Ok(())
+            Ok(true)
         }
     }
 }

@@ -10,7 +10,7 @@
 //! | LWW or JSON field writes | the latest timestamp wins |
 //! | an integer LWW write and PN-counter increments | their sum |
 //! | expiries | the latest time wins, and a removed expiry wins over all |
-//! | a write and an expiry that it has not observed | a register write, or any write after the expiry time, cancels the expiry |
+//! | a write and an expiry that it has not observed | see `expiry` and `mask` |
 //! | writes of two types | the type listed last in [`DataType`] wins, and the other stays readable |
 //!
 //! | files | job |
@@ -18,7 +18,7 @@
 //! | `entry`, `row`, `value`, `fold`, `clock` | the CRDT state, its join and its meaning |
 //! | `codec`, `encoding`, `keys`, `metadata` | the stored and replicated format |
 //! | `buffer`, `table`, `versions`, `schedule`, `tombstone_runs` | buffered writes, and the indexes in memory |
-//! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `counters`, `sets`, `registers`, `expiry` | client requests |
+//! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
 //! | `merge`, `pages`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
 
 mod buffer;
@@ -32,6 +32,7 @@ mod expiry;
 mod fold;
 mod keys;
 mod maintain;
+mod mask;
 mod merge;
 mod metadata;
 mod pages;
@@ -173,6 +174,9 @@ pub struct Maintenance<'a> {
     pub running_actors: Option<&'a [Actor]>,
     /// Whether this replica deletes expired keys, old idempotency keys and the markers of empty collections.
     pub deletes_expired: bool,
+    /// A time that every replica's clock has passed, and up to which this replica has all their updates. A key that expires
+    /// later may have been renewed.
+    pub confirmed_ms: u64,
 }
 
 /// Concurrent updates that a merge has resolved.
@@ -230,6 +234,8 @@ pub struct Replica<S> {
     /// By partition.
     versions: Vec<Versions>,
     clock: Clock,
+    is_new: bool,
+    uses_masks: bool,
     local_state: Bytes,
     changed: Vec<u64>,
     conflicts: Vec<Conflict>,
@@ -239,18 +245,31 @@ impl<S: Read> Replica<S> {
     /// Checks the format version, and rebuilds the Merkle trees and statistics by one scan.
     pub fn open(store: S, config: ReplicaConfig) -> Result<Self, StateError> {
         let mut buffer = WriteBuffer::new(store);
-        metadata::check_format(&mut buffer, config.layout)?;
+        let is_new = metadata::check_format(&mut buffer, config.layout)?;
         let versions = (0..config.layout.partitions())
             .map(|partition| metadata::read_version(&buffer, partition).map(Versions::new));
         Ok(Self {
             config,
             versions: versions.collect::<Result<_, _>>()?,
             clock: Clock::default(),
+            is_new,
+            uses_masks: true,
             local_state: metadata::read_local_state(&buffer)?,
             changed: Vec::new(),
             conflicts: Vec::new(),
             table: Table::open(buffer, config.layout)?,
         })
+    }
+
+    /// Whether the store had never been written when it was opened.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    /// Sets whether a write to an expired key hides the old contents (the default) or deletes them.
+    pub fn set_uses_masks(&mut self, uses_masks: bool) {
+        self.uses_masks = uses_masks;
     }
 
     /// Checks a command without reading any data.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
 use super::entry::Kind;
+use super::mask::Mask;
 use super::reader::Reader;
 use super::table::Record;
 use super::value::{self, Types, wrong_type};
@@ -191,7 +192,8 @@ impl<S: Read> Reader<'_, S> {
         let layout = self.table.layout;
         let mut cursor = (layout.bucket(self.observed.partition + 1, 0) % layout.buckets()) as u16;
         let (mut found, mut last_bucket) = (Vec::new(), None);
-        self.walk(range, &keys::head_length, &mut |reader, head| {
+        self.walk(range, &keys::head_length, &mut |reader, mut head| {
+            head.row.mask = Mask::of(&head.row);
             let bucket = keys::bucket_of(&head.key);
             let is_full = found.len() >= limit || reader.observed.response_bytes >= PAGE_BYTES;
             if last_bucket

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
 use super::entry::Kind;
+use super::mask::Mask;
 use super::reader::{Observed, Reader};
 use super::value::{Types, is_member, is_set};
 use super::{KeyRange, Replica, keys};
@@ -156,7 +157,13 @@ impl<S: Read> Reader<'_, S> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<KeyRange, StateError> {
-        let record = self.get(row)?;
+        let mut record = self.get(row)?;
+        record.row.mask = match keys::head_length(&record.key) {
+            Some(length) if length < record.key.len() => {
+                Mask::of(&self.get(record.key.slice(..length))?.row)
+            }
+            _ => Mask::of(&record.row),
+        };
         let types = Types::of(&record.row);
         let is_paged =
             |it: &DataType| (is_set(*it) || *it == DataType::OrMap) && types == Types::only(*it);

@@ -70,7 +70,9 @@ impl<S: Read> Reader<'_, S> {
         marker: Kind,
         name: &[u8],
     ) -> Result<Record, StateError> {
-        self.get(keys::child_key(&parent.key, marker, name))
+        let mut child = self.get(keys::child_key(&parent.key, marker, name))?;
+        child.row.mask.clone_from(&parent.row.mask);
+        Ok(child)
     }
 
     /// Visits the direct children of a row in the order of their names, from the first one after `after`. It may skip
@@ -91,7 +93,10 @@ impl<S: Read> Reader<'_, S> {
         self.walk(
             range,
             &|key| keys::child_length(key, parent.key.len()),
-            visit,
+            &mut |reader, mut child| {
+                child.row.mask.clone_from(&parent.row.mask);
+                visit(reader, child)
+            },
         )
     }
 
@@ -173,6 +178,15 @@ impl<S: Read> Reader<'_, S> {
     }
 
     fn has_children(&mut self, record: &Record, marker: Kind) -> Result<bool, StateError> {
+        // Hidden children must not be cached as tombstones, because their mask may be lifted.
+        if !record.row.mask.is_empty() {
+            let mut is_found = false;
+            self.children(record, marker, None, &mut |reader, child| {
+                is_found = reader.is_live_child(&child, marker)?;
+                Ok(!is_found)
+            })?;
+            return Ok(is_found);
+        }
         let (table, range) = (self.table, keys::children_range(&record.key, marker));
         let mut run = table.tombstone_runs.borrow_mut().take(&range.start);
         // A later request may have a session even if this one has none.

@@ -188,9 +188,7 @@ impl<S: Read> Transaction<'_, S> {
             ))
             .into());
         }
-        while row.get(own.id).is_some_and(Entry::is_live) {
-            own.id.index += 1;
-        }
+        own.id = row.free_id(own.id);
         row.put(own);
         Ok(())
     }

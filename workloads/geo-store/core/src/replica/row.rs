@@ -1,7 +1,7 @@
 //! A row: the CRDT state of one key, map field, set element, JSON field or idempotency key.
 
-use super::codec::Decoder;
 use super::entry::{Entry, EntryId, Kind};
+use super::mask::Mask;
 use crate::causal::{Dependencies, Dot};
 
 /// The expiry time of a key whose expiry was removed. It wins over any concurrent expiry.
@@ -14,6 +14,8 @@ pub struct Row {
     pub entries: Vec<Entry>,
     /// In a key's head row, what the writes of the key depend on. They are not hashed.
     pub dependencies: Dependencies,
+    /// The mask of its key while a request uses the row. It is not stored.
+    pub mask: Mask,
 }
 
 impl Row {
@@ -21,8 +23,11 @@ impl Row {
         self.entries.is_empty() && self.dependencies.is_empty()
     }
 
+    /// The live entries that are not hidden.
     pub fn all_live(&self) -> impl Iterator<Item = &Entry> + Clone {
-        self.entries.iter().filter(|entry| entry.is_live())
+        self.entries
+            .iter()
+            .filter(|entry| entry.is_live() && !self.mask.hides(entry))
     }
 
     pub fn live(&self, kind: Kind) -> impl Iterator<Item = &Entry> + Clone {
@@ -51,7 +56,7 @@ impl Row {
         }
     }
 
-    /// Removes the live entries that match, and returns whether there were any.
+    /// Removes the live entries that match, hidden or not, and returns whether there were any.
     pub fn remove(&mut self, by: Dot, matches: impl Fn(&Entry) -> bool) -> bool {
         let mut has_removed = false;
         for entry in &mut self.entries {
@@ -78,53 +83,12 @@ impl Row {
         }
     }
 
-    /// When the key of a head row expires.
-    pub fn expires_at_ms(&self) -> Option<u64> {
-        self.expiry_time()
-            .filter(|time| self.is_covered_by_expiry(*time))
-    }
-
-    /// Whether a head row has an expiry that a concurrent write has cancelled.
-    pub fn has_cancelled_expiry(&self) -> bool {
-        self.expiry_time()
-            .is_some_and(|time| !self.is_covered_by_expiry(time))
-    }
-
-    pub fn remove_expiry(&mut self, by: Dot) {
-        self.remove(by, |entry| entry.id.kind == Kind::Expiry);
-    }
-
-    /// The live entries that an expiry must cover to be in effect.
-    pub fn expirable(&self) -> impl Iterator<Item = &Entry> {
-        self.all_live()
-            .filter(|entry| entry.id.kind != Kind::Expiry)
-    }
-
-    /// The dots that the live expiries cover. Each stands for the earlier updates of its actor too.
-    pub fn covered_by_expiry(&self) -> impl Iterator<Item = Dot> {
-        self.live(Kind::Expiry).flat_map(|entry| {
-            let mut listed = Decoder::new(&entry.value);
-            std::iter::from_fn(move || listed.dot()).chain([entry.dot()])
-        })
-    }
-
-    fn is_covered_by_expiry(&self, expires_at_ms: u64) -> bool {
-        self.expirable().all(|entry| {
-            let is_earlier = entry.id.kind.has_update_time() && entry.time < expires_at_ms;
-            is_earlier
-                || self
-                    .covered_by_expiry()
-                    .any(|dot| dot.actor == entry.id.actor && dot.seq >= entry.seq)
-        })
-    }
-
-    fn expiry_time(&self) -> Option<u64> {
-        let latest = self.live(Kind::Expiry).map(|entry| entry.time).max();
-        latest.filter(|time| *time != NEVER)
-    }
-
-    pub fn is_expired(&self, now_ms: u64) -> bool {
-        self.expires_at_ms().is_some_and(|time| time <= now_ms)
+    /// The first ID, from this index on, that no live entry has.
+    pub fn free_id(&self, mut id: EntryId) -> EntryId {
+        while self.get(id).is_some_and(Entry::is_live) {
+            id.index += 1;
+        }
+        id
     }
 
     fn position(&self, id: EntryId) -> Result<usize, usize> {

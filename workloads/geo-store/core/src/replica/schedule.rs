@@ -13,7 +13,7 @@ use crate::causal::{Actor, Dot, Partition, VersionVector, is_running};
 /// What may be left to do in a leaf.
 #[derive(Debug, Default)]
 struct Leaf {
-    /// It has tombstones, dependencies or unused markers, which wait for the frontier.
+    /// It has tombstones, masks, dependencies or unused markers, which wait for the frontier.
     has_garbage: bool,
     /// It has a counter with several entries.
     has_shared_counter: bool,
@@ -73,7 +73,7 @@ impl Schedule {
         let dependency = row.dependencies.iter().next();
         let idempotency_keys = row.live(Kind::IdempotencyKey).map(|entry| entry.time);
         let expires_at_ms = idempotency_keys.chain(row.expires_at_ms()).min();
-        let has_garbage = is_unused || has_tombstones || dependency.is_some();
+        let has_garbage = is_unused || row.has_masks() || has_tombstones || dependency.is_some();
         let has_shared_counter = COUNTERS.iter().any(|kind| row.live(*kind).nth(1).is_some());
         if !has_garbage && !has_shared_counter && expires_at_ms.is_none() {
             return None;
@@ -117,16 +117,12 @@ impl Schedule {
     }
 
     /// The next leaf to scan, in round-robin order, and where to continue if its scan is unfinished.
-    pub fn next(
-        &mut self,
-        maintenance: Maintenance<'_>,
-        now_ms: u64,
-    ) -> Option<(u16, Option<Bytes>)> {
+    pub fn next(&mut self, maintenance: Maintenance<'_>) -> Option<(u16, Option<Bytes>)> {
         if let Some(key) = self.resume_at.take() {
             return Some((self.current, Some(key)));
         }
         let has_expired = |time: Option<u64>| {
-            maintenance.deletes_expired && time.is_some_and(|time| time <= now_ms)
+            maintenance.deletes_expired && time.is_some_and(|time| time <= maintenance.confirmed_ms)
         };
         if let Some(idle) = &self.idle {
             let mut dependencies = idle.dependencies.iter();

@@ -80,6 +80,14 @@ impl<S: Read> Transaction<'_, S> {
                 let target = self.prepare(path)?;
                 Outcome::Count(self.add(target, *data_type, elements)?)
             }
+            // Another replica may have renewed the key, so these leave its contents alone.
+            Operation::Remove(_) | Operation::Expire(_) if self.is_expired() => Outcome::Count(0),
+            Operation::Delete if self.is_expired() => {
+                if path.is_empty() {
+                    self.delete(self.head().clone())?;
+                }
+                Outcome::Count(0)
+            }
             Operation::Remove(elements) => {
                 let target = self.prepare(path)?;
                 Outcome::Count(self.remove(target, elements)?)
@@ -90,6 +98,10 @@ impl<S: Read> Transaction<'_, S> {
                 context,
                 timestamp_ms,
             } => {
+                let replaces_key = path.is_empty() && *data_type != Some(DataType::JsonRegister);
+                if replaces_key && self.is_expired() {
+                    self.delete(self.head().clone())?;
+                }
                 let target = self.prepare(path)?;
                 self.set(target, *data_type, value, context.as_ref(), *timestamp_ms)?;
                 Outcome::Done
@@ -104,9 +116,13 @@ impl<S: Read> Transaction<'_, S> {
         })
     }
 
+    fn is_expired(&self) -> bool {
+        self.head().row.is_expired(self.environment.now_ms)
+    }
+
     /// The row that a read addresses, unless the key has expired.
     fn find(&mut self, path: &[Bytes]) -> Result<Option<Record>, ReplicaError> {
-        if self.head().row.is_expired(self.environment.now_ms) {
+        if self.is_expired() {
             return Ok(None);
         }
         let head = self.head().clone();
@@ -134,14 +150,13 @@ impl<S: Read> Transaction<'_, S> {
         }))
     }
 
-    /// The row that a write addresses, after an expired key has been deleted.
+    /// The row that a write addresses, after an expired key has been cleared.
     fn prepare(&mut self, path: &[Bytes]) -> Result<Target, ReplicaError> {
-        self.delete_if_expired()?;
+        self.clear_if_expired()?;
         self.target(path)
     }
 
     fn expire(&mut self, at_ms: Option<u64>) -> Result<bool, ReplicaError> {
-        self.delete_if_expired()?;
         if at_ms.is_none() && self.head().row.expires_at_ms().is_none() {
             return Ok(false);
         }

@@ -224,6 +224,8 @@ impl<S: Read> Table<S> {
     /// Writes a record that was read since the last write of its key. Returns the buffered write that it replaces.
     pub fn put(&mut self, record: &mut Record) -> Option<Write> {
         let Record { key, row, stored } = record;
+        // The indexes describe all stored entries.
+        let mask = std::mem::take(&mut row.mask);
         let (partition, leaf) = self.layout.split(keys::bucket_of(key));
         let index = &mut self.indexes[usize::from(partition)];
         index.note_write(leaf, key, row, stored.is_none());
@@ -240,6 +242,7 @@ impl<S: Read> Table<S> {
             index.account(leaf, key, row, &encoded, hashed, u64::wrapping_add);
             *stored = Some(encoded.into());
         }
+        row.mask = mask;
         self.buffer.write(key.clone(), stored.clone())
     }
 

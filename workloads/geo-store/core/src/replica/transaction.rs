@@ -8,6 +8,7 @@ use quorate_store::{Read, StateError};
 use super::clock::Clock;
 use super::encoding::{encode_row, estimated_bytes, put_row, start_delta};
 use super::entry::{Entry, EntryId, Kind};
+use super::mask::Mask;
 use super::reader::{Observed, Reader};
 use super::table::{Record, Savepoint, Table};
 use super::{Delta, Replica, ReplicaConfig, ReplicaError, keys};
@@ -31,6 +32,8 @@ pub struct Transaction<'a, S> {
     pub config: ReplicaConfig,
     pub environment: Environment<'a>,
     pub clock: Clock,
+    /// See [`Replica::set_uses_masks`].
+    pub uses_masks: bool,
     /// The dot of the delta that is being built.
     pub dot: Dot,
     table: &'a mut Table<S>,
@@ -60,13 +63,15 @@ impl<S: Read> Replica<S> {
         let (partition, _) = layout.split(bucket);
         let versions = &mut self.versions[usize::from(partition)];
         let first = versions.next_dot(actor);
-        let head = self.table.get(layout.head_key(key, hash))?;
+        let mut head = self.table.get(layout.head_key(key, hash))?;
+        head.row.mask = Mask::of(&head.row);
         let mut observed = Observed::new(partition, environment.session.is_some());
         observed.add(&head.row);
         let mut transaction = Transaction {
             config: self.config,
             environment,
             clock: self.clock,
+            uses_masks: self.uses_masks,
             dot: first,
             savepoint: self.table.savepoint(bucket),
             table: &mut self.table,
@@ -146,7 +151,7 @@ impl<S: Read> Transaction<'_, S> {
     /// Saves a row to which entries were added.
     pub fn write(&mut self, record: &mut Record) -> Result<(), ReplicaError> {
         if record.key == self.head.key {
-            self.renew_expiry(&mut record.row);
+            self.inherit_expiry(&mut record.row);
         }
         self.written_bytes += self.save(record);
         if self.written_bytes > MAX_WRITTEN_BYTES {
@@ -167,6 +172,7 @@ impl<S: Read> Transaction<'_, S> {
         // The caller's copy of the head row may be older than the dependencies that `seal` stored.
         let bytes = if record.key == self.head.key {
             self.head.row.entries.clone_from(&record.row.entries);
+            self.head.row.mask = Mask::of(&self.head.row);
             self.is_head_dirty = true;
             record.key.len() + estimated_bytes(&record.row.entries)
         } else {

@@ -57,6 +57,10 @@ impl<S: Read> Transaction<'_, S> {
 
     /// Removes the markers of empty collections from an absent key or field, so that peers see no type conflict.
     fn remove_markers(&self, record: &mut Record) {
+        // A collection that looks empty may have hidden contents.
+        if !record.row.mask.is_empty() {
+            return;
+        }
         record.row.remove(self.dot, |entry| {
             entry.id.kind.data_type().is_some() && self.is_removable(entry)
         });
@@ -104,7 +108,36 @@ impl<S: Read> Transaction<'_, S> {
     }
 
     /// Removes all observed updates of a row and its descendants.
-    pub fn delete(&mut self, mut record: Record) -> Result<(), StateError> {
+    pub fn delete(&mut self, record: Record) -> Result<(), StateError> {
+        self.delete_matching(record, &|_| true)
+    }
+
+    /// Like [`Transaction::delete`], for the entries that match.
+    pub fn delete_matching(
+        &mut self,
+        record: Record,
+        matches: &dyn Fn(&Entry) -> bool,
+    ) -> Result<(), StateError> {
+        let root_length = record.key.len();
+        self.visit_subtree(record, &mut |this, mut record| {
+            if record
+                .row
+                .remove(this.dot, |entry| matches(entry) && this.is_removable(entry))
+            {
+                this.save(&mut record);
+            }
+            if record.key.len() > root_length {
+                this.seal_at(DELTA_BYTES);
+            }
+        })
+    }
+
+    /// Visits a row's descendants, and then the row.
+    pub fn visit_subtree(
+        &mut self,
+        record: Record,
+        visit: &mut dyn FnMut(&mut Self, Record),
+    ) -> Result<(), StateError> {
         if record
             .row
             .entries
@@ -119,42 +152,38 @@ impl<S: Read> Transaction<'_, S> {
                     self.reader()
                         .table
                         .records(&start, &end, DELETE_CHUNK_ROWS)?;
-                for mut descendant in descendants {
+                for descendant in descendants {
                     self.reader().observed.add(&descendant.row);
-                    self.delete_row(&mut descendant);
-                    self.seal_at(DELTA_BYTES);
+                    visit(self, descendant);
                 }
             }
         }
-        self.delete_row(&mut record);
+        visit(self, record);
         Ok(())
-    }
-
-    fn delete_row(&mut self, record: &mut Record) {
-        if record
-            .row
-            .remove(self.dot, |entry| self.is_removable(entry))
-        {
-            self.save(record);
-        }
     }
 
     fn is_removable(&self, entry: &Entry) -> bool {
         !entry.id.kind.is_marker() || self.covers(entry.dot())
     }
 
-    /// Before a write: deletes an expired key, and the expiry of a key that no longer exists. A key that is empty only
-    /// between the steps of one request keeps its expiry.
-    pub fn delete_if_expired(&mut self) -> Result<(), StateError> {
-        if self.head().row.expires_at_ms().is_none() {
+    /// Before an addition: hides an expired key, and removes the expiry of a key that no longer exists. A key that is empty
+    /// only between the steps of one request keeps its expiry.
+    pub fn clear_if_expired(&mut self) -> Result<(), StateError> {
+        let Some(time) = self.head().row.expires_at_ms() else {
+            return Ok(());
+        };
+        if time <= self.environment.now_ms {
+            return self.hide_expired(time);
+        }
+        let mut head = self.head().clone();
+        if self.has_changes() || !self.reader().types(&head)?.is_empty() {
             return Ok(());
         }
-        let head = self.head().clone();
-        if head.row.is_expired(self.environment.now_ms)
-            || (!self.has_changes() && self.reader().types(&head)?.is_empty())
-        {
-            self.delete(head)?;
+        if !head.row.has_masks() {
+            return self.delete(head);
         }
+        head.row.remove_expiry(self.dot);
+        self.save(&mut head);
         Ok(())
     }
 }

@@ -48,7 +48,7 @@ impl From<Error> for CallError {
             Error::Overflow => Code::OutOfRange,
             Error::TooLarge(_) => Code::ResourceExhausted,
             Error::Invalid(_) => Code::InvalidArgument,
-            Error::SessionTimeout | Error::Unavailable(_) => Code::Unavailable,
+            Error::SessionTimeout | Error::Unavailable(_) | Error::Loading => Code::Unavailable,
             Error::Timeout(_) => Code::DeadlineExceeded,
         };
         Self(Status::new(code, error.to_string()))

@@ -117,7 +117,10 @@ pub fn info(client: &mut Client, args: Args<'_>) -> Response {
     }
     let sections = [
         ("Server", server),
-        ("Persistence", "loading:0\r\n".into()),
+        (
+            "Persistence",
+            format!("loading:{}\r\n", u8::from(status.loading_partitions > 0)),
+        ),
         ("Replication", replication),
         (
             "Keyspace",

@@ -79,6 +79,7 @@ impl From<Error> for ErrorReply {
             Error::Overflow => Self::of("ERR increment or decrement would overflow"),
             // Clients retry after TRYAGAIN, which is safe only if nothing was written.
             Error::Unavailable(_) => format!("TRYAGAIN {error}").into(),
+            Error::Loading => format!("LOADING {error}").into(),
             Error::Timeout(_) => format!("TIMEOUT {error}").into(),
             _ => format!("ERR {error}").into(),
         }

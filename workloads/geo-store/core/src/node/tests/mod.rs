@@ -2,7 +2,10 @@
 
 mod availability;
 mod backup;
+mod expiry;
+mod first_copy;
 mod forwarding;
+mod ordering;
 mod replication;
 mod status;
 
@@ -46,6 +49,7 @@ fn topology(regions: &[(&str, u32, u32)]) -> Topology {
         });
     Topology {
         regions: regions.collect(),
+        bootstrap: false,
     }
 }
 

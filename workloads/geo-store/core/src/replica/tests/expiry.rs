@@ -2,8 +2,10 @@
 
 use super::harness::*;
 use crate::api::Operation::{Delete, Expire};
+use crate::api::{Operation, Outcome};
 
 const EXPIRES_AT_MS: u64 = START_MS + 2000;
+const LATER_MS: u64 = START_MS + 3_600_000;
 
 /// The key's value after its expiry time. It must be the same before and after maintenance.
 fn after_expiry(a: &mut Member, b: &mut Member) -> String {
@@ -128,4 +130,99 @@ fn a_write_of_several_deltas_keeps_the_expiry() {
     b.apply(&deltas);
     (a.now_ms, b.now_ms) = (EXPIRES_AT_MS, EXPIRES_AT_MS);
     assert!(a.item("k", None).is_none() && b.item("k", None).is_none());
+}
+
+/// Two replicas of a key that expires at this time.
+fn expiring(target: &str, write: Operation, at_ms: u64) -> [Member; 2] {
+    let [mut a, mut b] = members();
+    b.apply([&a.write(target, write), &a.write("k", Expire(Some(at_ms)))]);
+    [a, b]
+}
+
+#[test]
+fn a_concurrent_write_does_not_undo_a_shortened_expiry() {
+    for written_ms in [START_MS, EXPIRES_AT_MS] {
+        for (target, write) in [("k/f", set("v")), ("k", set("v")), ("k", increment(1))] {
+            let [mut a, mut b] = expiring(target, write.clone(), LATER_MS);
+            a.write("k", Expire(Some(EXPIRES_AT_MS)));
+            b.now_ms = written_ms;
+            b.write(target, write);
+            assert_eq!(after_expiry(&mut a, &mut b), "absent");
+        }
+    }
+}
+
+#[test]
+fn a_concurrent_write_does_not_pass_the_old_expiry_to_a_new_key() {
+    let [mut a, mut b] = expiring("k", add("a"), EXPIRES_AT_MS);
+    a.write("k", Delete);
+    a.write("k", add("keep"));
+    b.write("k", add("b"));
+    assert_eq!(after_expiry(&mut a, &mut b), "[b keep]");
+}
+
+#[test]
+fn a_write_to_an_expired_key_keeps_what_another_replica_has_renewed() {
+    for (is_renewed, is_own) in [(false, false), (false, true), (true, false), (true, true)] {
+        for ((old_target, old), (target, write), alone, merged) in [
+            (("k", add("x")), ("k", remove("y")), "absent", "[x]"),
+            (
+                ("k", add("x")),
+                ("k", Expire(Some(LATER_MS))),
+                "absent",
+                "[x]",
+            ),
+            (("k/f", set("1")), ("k/g", Delete), "absent", "{f=1}"),
+            (("k", add("x")), ("k", add("y")), "[y]", "[x y]"),
+            (("k/f", set("1")), ("k/g", set("2")), "{g=2}", "{f=1 g=2}"),
+            (("k", increment(5)), ("k", increment(1)), "1", "6"),
+            (("k", set("5")), ("k", increment(1)), "1", "6"),
+            (
+                ("k/f", increment(5)),
+                ("k/f", increment(1)),
+                "{f=1}",
+                "{f=6}",
+            ),
+            (("k", add("x")), ("k", increment(1)), "1", "[x]"),
+            (("k", add("x")), ("k", Delete), "absent", "absent"),
+        ] {
+            let [mut a, mut b] = expiring(old_target, old, EXPIRES_AT_MS);
+            if is_own {
+                std::mem::swap(&mut a, &mut b);
+            }
+            if is_renewed {
+                a.write("k", Expire(Some(LATER_MS)));
+            }
+            b.now_ms = EXPIRES_AT_MS;
+            b.run(target, write);
+            b.restart();
+            assert_eq!(b.show("k"), alone);
+            assert_eq!(
+                after_expiry(&mut a, &mut b),
+                if is_renewed { merged } else { alone }
+            );
+        }
+    }
+}
+
+#[test]
+fn a_late_increment_does_not_carry_an_expired_count_into_the_next_window() {
+    let [mut a, mut b] = expiring("k", increment(100), EXPIRES_AT_MS);
+    a.write("k", increment(10));
+    b.now_ms = EXPIRES_AT_MS;
+    b.write("k", increment(1));
+    b.write("k", Expire(Some(LATER_MS)));
+    assert_eq!(after_expiry(&mut a, &mut b), "1");
+}
+
+#[test]
+fn a_counter_that_expires_again_and_again_stays_small_without_maintenance() {
+    let [mut a] = members();
+    for _ in 0..500 {
+        assert_eq!(a.run("k", increment(1)), Outcome::Counter(1));
+        a.write("k", Expire(Some(a.now_ms + 10)));
+        assert_eq!(a.run("k", increment(1)), Outcome::Counter(2));
+        a.now_ms += 10;
+    }
+    assert!(a.replica.stats().stored_bytes < 1500);
 }

@@ -213,6 +213,7 @@ impl Member {
             is_stable: &|partition, dot| partition == 0 && frontier.covers(dot),
             running_actors,
             deletes_expired: running_actors.is_some(),
+            confirmed_ms: self.now_ms,
         };
         self.replica
             .maintain(0, maintenance, max_rows, self.now_ms)

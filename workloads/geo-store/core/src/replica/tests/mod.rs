@@ -7,6 +7,7 @@ mod conflicts;
 mod counting_store;
 mod edge_cases;
 mod expiry;
+mod expiry_specification;
 pub mod harness;
 mod maintenance;
 mod malformed;

@@ -86,6 +86,7 @@ fn dependencies_are_not_hashed_and_are_stripped_when_another_partition_advances(
             is_stable: &|_, _| is_stable,
             running_actors: None,
             deletes_expired: false,
+            confirmed_ms: 0,
         };
         a.replica
             .maintain(partition, maintenance, 100, START_MS)

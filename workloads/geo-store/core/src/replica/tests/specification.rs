@@ -1,7 +1,7 @@
 //! The executable specification of every GeoStore type: its value as a function of the history of operations.
 //!
 //! An operation survives unless one that observed it cancels it. Each type's value is defined over the surviving operations.
-//! Nothing here knows about rows, entries or merging.
+//! Nothing here knows about rows, entries or merging. `expiry_specification` adds time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
