@@ -72,7 +72,8 @@ impl Setup<'_> {
                     "name": name, "members": 1, "replicationFactor": 1, "endpoints": [address.to_string()],
                 }));
             }
-            let topology = json!({ "regions": regions }).to_string();
+            // Some scenarios load data before all members run.
+            let topology = json!({ "regions": regions, "bootstrap": true }).to_string();
             std::fs::write(self.folder.join(format!("{own}.json")), topology)?;
         }
         Ok(())
