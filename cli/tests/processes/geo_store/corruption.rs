@@ -10,7 +10,7 @@ use serde_json::json;
 use super::store::{DEADLINE, Store, url};
 use crate::test_lock::lock_machine;
 
-/// Kills a member, and flips a bit at a tenth of its largest file with this extension.
+/// Kills a member, and flips a bit in its largest file with this extension.
 fn corrupt(store: &Store, member: &Member, extension: &str) -> Result<()> {
     store
         .up
@@ -21,7 +21,12 @@ fn corrupt(store: &Store, member: &Member, extension: &str) -> Result<()> {
             let largest = files.max_by_key(|file| file.metadata().map_or(0, |it| it.len()));
             let path = largest.context("there is no such file")?.path();
             let mut bytes = fs::read(&path)?;
-            let at = bytes.len() / 10;
+            // Only the start of a small table is certain to be data.
+            let at = if extension == "sst" {
+                10
+            } else {
+                bytes.len() / 10
+            };
             bytes[at] ^= 1;
             Ok(fs::write(path, bytes)?)
         })

@@ -26,7 +26,8 @@ pub struct TestMember {
     pub registry: Registry,
     /// Its settings.
     pub settings: MemberSettings,
-    runtime: Runtime,
+    /// Its state machine and store.
+    pub runtime: Runtime,
     dir: TempDir,
 }
 

@@ -8,6 +8,7 @@ use quorate_geo_store_core::api::{
     Command, Error, Operation, Outcome, ReadLevel, Request, Step, WriteLevel,
 };
 
+use crate::backup::ReplicaSnapshot;
 use crate::handle::Protocol;
 use crate::testing::TestMember;
 
@@ -77,6 +78,22 @@ async fn regions_converge_over_tcp() {
     for member in &members {
         member.wait_for(|it| it.status.hint_bytes == 0).await;
     }
+}
+
+#[tokio::test]
+async fn an_empty_member_that_reaches_no_replica_refuses_requests_and_backups() {
+    let [mut eu, _us] =
+        TestMember::start_regions(["eu", "us"], "--free-space-reserve-bytes=0").await;
+    let back_up = |it: &TestMember| {
+        ReplicaSnapshot::take(&it.settings, &it.shared, &it.runtime.store).map(drop)
+    };
+    back_up(&eu).unwrap();
+    // The restart changes its port, so that no report of `us` arrives.
+    eu.settings.data_dir.set_file_name("empty");
+    let eu = eu.restart().await;
+    eu.wait_for(|it| !it.status.unreachable.is_empty()).await;
+    assert_eq!(add(&eu, 1).await, Err(Error::Loading));
+    assert!(back_up(&eu).unwrap_err().to_string().contains("first copy"));
 }
 
 #[tokio::test]
