@@ -120,19 +120,27 @@ impl<S: ReadStore> Node<S> {
         };
         let partition = accepted.partition;
         let accepts_recovering = accepts_recovering(&accepted.request);
+        // A put only has to observe the other replica's rows, because its delta then replaces them.
+        let request = &accepted.request;
+        let repairs = request.read == ReadLevel::Quorum || request.command.reads_before_writing();
         if !self.serves(partition) {
             return Ok(());
         }
         let (mut differs, mut next) = (false, None);
         if let Some(theirs) = response.rows {
-            let mut own = self.read_rows(partition, &theirs.page.ranges)?;
-            differs = own.page.rows != theirs.page.rows || !own.remaining.is_empty();
-            if differs {
+            let (ranges, repair) = if repairs {
+                let mut own = self.read_rows(partition, &theirs.page.ranges)?;
+                differs = own.page.rows != theirs.page.rows || !own.remaining.is_empty();
+                if differs {
+                    self.merge_rows(partition, &theirs)?;
+                    own = self.read_rows(partition, &theirs.page.ranges)?;
+                }
+                let ranges = [std::mem::take(&mut own.remaining), theirs.remaining].concat();
+                (ranges, (own.page.rows != theirs.page.rows).then_some(own))
+            } else {
                 self.merge_rows(partition, &theirs)?;
-                own = self.read_rows(partition, &theirs.page.ranges)?;
-            }
-            let ranges = [std::mem::take(&mut own.remaining), theirs.remaining].concat();
-            let repair = (own.page.rows != theirs.page.rows).then_some(own);
+                (theirs.remaining, None)
+            };
             if repair.is_some() || !ranges.is_empty() {
                 next = Some(Read {
                     id,
