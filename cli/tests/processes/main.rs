@@ -21,5 +21,6 @@ mod raft_cluster;
 mod rate_limiter;
 mod releases;
 mod rollouts;
+mod shared_ca;
 mod shell;
 mod test_lock;

@@ -1,10 +1,13 @@
 //! Test certificate authorities, and TLS Secrets issued by them.
 
 use std::sync::LazyLock;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
+
+const DAY: Duration = Duration::from_hours(24);
 
 #[expect(clippy::unwrap_used, reason = "its parameters are constant")]
 static SHARED_AUTHORITY: LazyLock<Authority> =
@@ -20,7 +23,20 @@ impl Authority {
     /// # Errors
     /// Key generation fails.
     pub fn new(name: &str) -> Result<Self> {
-        let mut params = CertificateParams::new(vec![])?;
+        Self::self_signed(name, CertificateParams::default())
+    }
+
+    /// Creates a CA that expired yesterday. The certificates that it issues are valid.
+    ///
+    /// # Errors
+    /// Key generation fails.
+    pub fn expired(name: &str) -> Result<Self> {
+        let mut params = CertificateParams::default();
+        params.not_after = (SystemTime::now() - DAY).into();
+        Self::self_signed(name, params)
+    }
+
+    fn self_signed(name: &str, mut params: CertificateParams) -> Result<Self> {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         // If the CA had the same name as its leaf certificates, OpenSSL would treat those as self-signed.
         params.distinguished_name.push(DnType::CommonName, name);
@@ -60,7 +76,10 @@ impl Authority {
         trusted: &[&Self],
     ) -> Result<Value> {
         let key = KeyPair::generate()?;
-        let certificate = CertificateParams::new(names)?.signed_by(&key, &self.0)?;
+        let mut params = CertificateParams::new(names)?;
+        params.not_before = (SystemTime::now() - DAY * 10).into();
+        params.not_after = (SystemTime::now() + DAY * 80).into();
+        let certificate = params.signed_by(&key, &self.0)?;
         let trusted: String = trusted.iter().map(|authority| authority.pem()).collect();
         Ok(json!({
             "apiVersion": "v1", "kind": "Secret", "metadata": { "name": secret, "namespace": "default" },

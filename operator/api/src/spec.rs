@@ -3,7 +3,8 @@
 use schemars::Schema;
 
 use crate::common::{
-    Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Tls,
+    Logging, Monitoring, NetworkPolicy, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo,
+    Tls,
 };
 
 /// Declares a kind's spec and its custom resource. The struct lists the kind's own attributes and fields, and the macro adds
@@ -64,6 +65,9 @@ macro_rules! custom_resource {
             /// The client Service.
             #[serde(default)]
             pub service: $crate::Service,
+            /// The generated NetworkPolicy. By default it admits all clients and does not restrict egress.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub network_policy: Option<$crate::NetworkPolicy>,
             /// Prometheus scrape settings.
             #[serde(default)]
             pub monitoring: $crate::Monitoring,
@@ -97,6 +101,7 @@ macro_rules! custom_resource {
                     resources: &self.resources,
                     tls: self.tls.as_ref(),
                     service: &self.service,
+                    network_policy: self.network_policy.as_ref(),
                     monitoring: &self.monitoring,
                     slo: &self.slo,
                     logging: &self.logging,
@@ -126,6 +131,7 @@ pub struct CommonFields<'a> {
     pub resources: &'a Resources,
     pub tls: Option<&'a Tls>,
     pub service: &'a Service,
+    pub network_policy: Option<&'a NetworkPolicy>,
     pub monitoring: &'a Monitoring,
     pub slo: &'a Slo,
     pub logging: &'a Logging,

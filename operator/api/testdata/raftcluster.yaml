@@ -476,3 +476,33 @@
   spec: { backup: { s3: { bucket: b, endpoint: "http://a:b@s3", secretName: s } } }
   error: spec.backup.s3.endpoint
   by: Guard
+- case: a network policy with clients and egress
+  spec:
+    networkPolicy:
+      clients:
+        - { podSelector: {}, namespaceSelector: { matchExpressions: [{ key: team, operator: In, values: [a] }] } }
+        - ipBlock: { cidr: 10.0.0.0/8, except: [10.1.0.0/16] }
+      egress: [{ to: [{ podSelector: { matchLabels: { app: s3 } } }], ports: [{ port: 9000, endPort: 9001 }] }]
+- case: clients of a disabled network policy
+  spec: { networkPolicy: { enabled: false, clients: [] } }
+  error: clients and egress need enabled
+- case: an empty network policy peer
+  spec: { networkPolicy: { clients: [{}] } }
+  error: needs either ipBlock alone
+  by: Guard
+- case: a selector expression without values
+  spec: { networkPolicy: { clients: [{ podSelector: { matchExpressions: [{ key: a, operator: In }] } }] } }
+  error: must be set for In and NotIn
+  by: Guard
+- case: an exception outside its network
+  spec: { networkPolicy: { egress: [{ to: [{ ipBlock: { cidr: 10.0.0.0/8, except: [192.0.2.0/24] } }] }] } }
+  error: must be a smaller network within 10.0.0.0/8
+  by: Guard
+- case: a port range without a start
+  spec: { networkPolicy: { egress: [{ ports: [{ endPort: 80 }] }] } }
+  error: needs a port
+  by: Guard
+- case: localhost as an allowed peer
+  spec: { tls: { secretName: s, allowedPeers: [admin.example.com, localhost] } }
+  error: must not be a loopback name
+  by: Guard

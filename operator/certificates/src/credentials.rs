@@ -91,8 +91,12 @@ pub struct Credentials {
     pub(crate) names: Vec<String>,
     /// Start of the chain's validity, in Unix seconds.
     pub(crate) not_before: i64,
-    /// End of the validity of the chain and the CA, in Unix seconds.
+    /// End of the chain's validity, in Unix seconds.
     pub(crate) not_after: i64,
+    /// End of the validity of the CA that signed the chain, in Unix seconds. rustls ignores it, but other clients check it.
+    pub(crate) ca_not_after: i64,
+    /// That CA's lifetime in seconds.
+    pub(crate) ca_lifetime: i64,
 }
 
 impl Credentials {
@@ -123,12 +127,17 @@ impl Credentials {
         let servers = servers.build().map_err(authority)?;
 
         let (from, until) = validity_period(&*clients, &own.cert);
-        // rustls ignores the CA's expiry, but other clients check it.
-        let authorities = trusted
+        // A CA that was renewed with its key may be in the bundle twice.
+        let (ca_from, ca_until) = trusted
             .chunks(1)
-            .map(|authority| validity_period(&*clients, authority).1);
+            .filter(|authority| is_issuer(authority, &own.cert, until))
+            .map(|authority| validity_period(&*clients, authority))
+            .max_by_key(|(_, until)| *until)
+            .unwrap_or((0, NEVER));
         Ok(Self {
-            not_after: until.min(authorities.max().unwrap_or(NEVER)),
+            ca_not_after: ca_until,
+            ca_lifetime: ca_until - ca_from,
+            not_after: until,
             not_before: from,
             names: own.cert.first().map(names).unwrap_or_default(),
             own: Arc::new(own),
@@ -150,6 +159,21 @@ pub fn anonymous_client(authority: &[u8]) -> Result<rustls::ClientConfig, Creden
         .with_safe_default_protocol_versions()
         .map_err(|error| CredentialsError::Authority(error.to_string()))?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
+}
+
+/// Whether this CA alone verifies the chain at the time `at`.
+fn is_issuer(authority: &[CertificateDer<'static>], chain: &[CertificateDer<'_>], at: i64) -> bool {
+    let (Ok(roots), Some((end, intermediates))) = (root_store(authority), chain.split_first())
+    else {
+        return false;
+    };
+    let provider = crypto::ring::default_provider().into();
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider).build();
+    verifier.is_ok_and(|verifier| {
+        verifier
+            .verify_client_cert(end, intermediates, time(at))
+            .is_ok()
+    })
 }
 
 fn root_store(trusted: &[CertificateDer<'static>]) -> Result<RootCertStore, CredentialsError> {
@@ -180,7 +204,10 @@ fn certificates(
 
 /// The period in which the whole chain is valid. The verifier checks validity first and reports the violated bound, so this
 /// probes it with the extreme times and then with each bound that it reports.
-fn validity_period(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> (i64, i64) {
+pub(crate) fn validity_period(
+    verifier: &dyn ClientCertVerifier,
+    chain: &[CertificateDer<'_>],
+) -> (i64, i64) {
     let Some((end, intermediates)) = chain.split_first() else {
         return (0, NEVER);
     };
@@ -207,7 +234,7 @@ pub(crate) fn time(seconds: i64) -> UnixTime {
 }
 
 /// The certificate's subject alternative names, extracted from the error for a name that never matches.
-fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+pub(crate) fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
     let (Ok(parsed), Ok(invalid_name)) = (
         ParsedCertificate::try_from(certificate),
         ServerName::try_from("nobody.invalid"),

@@ -6,7 +6,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
 
-use crate::{Pem, validate_certificates};
+use crate::{Credentials, Pem, validate_certificates};
 
 const PEERS: &str = "*.a-peers.ns.svc.cluster.local";
 const CLIENTS: &str = "a-client.ns.svc";
@@ -149,4 +149,79 @@ fn an_invalid_file_is_named() {
         true,
         &["tls.key and tls.crt do not match"],
     );
+}
+
+/// A CA that is valid from 2025 until the first day of this month.
+fn expiring_ca(year: i32, month: u8) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "expiring");
+    params.not_before = date_time_ymd(2025, 1, 1);
+    params.not_after = date_time_ymd(year, month, 1);
+    params
+}
+
+fn issue_by_expiring_ca(year: i32, month: u8) -> Files {
+    let ca = CertifiedIssuer::self_signed(expiring_ca(year, month), KeyPair::generate().unwrap())
+        .unwrap();
+    issue(&[PEERS, CLIENTS], &ca, &ca)
+}
+
+#[test]
+fn a_ca_that_expires_first_is_named_and_is_not_fatal() {
+    let mut files = issue_by_expiring_ca(2026, 4);
+    for other in [String::new(), authority("unrelated").pem()] {
+        files.authority += &other;
+        assert_eq!(validate_on(&files, "2026-03-01"), None);
+        expect(
+            validate_on(&files, "2026-03-29"),
+            false,
+            &["ca.crt expires in 3 days"],
+        );
+        expect(
+            validate_on(&files, "2026-04-05"),
+            false,
+            &["ca.crt expired 4 days ago"],
+        );
+        expect(
+            validate_on(&files, "2027-01-04"),
+            true,
+            &["tls.crt", "expired 3 days ago"],
+        );
+    }
+}
+
+#[test]
+fn renewal_precedes_the_first_expiry_in_the_chain() {
+    const DAY: i64 = 86_400;
+    let renew_before = |files: &Files, days: i64| {
+        let credentials = Credentials::read(Pem {
+            certificate: files.certificate.as_bytes(),
+            key: files.key.as_bytes(),
+            authority: files.authority.as_bytes(),
+        });
+        credentials.unwrap().renew_before(days * DAY)
+    };
+    assert_eq!(renew_before(&issue_by_expiring_ca(2027, 2), 365), None);
+    // The CA ends on the leaf's day 90, so the leaf is renewed on day 60.
+    assert_eq!(
+        renew_before(&issue_by_expiring_ca(2026, 4), 365),
+        Some(305 * DAY)
+    );
+    assert_eq!(renew_before(&issue_by_expiring_ca(2026, 4), 30), None);
+    // An issuer that still signs with an expired CA is not asked in a loop.
+    assert_eq!(
+        renew_before(&issue_by_expiring_ca(2025, 12), 365),
+        Some(365 * DAY - 7200)
+    );
+
+    let root = authority("root");
+    let intermediate =
+        CertifiedIssuer::signed_by(expiring_ca(2026, 4), KeyPair::generate().unwrap(), &root)
+            .unwrap();
+    let mut files = issue(&[PEERS], &intermediate, &root);
+    files.certificate += &intermediate.pem();
+    assert_eq!(renew_before(&files, 365), Some(305 * DAY));
 }

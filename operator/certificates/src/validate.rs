@@ -84,7 +84,9 @@ impl Credentials {
 
     /// Seconds until the earliest expiry; negative afterwards.
     pub fn seconds_left(&self, now: Timestamp) -> i64 {
-        self.not_after.saturating_sub(now.as_second())
+        self.not_after
+            .min(self.ca_not_after)
+            .saturating_sub(now.as_second())
     }
 
     /// Describes the problem if the certificate is expired or not yet valid.
@@ -104,9 +106,30 @@ impl Credentials {
         })
     }
 
-    /// A warning if the certificate is due for renewal.
+    /// A warning if the certificate or its CA is due for renewal.
     pub fn expiry_warning(&self, now: Timestamp) -> Option<String> {
-        let left = self.seconds_left(now);
+        self.ca_expiry_warning(now)
+            .or_else(|| self.chain_expiry_warning(now))
+    }
+
+    /// An expired CA is no error, because members and the operator still accept each other.
+    fn ca_expiry_warning(&self, now: Timestamp) -> Option<String> {
+        let left = self.ca_not_after - now.as_second();
+        let is_due = left < EXPIRY_WARNING_SECONDS.min(self.ca_lifetime / 10);
+        (is_due && self.ca_not_after < self.not_after).then(|| {
+            let when = match left {
+                0.. => format!("expires in {}", format_duration(left)),
+                _ => format!("expired {} ago", format_duration(-left)),
+            };
+            format!(
+                "ca.crt {when}: renew the CA and have the certificate issued again; members keep working, but most clients \
+                 refuse an expired CA"
+            )
+        })
+    }
+
+    fn chain_expiry_warning(&self, now: Timestamp) -> Option<String> {
+        let left = self.not_after - now.as_second();
         let life = self.not_after.saturating_sub(self.not_before);
         let is_due = left < EXPIRY_WARNING_SECONDS.min(life / 10);
         is_due.then(|| {
@@ -133,10 +156,7 @@ impl Credentials {
     /// Describes the certificate by its names and expiry.
     fn describe(&self) -> String {
         let names: Vec<_> = self.names.iter().map(String::as_str).collect();
-        let names = match names.is_empty() {
-            true => "no name".to_owned(),
-            false => list_names(&names),
-        };
+        let names = list_names(&names);
         let until = Timestamp::from_second(self.not_after).unwrap_or(Timestamp::MAX);
         format!(
             "tls.crt (for {names}, until {})",
@@ -146,7 +166,10 @@ impl Credentials {
 }
 
 /// The first names, and how many more there are.
-fn list_names(names: &[&str]) -> String {
+pub(crate) fn list_names(names: &[&str]) -> String {
+    if names.is_empty() {
+        return "no name".to_owned();
+    }
     let listed = names
         .iter()
         .take(MAX_LISTED_NAMES)

@@ -69,6 +69,11 @@ impl ClientCertificate {
         })
     }
 
+    /// See [`Credentials::renew_before`]. `None` also if the files are invalid.
+    pub fn renew_before(&self, duration: i64) -> Option<i64> {
+        Credentials::read(self.pem()).ok()?.renew_before(duration)
+    }
+
     /// A rustls configuration that presents this certificate and trusts only this CA.
     ///
     /// # Errors

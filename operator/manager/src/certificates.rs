@@ -6,21 +6,27 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::PostParams;
 use kube::{Api, Client};
+use quorate_client::ClientCertificate;
 use quorate_engine::{HostError, IssuedSecret, renewed_secret};
 use quorate_plan::ManagedCertificate;
 use serde_json::Value;
 
 use crate::apply::{Applier, failure};
+use crate::ca_bundle::CaBundle;
 
 /// How often a cert-manager Certificate is applied again, because the operator does not watch it.
 const APPLY_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The Certificate that was applied last, and when.
+/// What this process knows of a resource's cert-manager Certificate.
 #[derive(Default)]
-pub(crate) struct Certificates(Option<(Value, Instant)>);
+pub(crate) struct Certificates {
+    /// The Certificate that was applied last, and when.
+    applied: Option<(Value, Instant)>,
+    bundle: CaBundle,
+}
 
 impl Certificates {
-    /// Returns the Secret, once it exists.
+    /// Returns the Secret, once it exists. Its `ca.crt` is the bundle for clients.
     pub async fn ensure(
         &mut self,
         client: &Client,
@@ -33,9 +39,12 @@ impl Certificates {
         );
         let failed = |error| failure(&format!("Secret {name}"), error);
         let live = secrets.get_opt(name).await.map_err(failed)?;
-        if let Some(wanted) = certificate.cert_manager_certificate() {
+        if let Some(mut wanted) = certificate.cert_manager_certificate() {
+            if let Some(seconds) = renew_before(live.as_ref(), certificate) {
+                wanted["spec"]["renewBefore"] = format!("{seconds}s").into();
+            }
             if self
-                .0
+                .applied
                 .as_ref()
                 .is_none_or(|(applied, at)| *applied != wanted || at.elapsed() > APPLY_INTERVAL)
             {
@@ -45,10 +54,10 @@ impl Certificates {
                     &wanted,
                 )
                 .await?;
-                self.0 = Some((wanted, Instant::now()));
+                self.applied = Some((wanted, Instant::now()));
             }
             return Ok(live.map(|secret| IssuedSecret {
-                secret,
+                secret: self.bundle.with_replaced(secret, Instant::now()),
                 next_change: None,
             }));
         }
@@ -69,6 +78,13 @@ impl Certificates {
         };
         written.map(|_| Some(issued)).map_err(failed)
     }
+}
+
+/// How early cert-manager must renew the certificate in its Secret, if the CA expires first.
+fn renew_before(secret: Option<&Secret>, certificate: &ManagedCertificate) -> Option<i64> {
+    let data = secret?.data.as_ref()?;
+    let issued = ClientCertificate::from_secret_data(|key| Some(data.get(key)?.0.clone())).ok()?;
+    issued.renew_before(certificate.request.lifetime_seconds)
 }
 
 async fn apply(applier: &Applier, client: &Client, wanted: &Value) -> Result<(), HostError> {

@@ -107,15 +107,24 @@ impl LastObservation {
     /// Whether an object of this kind must have existed. Each kind has one object whatever the spec, and the status gets its
     /// selector after the last is applied. StatefulSets are excepted because the operator may orphan their pods itself, and
     /// Prometheus rules because their CRD may have been installed later.
-    /// The objects of a new pool and the Services of single members come later.
+    /// The objects of a new pool, the Services of single members and a NetworkPolicy that was disabled come later.
     fn was_applied(&self, object: &Object) -> bool {
         let kind = object.kind();
         let pods = self.pods.values();
         let mut owners = pods.flat_map(|pod| pod.metadata.owner_references.iter().flatten());
         let is_away = kind == "StatefulSet" && owners.any(|owner| owner.uid == self.uid());
         let is_newer = kind == "PrometheusRule";
-        let is_later = is_member_service(object) || !self.has_pool_of(object);
+        let is_later = is_member_service(object)
+            || !self.has_pool_of(object)
+            || kind == "NetworkPolicy" && self.was_policy_disabled();
         self.resource["status"]["selector"].is_string() && !is_away && !is_newer && !is_later
+    }
+
+    /// Whether the last spec that was Ready had no NetworkPolicy.
+    fn was_policy_disabled(&self) -> bool {
+        let spec = self.resource["status"]["stableSpec"].as_str();
+        let spec = spec.and_then(|spec| serde_json::from_str::<Value>(spec).ok());
+        spec.is_some_and(|spec| spec["networkPolicy"]["enabled"] == false)
     }
 
     /// Whether the object's pool is the one in the status' selector, or has a StatefulSet or a pod.

@@ -6,6 +6,7 @@
 
 mod apply;
 mod budgets;
+mod ca_bundle;
 mod caches;
 mod certificates;
 mod check;

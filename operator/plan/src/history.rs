@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 17] = [
+const UNVERSIONED: [&str; 18] = [
     "backup",
     "restoreFrom",
     "members",
@@ -15,6 +15,7 @@ const UNVERSIONED: [&str; 17] = [
     "mode",
     "storage",
     "service",
+    "networkPolicy",
     "slo",
     "rollout",
     "paused",
@@ -56,6 +57,10 @@ fn parse(spec: &str) -> Option<Value> {
 fn revision(spec: &Value) -> Value {
     let mut fields = spec.as_object().cloned().unwrap_or_default();
     fields.retain(|name, _| !UNVERSIONED.contains(&name.as_str()));
+    // An undo must not admit a peer that was removed since.
+    if let Some(Value::Object(tls)) = fields.get_mut("tls") {
+        tls.remove("allowedPeers");
+    }
     Value::Object(fields)
 }
 
@@ -103,6 +108,13 @@ mod tests {
             undo(&[first, second, scaled.clone()], &scaled),
             Some(json!({ "limits": { "a": 1 }, "image": null }))
         );
+    }
+
+    #[test]
+    fn undo_keeps_access_settings() {
+        let open = json!({ "image": "a", "tls": { "allowedPeers": ["a.test"] } });
+        let closed = json!({ "image": "b", "tls": {}, "networkPolicy": { "clients": [] } });
+        assert_eq!(undo(&[open], &closed), Some(json!({ "image": "a" })));
     }
 
     #[test]

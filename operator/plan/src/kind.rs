@@ -303,7 +303,7 @@ impl<K: Kind + ?Sized> Desired<K> {
         let objects = self.pools.iter().flat_map(|pool| {
             let specified = pool.specified();
             let stage = stage.pools.get(&*pool.name.name).unwrap_or(&specified);
-            pool::build::build(pool, stage, &self.env)
+            pool::build::build(pool, &self.pools, stage, &self.env)
         });
         Objects::prepared(objects.collect())
     }
@@ -636,6 +636,11 @@ impl<K: Kind> AnyDesired for Desired<K> {
         let mut decision = K::decide(self, observed, now);
         self.advance_backups(&mut decision, observed, now);
         let is_applied = decision.stage.is_some();
+        if is_applied {
+            decision
+                .actions
+                .extend(pool::delete_disabled_policies(&self.pools, observed));
+        }
         decision.map(|mut status| {
             self.record_spec(is_applied, KindStatus::common(&mut status));
             Box::new(status) as Box<dyn AnyStatus>

@@ -31,6 +31,7 @@ mod machine;
 mod many;
 mod misconfiguration;
 mod monitoring;
+mod network_policy;
 mod node_faults;
 mod pods;
 mod raft_cluster;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, RunningCluster, go_module, lock_machine, run, wait};
 use crate::install::{install_crds, install_operator_chart};
+use crate::network_policy;
 use crate::resource::Resource;
 
 pub const NAMESPACE: &str = "recovery";
@@ -148,6 +149,22 @@ fn check_cert_manager(cluster: &Cluster) -> Result<()> {
     secret["metadata"]["namespace"] = json!(NAMESPACE);
     cluster.apply(&secret)?;
     kv(&resource, "put key value")?;
+    network_policy::check(&resource, "managed-rcl")?;
+
+    let (expired, names) = (
+        Authority::expired("expired")?,
+        serde_json::from_value(spec["dnsNames"].clone())?,
+    );
+    secret["stringData"] = expired.secret_with_names("", names, &[&expired])?["stringData"].take();
+    cluster.apply(&secret)?;
+    wait("clients get both CAs", || {
+        let bundle = authority(&resource)?;
+        Ok((bundle.contains(&issuer.pem()) && bundle.contains(&expired.pem())).then_some(()))
+    })?;
+    wait("an early renewal is requested", || {
+        let certificate = cluster.get(&["certificate", "managed-rcl-tls"])?;
+        Ok(certificate["spec"]["renewBefore"].is_string().then_some(()))
+    })?;
     resource.delete()
 }
 

@@ -4,6 +4,7 @@ mod auth;
 mod backup;
 mod logging;
 mod monitoring;
+mod network_policy;
 mod pods;
 mod rebuild;
 mod rollout;
@@ -20,6 +21,7 @@ pub use backup::{
 };
 pub use logging::{LogFormat, Logging};
 pub use monitoring::Monitoring;
+pub use network_policy::NetworkPolicy;
 pub use pods::{PodOverrides, Pods, Resources, Spread, Toleration};
 pub use rebuild::{Rebuild, RebuildPhase};
 pub use rollout::{

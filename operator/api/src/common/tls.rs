@@ -46,6 +46,10 @@ pub struct Tls {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 253)))]
     pub alt_names: Vec<String>,
+    /// DNS names and IP addresses whose certificates open the peer and admin ports, besides the resource's own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 253)))]
+    pub allowed_peers: Vec<String>,
     /// The lifetime of an issued certificate, by default 90 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 60, max = 1_000_000_000))]

@@ -14,6 +14,17 @@ pub(crate) fn pod_patterns(owner: &Owner, pool: PoolName, env: &Env) -> Vec<Stri
     names(&format!("*.{}{PEERS}", owner.set(pool)), owner, env)
 }
 
+/// The names of the pods and the client Service with `NAMESPACE.svc`, which no resource in another namespace has.
+pub(crate) fn qualified_names(owner: &Owner, pool: PoolName, env: &Env) -> Vec<String> {
+    let all = [
+        pod_patterns(owner, pool, env),
+        client_names(owner, pool, env),
+    ];
+    all.into_iter()
+        .flat_map(|forms| forms.into_iter().skip(2))
+        .collect()
+}
+
 /// All forms of a name, from short to fully qualified.
 fn names(name: &str, owner: &Owner, env: &Env) -> Vec<String> {
     let (namespace, domain) = (owner.namespace(), &env.cluster_domain);

@@ -10,6 +10,7 @@ pub(crate) mod curl;
 pub(crate) mod hosts;
 pub(crate) mod memory;
 pub(crate) mod names;
+pub(crate) mod network_policy;
 pub(crate) mod overrides;
 pub(crate) mod owner;
 pub(crate) mod pods;

@@ -24,13 +24,35 @@ pub(crate) fn lifetimes(tls: &Tls) -> (i64, i64) {
     )
 }
 
+/// Whether a name in a certificate can identify a peer. On Kubernetes, any certificate may have a loopback name for port forwarding.
+pub(crate) fn identifies_peer(name: &str, env: &Env) -> bool {
+    let is_loopback = name.trim_end_matches('.').eq_ignore_ascii_case("localhost")
+        || name
+            .parse::<IpAddr>()
+            .is_ok_and(|address| address.is_loopback());
+    !is_loopback || env.platform == Platform::Local
+}
+
 pub(crate) fn check(tls: &Tls, env: &Env, errors: &mut ValidationErrors) {
-    for (index, name) in tls.alt_names.iter().enumerate() {
-        let mut labels = name.strip_prefix("*.").unwrap_or(name).split('.');
-        if name.parse::<IpAddr>().is_err() && !labels.all(is_dns_subdomain) {
+    for (field, names) in [
+        ("altNames", &tls.alt_names),
+        ("allowedPeers", &tls.allowed_peers),
+    ] {
+        for (index, name) in names.iter().enumerate() {
+            let mut labels = name.strip_prefix("*.").unwrap_or(name).split('.');
+            if name.parse::<IpAddr>().is_err() && !labels.all(is_dns_subdomain) {
+                errors.add(
+                    format!("spec.tls.{field}[{index}]"),
+                    "must be a DNS name in lower case, or an IP address",
+                );
+            }
+        }
+    }
+    for (index, name) in tls.allowed_peers.iter().enumerate() {
+        if !identifies_peer(name, env) {
             errors.add(
-                format!("spec.tls.altNames[{index}]"),
-                "must be a DNS name in lower case, or an IP address",
+                format!("spec.tls.allowedPeers[{index}]"),
+                "must not be a loopback name, which other resources' certificates have too",
             );
         }
     }

@@ -46,7 +46,7 @@ pub use member_set::{Disruption, MemberSet, Outage};
 pub(crate) use observed_members::VOLUME;
 pub use observed_members::{Member, ObservedMembers};
 pub(crate) use predicates::{error_budget_allows, is_idle, may_create_pods, may_reconcile};
-pub(crate) use prune::prune;
+pub(crate) use prune::{delete_disabled_policies, prune};
 pub(crate) use report::{member_entries, report_status, saturating};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use spec::{

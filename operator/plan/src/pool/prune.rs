@@ -1,4 +1,5 @@
-//! Deletes the objects that a resource no longer needs: those of a removed pool (StatefulSet), and surplus member Services.
+//! Deletes the objects that a resource no longer needs: those of a removed pool (StatefulSet), surplus member Services, and
+//! disabled NetworkPolicies.
 //!
 //! Labels can be edited, so an object belongs to a removed pool only if its name agrees with its label.
 
@@ -51,6 +52,18 @@ pub(crate) fn prune(pools: &[Pool], observed: &Observed) -> Step {
     claims
         .chain(objects.map(delete))
         .fold(Step::default(), Step::and)
+}
+
+/// The deletions that `spec.networkPolicy.enabled: false` asks for.
+pub(crate) fn delete_disabled_policies(pools: &[Pool], observed: &Observed) -> Vec<Action> {
+    let disabled = observed.objects.iter().filter(|object| {
+        matches!(object, Object::NetworkPolicy(_))
+            && object.metadata().deletion_timestamp.is_none()
+            && pools
+                .iter()
+                .any(|pool| !pool.network_policy.enabled && pool.set == object.name())
+    });
+    disabled.flat_map(|object| delete(object).actions).collect()
 }
 
 /// The number of pods that a StatefulSet requests; 0 if it does not exist.

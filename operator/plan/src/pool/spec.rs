@@ -16,7 +16,7 @@ use crate::common::hosts::pod_host;
 use crate::common::names::{KindNames, PoolName, Port};
 use crate::common::overrides::Overrides;
 use crate::common::owner::Owner;
-use crate::common::{pods, tls};
+use crate::common::{network_policy, pods, tls};
 use crate::{Env, PoolStage, Template};
 
 /// The validated spec fields common to all kinds.
@@ -30,6 +30,9 @@ pub struct CommonSpec {
     pub storage: Option<Checked<Storage>>,
     pub(crate) resources: Checked<Resources>,
     pub(crate) tls: Option<api::Tls>,
+    /// `spec.tls.allowedPeers`. Unlike the rest of `tls`, a rollback does not restore it.
+    pub(crate) allowed_peers: Vec<String>,
+    pub(crate) network_policy: api::NetworkPolicy,
     pub(crate) backup: BackupPlan,
     pub(crate) service: api::Service,
     pub(crate) monitoring: api::Monitoring,
@@ -98,6 +101,14 @@ impl CommonSpec {
                 .cloned(),
             backup: BackupPlan::default(),
             service: raw.service.clone(),
+            allowed_peers: raw
+                .tls
+                .map_or_else(Vec::new, |tls| tls.allowed_peers.clone()),
+            network_policy: raw
+                .network_policy
+                .inspect(|spec| network_policy::check(spec, errors))
+                .cloned()
+                .unwrap_or_default(),
             monitoring: raw.monitoring.clone(),
             slo: raw.slo.clone(),
             logging: raw.logging.clone(),
@@ -166,7 +177,7 @@ pub struct Secret {
     pub path: &'static str,
 }
 
-/// A port on which other resources or outside clients reach individual members. The NetworkPolicy opens it to all.
+/// A port on which other resources or outside clients reach individual members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalPort {
     /// The port. It must require authentication, unless the spec waives that.
@@ -203,6 +214,8 @@ pub struct Pool {
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
     pub external_port: Option<ExternalPort>,
+    /// The `HOST:PORT` of each member of other resources that replicates with this pool.
+    pub(crate) remote_endpoints: Vec<String>,
     /// The member ID that a rebuild is starting from.
     pub(crate) survivor: Option<String>,
     /// The rollout plan, if spec or status has one.
@@ -228,6 +241,7 @@ impl Pool {
             program,
             credentials: Credentials::default(),
             external_port: None,
+            remote_endpoints: Vec::new(),
             survivor: None,
             rollout_plan: None,
         }
@@ -254,6 +268,8 @@ impl Pool {
                 release,
                 storage: own.storage,
                 service: own.service,
+                allowed_peers: own.allowed_peers,
+                network_policy: own.network_policy,
                 slo: own.slo,
                 rollout: own.rollout,
                 paused: own.paused,

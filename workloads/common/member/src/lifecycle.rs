@@ -76,7 +76,11 @@ impl Member {
         let stop = on_signal().context("cannot install signal handlers")?;
         let host = settings.peer_host();
         let names = (kind.requires_peer_name && !host.is_empty()).then_some(host);
-        let tls = tls::open(settings.tls_dir.as_deref(), names.as_slice())?;
+        let tls = tls::open(
+            settings.tls_dir.as_deref(),
+            names.as_slice(),
+            settings.allowed_peers_file.as_deref(),
+        )?;
         let registry = metrics::registry(kind.name, kind.version)?;
         Ok(Self {
             settings: settings.clone(),

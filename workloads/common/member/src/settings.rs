@@ -41,6 +41,9 @@ pub struct CommonSettings {
     /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
+    /// JSON file with the certificate names that open the peer and admin ports; without it, every certificate of the CA does
+    #[arg(long)]
+    pub allowed_peers_file: Option<PathBuf>,
     /// Time in milliseconds that in-flight requests get to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
@@ -78,6 +81,9 @@ impl CommonSettings {
                 "bind_address",
                 format_args!("{} {error}", self.bind_address),
             );
+        }
+        if self.allowed_peers_file.is_some() && self.tls_dir.is_none() {
+            errors.add("allowed_peers_file", "needs tls-dir");
         }
         let ports = [ports, &[("health_port", self.health_port)]].concat();
         for (at, (id, port)) in ports.iter().enumerate() {

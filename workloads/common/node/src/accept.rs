@@ -195,7 +195,7 @@ impl Incoming {
                 "this listener speaks TLS; the client must trust ca.crt of tls-dir"
             }
             ClientAuth::Required => {
-                "clients of this listener must present a certificate signed by the CA in ca.crt of tls-dir"
+                "clients of this listener must present a certificate signed by the CA in ca.crt of tls-dir, with an allowed name"
             }
         };
         let conn = conn::accept(self.stream, self.tls.as_ref(), self.client_auth).await;

@@ -19,7 +19,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum ClientAuth {
     /// No client certificate is requested.
     Disabled,
-    /// Mutual TLS: clients need a certificate issued by the CA.
+    /// Mutual TLS: clients need a certificate issued by the CA, with an allowed name.
     Required,
 }
 
@@ -29,7 +29,7 @@ pub type Conn = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 /// Wraps an accepted connection, and performs the server handshake if `tls` is set.
 ///
 /// # Errors
-/// The handshake failed or took longer than five seconds.
+/// The handshake failed or took longer than five seconds, or the client is not an allowed peer.
 pub async fn accept(
     tcp: TcpStream,
     tls: Option<&Arc<Tls>>,
@@ -44,6 +44,9 @@ pub async fn accept(
     };
     let stream =
         tokio::time::timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(config).accept(tcp)).await??;
+    if client_auth == ClientAuth::Required {
+        tls.authorize(stream.get_ref().1)?;
+    }
     Ok(Either::Right(Box::new(stream.into())))
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Every handshake uses the current configuration, so rotation needs no restart. Open connections are not affected.
 
+mod allowed_peers;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,12 +14,13 @@ use jiff::Timestamp;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGauge, Registry};
-use quorate_certificates::{Credentials, CredentialsError, Pem};
+use quorate_certificates::{AllowedPeers, Credentials, CredentialsError, Pem};
 use quorate_wire::{BAD_CERTIFICATES, EXPIRED_CERTIFICATES, MemberProblem};
 use rustls::client::Resumption;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, ServerConfig, ServerConnection};
+use tokio::sync::watch;
 
 /// How often [`Tls::watch`] polls the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -46,6 +49,14 @@ pub enum TlsError {
         /// The cause.
         cause: CredentialsError,
     },
+    /// The file of allowed peers is missing or invalid.
+    #[error("allowed-peers-file: {file}: {cause}")]
+    AllowedPeers {
+        /// The file.
+        file: PathBuf,
+        /// The cause.
+        cause: String,
+    },
     /// rustls refused the configuration.
     #[error("tls-dir: {0}")]
     Config(#[from] rustls::Error),
@@ -57,6 +68,8 @@ pub struct Tls {
     dir: PathBuf,
     /// The names that the certificate must cover.
     names: Vec<String>,
+    /// `None` admits every certificate of the CA.
+    allowed_peers: Option<watch::Receiver<AllowedPeers>>,
     current: RwLock<Configs>,
     seen: Mutex<FileStamps>,
     reload_error: Mutex<Option<String>>,
@@ -75,14 +88,21 @@ struct Configs {
 type FileStamps = [Option<(u64, SystemTime)>; 3];
 
 /// Loads the certificates in `dir`, if given, and keeps reloading them. They must cover `names`. Requires a tokio runtime.
-pub fn open(dir: Option<&Path>, names: &[&str]) -> Result<Option<Arc<Tls>>, TlsError> {
+pub fn open(
+    dir: Option<&Path>,
+    names: &[&str],
+    allowed_peers_file: Option<&Path>,
+) -> Result<Option<Arc<Tls>>, TlsError> {
     let Some(dir) = dir else {
         tracing::warn!(
             "insecure: no certificates were given (tls-dir), so anybody who reaches the ports may read, write and administer"
         );
         return Ok(None);
     };
-    let tls = Arc::new(Tls::load_for_names(dir, names)?);
+    let tls = Arc::new(Tls {
+        allowed_peers: allowed_peers_file.map(allowed_peers::follow).transpose()?,
+        ..Tls::load_for_names(dir, names)?
+    });
     tokio::spawn(Arc::clone(&tls).watch());
     Ok(Some(tls))
 }
@@ -109,6 +129,7 @@ impl Tls {
         Ok(Self {
             dir,
             names,
+            allowed_peers: None,
             current,
             seen: Mutex::new(seen),
             reload_error: Mutex::default(),
@@ -149,9 +170,20 @@ impl Tls {
         self.configs().open
     }
 
-    /// The server configuration for mutual TLS (peer and admin listeners).
-    pub fn mutual_server(&self) -> Arc<ServerConfig> {
+    /// The server configuration for mutual TLS (peer and admin listeners). [`Self::authorize`] must follow its handshake.
+    pub(crate) fn mutual_server(&self) -> Arc<ServerConfig> {
         self.configs().mutual
+    }
+
+    /// Checks the names of a client that completed a mutual handshake.
+    pub(crate) fn authorize(&self, connection: &ServerConnection) -> io::Result<()> {
+        let Some(allowed) = &self.allowed_peers else {
+            return Ok(());
+        };
+        let certificate = connection.peer_certificates().and_then(<[_]>::first);
+        let certificate = certificate.ok_or(io::ErrorKind::PermissionDenied)?;
+        let result = allowed.borrow().authorize(certificate);
+        result.map_err(|error| io::Error::new(io::ErrorKind::PermissionDenied, error))
     }
 
     /// The client configuration for peers: presents our certificate and verifies the peer's against the CA and the host name.

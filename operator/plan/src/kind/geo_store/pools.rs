@@ -76,6 +76,8 @@ pub(super) fn pools(valid: &ValidGeoStore) -> Vec<Pool> {
         let mut pods = Pods::clone(&pool.pods);
         pods.node_selector.extend(region.spec.node_selector.clone());
         pool.common.pods = Checked::new(pods);
+        let remote = spec.remote_regions.iter();
+        pool.remote_endpoints = remote.flat_map(|region| region.endpoints.clone()).collect();
         pool.external_port = is_multi_cluster.then(|| ExternalPort {
             port: Port::BUS,
             service: spec.member_service.clone(),

@@ -1,6 +1,7 @@
 //! Builds one of a resource's StatefulSets (a "pool") and the Kubernetes objects that it needs. Pure and infallible, because the
 //! spec is validated.
 
+mod allowed_peers;
 mod backup;
 mod certificate;
 mod config;
@@ -24,17 +25,31 @@ pub use tokens::TokenSecret;
 use super::spec::Pool;
 use crate::{Env, Object, PoolStage};
 
-/// The objects of a stage, in the order of application.
-pub(crate) fn build(pool: &Pool, stage: &PoolStage, env: &Env) -> Vec<Object> {
+/// The objects of a stage, in the order of application. `pools` are all pools of the resource.
+pub(crate) fn build(pool: &Pool, pools: &[Pool], stage: &PoolStage, env: &Env) -> Vec<Object> {
     let services = [Some(services::peers(pool)), services::client(pool)];
+    let mut config = config::config_map(pool);
+    if allowed_peers::is_needed(pool) {
+        let files = config.data.get_or_insert_default();
+        files.insert(
+            allowed_peers::FILE.into(),
+            allowed_peers::content(pool, pools, env),
+        );
+    }
+    let policy = pool
+        .network_policy
+        .enabled
+        .then(|| network::policy(pool, env));
     [
         Object::ServiceAccount(service_account(pool)),
-        Object::ConfigMap(config::config_map(pool)),
-        Object::NetworkPolicy(network::policy(pool, env)),
-        Object::PodDisruptionBudget(disruption_budget::disruption_budget(pool)),
-        Object::StatefulSet(stateful_set(pool, stage, env)),
+        Object::ConfigMap(config),
     ]
     .into_iter()
+    .chain(policy.map(Object::NetworkPolicy))
+    .chain([
+        Object::PodDisruptionBudget(disruption_budget::disruption_budget(pool)),
+        Object::StatefulSet(stateful_set(pool, stage, env)),
+    ])
     .chain(services.into_iter().flatten().map(Object::Service))
     .chain(services::members(pool, stage).map(Object::Service))
     .collect()

@@ -1,26 +1,39 @@
 //! Builds the NetworkPolicy for a StatefulSet of the operator.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
-    NetworkPolicySpec,
+    NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer,
+    NetworkPolicyPort, NetworkPolicySpec,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use crate::Env;
 use crate::common::owner::matching;
 use crate::pool::{Audience, Pool};
+use crate::{Env, Platform};
 
 /// The operator's pods, and the label by which Kubernetes itself names a namespace.
 const OPERATOR: [(&str, &str); 1] = [("app.kubernetes.io/name", "quorate-operator")];
 const NAMESPACE: &str = "kubernetes.io/metadata.name";
 
-/// Client and health ports are open to all, peer ports to members, and the admin port to members and the operator.
-/// This is a second defence besides mutual TLS, and the only one without it.
 pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
-    let pods = |labels| NetworkPolicyPeer {
-        pod_selector: Some(matching(labels)),
-        ..NetworkPolicyPeer::default()
-    };
+    let egress = egress(pool, env);
+    let mut types = vec!["Ingress".to_owned()];
+    types.extend(egress.is_some().then(|| "Egress".to_owned()));
+    NetworkPolicy {
+        metadata: pool.meta(""),
+        spec: Some(NetworkPolicySpec {
+            pod_selector: Some(matching(pool.selector())),
+            policy_types: Some(types),
+            ingress: Some(ingress(pool, env)),
+            egress,
+        }),
+    }
+}
+
+/// Client and health ports are open to clients, peer ports to members, and the admin port to members and the operator.
+/// This is a second defence besides mutual TLS, and the only one without it.
+fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
     let has_workers = pool
         .program
         .ports
@@ -35,11 +48,19 @@ pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
         .operator_namespace
         .as_ref()
         .map(|namespace| vec![members.clone(), operator(namespace)]);
+    // The resource's own pods also keep the list from being empty, which would admit everything.
+    let clients = pool.network_policy.clients.as_deref();
+    let clients = clients.map(|clients| [&[pods(pool.owner.all())], clients].concat());
+    // The operator polls the health port.
+    let operator_audiences: &[_] = match clients {
+        Some(_) => &[Audience::Operator, Audience::Kubelet],
+        None => &[Audience::Operator],
+    };
     let rules = [
-        (&[Audience::Clients, Audience::Kubelet][..], None),
+        (&[Audience::Clients, Audience::Kubelet][..], clients.clone()),
         (&[Audience::Members], Some(vec![members])),
         (&[Audience::Workers], Some(vec![pods(pool.owner.all())])),
-        (&[Audience::Operator], admin),
+        (operator_audiences, admin),
     ];
     let rules = rules.into_iter().filter_map(|(audiences, from)| {
         let ports = pool.program.ports.iter();
@@ -50,21 +71,54 @@ pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
         (!ports.is_empty()).then(|| allow(&ports, from))
     });
     let external = pool.external_port.iter();
-    let rules = rules.chain(external.map(|external| allow(&[external.port.name], None)));
+    let rules = rules.chain(external.map(|external| {
+        // Remote members are not clients: their certificates admit them.
+        let is_for_clients = external.port.audience == Audience::External;
+        allow(
+            &[external.port.name],
+            clients.clone().filter(|_| is_for_clients),
+        )
+    }));
     // The processes of one job may talk to each other on any port.
     let own_pool = NetworkPolicyIngressRule {
         ports: None,
         from: Some(vec![pods(pool.selector())]),
     };
-    let rules = rules.chain(pool.credentials.runs_user_code.then_some(own_pool));
-    NetworkPolicy {
-        metadata: pool.meta(""),
-        spec: Some(NetworkPolicySpec {
-            pod_selector: Some(matching(pool.selector())),
-            policy_types: Some(vec!["Ingress".into()]),
-            ingress: Some(rules.collect()),
-            egress: None,
-        }),
+    rules
+        .chain(pool.credentials.runs_user_code.then_some(own_pool))
+        .collect()
+}
+
+/// The spec's rules, after those for the resource's own pods and for DNS. `None` leaves egress alone.
+fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
+    let specified = pool.network_policy.egress.as_deref()?;
+    let own = NetworkPolicyEgressRule {
+        to: Some(vec![pods(pool.owner.all())]),
+        ports: None,
+    };
+    // A policy sees the port of the DNS pod, not that of its Service.
+    let numbers = [53]
+        .into_iter()
+        .chain((env.platform == Platform::OpenShift).then_some(5353));
+    let ports = numbers.flat_map(|number| {
+        ["UDP", "TCP"].map(|protocol| NetworkPolicyPort {
+            port: Some(IntOrString::Int(number)),
+            protocol: Some(protocol.into()),
+            end_port: None,
+        })
+    });
+    // No selector matches a DNS cache on the node.
+    let dns = NetworkPolicyEgressRule {
+        to: None,
+        ports: Some(ports.collect()),
+    };
+    Some([&[own, dns], specified].concat())
+}
+
+fn pods(labels: BTreeMap<String, String>) -> NetworkPolicyPeer {
+    NetworkPolicyPeer {
+        pod_selector: Some(matching(labels)),
+        ..NetworkPolicyPeer::default()
     }
 }
 

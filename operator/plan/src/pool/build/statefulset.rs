@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::{backup, config, tokens};
+use super::{allowed_peers, backup, config, tokens};
 use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -233,6 +233,10 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
             true => plain("QUORATE_CA_FILE", &format!("{TLS}/{CA_FILE}")),
             false => plain("QUORATE_TLS_DIR", TLS),
         });
+    }
+    if allowed_peers::is_needed(pool) {
+        let file = format!("{CONFIG}/{}", allowed_peers::FILE);
+        variables.push(plain("QUORATE_ALLOWED_PEERS_FILE", &file));
     }
     if !pool.credentials.tokens.is_empty() {
         variables.push(plain("QUORATE_TOKEN_DIR", tokens::DIR));

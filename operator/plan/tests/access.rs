@@ -1,0 +1,205 @@
+//! Tests of who may reach the members of every kind: `spec.networkPolicy`, and the names that open the peer and admin ports.
+#![allow(clippy::unwrap_used)]
+
+use jiff::Timestamp;
+use quorate_plan::{Action, AnyDesired, AnyKind, Env, Observed, Platform, Stage, kinds};
+use serde_json::{Value, json};
+
+fn kind(name: &str) -> &'static dyn AnyKind {
+    *kinds()
+        .iter()
+        .find(|kind| kind.names().kind == name)
+        .unwrap()
+}
+
+fn desired(kind: &dyn AnyKind, spec: Value, status: Value) -> Box<dyn AnyDesired> {
+    let env = Env {
+        cluster_domain: "cluster.local".into(),
+        default_image: "member:1".into(),
+        operator_namespace: Some("quorate-system".into()),
+        platform: Platform::Kubernetes,
+    };
+    let resource = json!({
+        "apiVersion": kind.names().api_version, "kind": kind.names().kind,
+        "metadata": { "name": "demo", "namespace": "shop", "uid": "uid" }, "spec": spec, "status": status,
+    });
+    kind.validate(&resource, &env).unwrap()
+}
+
+fn built(desired: &dyn AnyDesired, object_kind: &str) -> Vec<Value> {
+    let objects = desired.build(&Stage::default()).into_iter();
+    objects
+        .filter(|object| object.kind() == object_kind)
+        .map(|object| json!(object))
+        .collect()
+}
+
+fn policies(kind: &dyn AnyKind, spec: Value) -> Vec<Value> {
+    built(&*desired(kind, spec, Value::Null), "NetworkPolicy")
+}
+
+/// The peers that a policy admits to a named port. `None` stands for all.
+fn admitted(policy: &Value, port: &str) -> Option<Vec<Value>> {
+    let mut peers = Vec::new();
+    for rule in policy["spec"]["ingress"].as_array().unwrap() {
+        if rule["ports"]
+            .as_array()
+            .is_none_or(|ports| ports.iter().any(|it| it["port"] == port))
+        {
+            peers.extend_from_slice(rule["from"].as_array().filter(|from| !from.is_empty())?);
+        }
+    }
+    Some(peers)
+}
+
+fn allowed_peers(desired: &dyn AnyDesired) -> Value {
+    let maps = built(desired, "ConfigMap");
+    serde_json::from_str(maps[0]["data"]["allowed-peers.json"].as_str().unwrap()).unwrap()
+}
+
+#[test]
+fn clients_narrow_every_port_and_the_operator_keeps_its_access() {
+    let app = json!({ "podSelector": { "matchLabels": { "app": "web" } } });
+    for &kind in kinds() {
+        assert_eq!(
+            policies(kind, json!({ "networkPolicy": {} })),
+            policies(kind, json!({}))
+        );
+        let policy = &policies(kind, json!({ "networkPolicy": { "clients": [app] } }))[0];
+        for (port, expected) in [
+            ("client", true),
+            ("health", true),
+            ("peer", false),
+            ("admin", false),
+            ("bus", false),
+        ] {
+            assert_eq!(
+                admitted(policy, port).unwrap().contains(&app),
+                expected,
+                "{port}"
+            );
+        }
+        for policy in policies(kind, json!({ "networkPolicy": { "clients": [] } })) {
+            let mut rules = policy["spec"]["ingress"].as_array().unwrap().iter();
+            assert!(rules.all(|rule| rule["from"][0].is_object()), "{policy}");
+            assert!(
+                json!(admitted(&policy, "health"))
+                    .to_string()
+                    .contains("quorate-operator")
+            );
+        }
+    }
+}
+
+#[test]
+fn clients_apply_to_an_external_listener_but_not_to_remote_regions() {
+    for (name, example, port, is_open) in [
+        ("CommitLog", "listeners", "external", false),
+        ("GeoStore", "joined", "bus", true),
+    ] {
+        let (_, yaml) = kind(name)
+            .example()
+            .golden
+            .iter()
+            .find(|it| it.0 == example)
+            .unwrap();
+        let mut spec = serde_saphyr::from_str::<Value>(yaml).unwrap()["spec"].take();
+        spec["networkPolicy"] = json!({ "clients": [] });
+        assert_eq!(
+            admitted(&policies(kind(name), spec)[0], port).is_none(),
+            is_open,
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn egress_always_includes_members_and_dns() {
+    let s3 = json!({ "ports": [{ "port": 443 }] });
+    let dns =
+        json!({ "ports": [{ "port": 53, "protocol": "UDP" }, { "port": 53, "protocol": "TCP" }] });
+    for &kind in kinds() {
+        let labels = json!({ "app.kubernetes.io/name": kind.kind_names().app, "app.kubernetes.io/instance": "demo" });
+        let own = json!({ "to": [{ "podSelector": { "matchLabels": labels } }] });
+        for policy in policies(kind, json!({ "networkPolicy": { "egress": [s3] } })) {
+            assert_eq!(policy["spec"]["policyTypes"], json!(["Ingress", "Egress"]));
+            assert_eq!(policy["spec"]["egress"], json!([own, dns, s3]));
+        }
+    }
+}
+
+#[test]
+fn a_disabled_policy_is_deleted_unless_the_resource_is_paused() {
+    for &kind in kinds() {
+        let objects = desired(kind, json!({}), Value::Null)
+            .build(&Stage::default())
+            .into_iter();
+        let observed = Observed {
+            objects: objects
+                .filter(|object| object.kind() == "NetworkPolicy")
+                .collect(),
+            ..Observed::default()
+        };
+        for (enabled, paused, expected) in [
+            (false, false, observed.objects.len()),
+            (false, true, 0),
+            (true, false, 0),
+        ] {
+            let desired = desired(
+                kind,
+                json!({ "networkPolicy": { "enabled": enabled }, "paused": paused }),
+                Value::Null,
+            );
+            assert_eq!(built(&*desired, "NetworkPolicy").is_empty(), !enabled);
+            let actions = desired.decide(&observed, Timestamp::UNIX_EPOCH).actions;
+            let deletions = actions
+                .iter()
+                .filter(|action| matches!(action, Action::DeleteObject { .. }));
+            assert_eq!(deletions.count(), expected, "{}", kind.names().kind);
+        }
+    }
+}
+
+#[test]
+fn access_settings_restart_no_pod() {
+    for &kind in kinds() {
+        let sets = |spec| built(&*desired(kind, spec, Value::Null), "StatefulSet");
+        let changed = json!({ "tls": { "secretName": "s", "allowedPeers": ["a.test"] }, "networkPolicy": { "clients": [] } });
+        assert_eq!(sets(json!({ "tls": { "secretName": "s" } })), sets(changed));
+    }
+}
+
+#[test]
+fn a_legacy_cluster_admits_its_untagged_names_and_no_alt_name() {
+    let spec = json!({ "tls": { "certManager": { "issuerRef": { "name": "shared" } }, "altNames": ["shop.example.com"] } });
+    let desired = desired(kind("RaftCluster"), spec, json!({ "legacyNames": true }));
+    let names = [
+        "*.demo-peers.shop.svc",
+        "*.demo-peers.shop.svc.cluster.local",
+        "demo-client.shop.svc",
+        "demo-client.shop.svc.cluster.local",
+    ];
+    assert_eq!(allowed_peers(&*desired)["names"], json!(names));
+}
+
+#[test]
+fn a_region_admits_the_other_regions_but_not_localhost() {
+    let endpoints = [
+        "ap-0.example.com:7074",
+        "[2001:db8::1]:7074",
+        "localhost:7000",
+        "127.0.0.1:7001",
+    ];
+    let spec = json!({
+        "storeId": "s", "tls": { "secretName": "s" }, "regions": [{ "name": "eu" }, { "name": "us" }],
+        "remoteRegions": [{ "name": "ap", "endpoints": endpoints }],
+    });
+    let allowed = allowed_peers(&*desired(kind("GeoStore"), spec, Value::Null));
+    assert_eq!(allowed["hosts"], json!(["2001:db8::1", "ap-0.example.com"]));
+    assert!(
+        allowed["names"]
+            .as_array()
+            .unwrap()
+            .contains(&json!("*.demo-geo-us-peers.shop.svc"))
+    );
+}
