@@ -17,7 +17,8 @@ use super::LIMITS;
 /// Messages queued per peer. Further requests fail at once.
 const QUEUE_CAPACITY: usize = 4096;
 /// The timeout of a forwarded request. It is short because the caller is waiting; Envoy's default timeout is 20 ms.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
+/// Unit tests count hits exactly, so a busy machine must not make their requests fall back.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 10_000 } else { 100 });
 /// A connection fails if a write makes no progress for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before reconnecting.

@@ -106,6 +106,13 @@ impl World {
         while !world.peers.iter().all(|member| member.has_joined()) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+        // A request falls back at once while its connection is not open.
+        for member in &world.peers {
+            let connections: Vec<_> = lock(&member.connections).values().cloned().collect();
+            for connection in connections {
+                connection.opened(connection.generation()).await;
+            }
+        }
         world
     }
 
