@@ -11,8 +11,12 @@ public class AvroVerdicts {
     var out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
     new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
       String[] texts = line.split("\t");
-      Schema writer = parse(texts[0]);
-      out.println(verdict(writer, parse(texts[1])) + "\t" + writer);
+      try {
+        Schema writer = parse(texts[0]);
+        out.println(verdict(writer, parse(texts[1])) + "\t" + writer);
+      } catch (UnsupportedOperationException unchecked) {
+        out.println("NO_VERDICT\t");
+      }
     });
   }
 
@@ -20,6 +24,8 @@ public class AvroVerdicts {
     try {
       return new Schema.Parser().parse(text);
     } catch (RuntimeException invalid) {
+      // Java cannot check a default, valid or not, against a record that it is still parsing.
+      if ("Schema fields not set yet".equals(invalid.getMessage())) throw new UnsupportedOperationException(invalid);
       return null;
     }
   }

@@ -174,11 +174,12 @@ def main(count: int, first_seed: int = 0) -> None:
         actual = registry_verdict(registry, f"pair-{seed}", writer, reader, printed)
         counts[expected] += 1
         # Java throws if the aliases of a field match several fields. Such a reader must be refused.
-        if actual != expected.replace("THROWS", "INCOMPATIBLE"):
+        if expected != "NO_VERDICT" and actual != expected.replace("THROWS", "INCOMPATIBLE"):
             counts["mismatches"] += 1
             print(f"seed {seed}: {actual}, but Java says {expected}\n  writer {writer}\n  reader {reader}")
     print(dict(counts))
     assert not counts["mismatches"]
+    assert counts["NO_VERDICT"] < count / 100
     assert min(counts["COMPATIBLE"], counts["INCOMPATIBLE"]) > count / 5
 
 
