@@ -198,9 +198,14 @@ impl World {
         if let Some((_, token)) = &mut state.session {
             *token = response.session.expect("a session's response has a token");
         }
-        self.kind
+        let changed_expiry = self
+            .kind
             .expiring
             .record(&request.command, &response.outcomes);
+        // Random partitions rarely begin between a key's creation and its renewal.
+        if changed_expiry && self.phase == Phase::Faults && self.kind.parameters.partitions {
+            self.cut_off_region(*at);
+        }
         let Some(index) = pending.index else { return };
         let region = self.kind.parameters.region_of(*at);
         let quorum_id = self

@@ -71,15 +71,17 @@ impl ExpiringSets {
         set.command(operations)
     }
 
-    /// Notes a successful request, whichever key it has.
-    pub fn record(&mut self, command: &Command, outcomes: &[Outcome]) {
+    /// Notes a successful request, whichever key it has. Returns whether it changed an expiry.
+    pub fn record(&mut self, command: &Command, outcomes: &[Outcome]) -> bool {
         if let (Command::Key { key, .. }, [Outcome::Value(item), Outcome::Count(1)]) =
             (command, outcomes)
             && has_first(item.as_ref())
             && let Some(set) = self.0.iter_mut().find(|set| set.name == key)
         {
             set.change = Change::Applied;
+            return true;
         }
+        false
     }
 
     /// The sets with a known outcome, and whether each must keep its first element.

@@ -45,7 +45,7 @@ impl World {
         self.kind.machines[at].crash_point = self.rng.choice(points);
     }
 
-    fn cut_off_region(&mut self, at: usize) {
+    pub(super) fn cut_off_region(&mut self, at: usize) {
         let region = self.kind.parameters.region_of(at);
         let both_ways = !self.kind.parameters.one_way || self.rng.bool();
         let duration = self.rng.u64(ms(20)..self.nemesis.max_partition);

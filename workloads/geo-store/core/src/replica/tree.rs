@@ -179,6 +179,13 @@ impl<S: Read> Transaction<'_, S> {
         if self.has_changes() || !self.reader().types(&head)?.is_empty() {
             return Ok(());
         }
+        // The key may only look empty, because its expiry has overtaken its contents.
+        let has_arrived = |expiry: &Entry| {
+            self.covers(expiry.dot()) && expiry.listed_dots().all(|dot| self.covers(dot))
+        };
+        if !head.row.live(Kind::Expiry).all(has_arrived) {
+            return Ok(());
+        }
         if !head.row.has_masks() {
             return self.delete(head);
         }

@@ -226,3 +226,14 @@ fn a_counter_that_expires_again_and_again_stays_small_without_maintenance() {
     }
     assert!(a.replica.stats().stored_bytes < 1500);
 }
+
+#[test]
+fn a_write_keeps_an_expiry_that_has_overtaken_the_contents() {
+    for write in [remove("y"), add("y")] {
+        let [mut a, mut b] = members();
+        a.write("k", add("x"));
+        b.apply([&a.write("k", Expire(Some(EXPIRES_AT_MS)))]);
+        b.run("k", write);
+        assert_eq!(after_expiry(&mut a, &mut b), "absent");
+    }
+}
