@@ -139,6 +139,16 @@ spec:
                     x-kubernetes-validations:
                     - message: limits.maxClients must be 1 to 1048576; leave it out for 10000
                       rule: self >= 1 && self <= 1048576
+                  maxCollectionBytes:
+                    description: |-
+                      The largest hash, list, set or sorted set, in bytes: its elements plus up to 10 bytes each. A write beyond it gets an
+                      error. Without it, a collection may fill `memory`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: limits.maxCollectionBytes must be at least 1; leave it out for no limit
+                      rule: self >= 1
                   maxKeyBytes:
                     default: 65536
                     description: The longest key, in bytes.
@@ -173,7 +183,7 @@ spec:
                       rule: self >= 65536 && self <= 1073741824
                   maxValueBytes:
                     default: 8388608
-                    description: "The largest value, in bytes: a string, or a hash with all its fields."
+                    description: "The largest value, in bytes: a string, or one element of a hash, list, set or sorted set."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -236,6 +246,224 @@ spec:
                       installations look for.
                     type: boolean
                 type: object
+              networkPolicy:
+                description: >-
+                  The generated NetworkPolicy. By default it admits all clients and does not
+                  restrict egress.
+                nullable: true
+                properties:
+                  clients:
+                    description: >-
+                      The NetworkPolicy peers that may reach the client and health ports. Absent
+                      admits all, and an empty list none.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 49
+                              type: string
+                            except:
+                              items:
+                                maxLength: 49
+                                type: string
+                              maxItems: 64
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
+                  egress:
+                    description: >-
+                      NetworkPolicy egress rules. If set, even empty, the pods reach only each other,
+                      DNS and these destinations.
+                    items:
+                      properties:
+                        ports:
+                          items:
+                            properties:
+                              endPort:
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              port:
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              protocol:
+                                enum:
+                                - TCP
+                                - UDP
+                                - SCTP
+                                type: string
+                            type: object
+                          maxItems: 64
+                          type: array
+                        to:
+                          items:
+                            properties:
+                              ipBlock:
+                                properties:
+                                  cidr:
+                                    maxLength: 49
+                                    type: string
+                                  except:
+                                    items:
+                                      maxLength: 49
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - cidr
+                                type: object
+                              namespaceSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          maxLength: 317
+                                          type: string
+                                        operator:
+                                          enum:
+                                          - In
+                                          - NotIn
+                                          - Exists
+                                          - DoesNotExist
+                                          type: string
+                                        values:
+                                          items:
+                                            maxLength: 63
+                                            type: string
+                                          maxItems: 64
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    maxItems: 64
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    maxProperties: 64
+                                    type: object
+                                type: object
+                              podSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          maxLength: 317
+                                          type: string
+                                        operator:
+                                          enum:
+                                          - In
+                                          - NotIn
+                                          - Exists
+                                          - DoesNotExist
+                                          type: string
+                                        values:
+                                          items:
+                                            maxLength: 63
+                                            type: string
+                                          maxItems: 64
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    maxItems: 64
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    maxProperties: 64
+                                    type: object
+                                type: object
+                            type: object
+                          maxItems: 64
+                          type: array
+                      type: object
+                    maxItems: 64
+                    type: array
+                  enabled:
+                    default: true
+                    description: If false, the operator creates no NetworkPolicy and deletes its own.
+                    type: boolean
+                type: object
+                x-kubernetes-validations:
+                - message: "networkPolicy: clients and egress need enabled: true"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)"
               notifyKeyspaceEvents:
                 description: The keyspace notifications to publish, as in Redis's `notify-keyspace-events`.
                 maxLength: 32
@@ -696,6 +924,15 @@ spec:
                 description: TLS certificates. If set, clients must use TLS.
                 nullable: true
                 properties:
+                  allowedPeers:
+                    description: >-
+                      DNS names and IP addresses whose certificates open the peer and admin ports,
+                      besides the resource's own.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
                   altNames:
                     description: More DNS names and IP addresses for an issued certificate.
                     items:
@@ -825,6 +1062,12 @@ spec:
                 description: |-
                   The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
                   none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
+                nullable: true
+                type: string
+              appliedSpec:
+                description: |-
+                  The last applied spec, as JSON, if it differs from `stableSpec`. Backups and certificate renewal follow it while
+                  the spec is invalid.
                 nullable: true
                 type: string
               budgetLeft:

@@ -255,6 +255,224 @@ spec:
                       installations look for.
                     type: boolean
                 type: object
+              networkPolicy:
+                description: >-
+                  The generated NetworkPolicy. By default it admits all clients and does not
+                  restrict egress.
+                nullable: true
+                properties:
+                  clients:
+                    description: >-
+                      The NetworkPolicy peers that may reach the client and health ports. Absent
+                      admits all, and an empty list none.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 49
+                              type: string
+                            except:
+                              items:
+                                maxLength: 49
+                                type: string
+                              maxItems: 64
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
+                  egress:
+                    description: >-
+                      NetworkPolicy egress rules. If set, even empty, the pods reach only each other,
+                      DNS and these destinations.
+                    items:
+                      properties:
+                        ports:
+                          items:
+                            properties:
+                              endPort:
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              port:
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              protocol:
+                                enum:
+                                - TCP
+                                - UDP
+                                - SCTP
+                                type: string
+                            type: object
+                          maxItems: 64
+                          type: array
+                        to:
+                          items:
+                            properties:
+                              ipBlock:
+                                properties:
+                                  cidr:
+                                    maxLength: 49
+                                    type: string
+                                  except:
+                                    items:
+                                      maxLength: 49
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - cidr
+                                type: object
+                              namespaceSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          maxLength: 317
+                                          type: string
+                                        operator:
+                                          enum:
+                                          - In
+                                          - NotIn
+                                          - Exists
+                                          - DoesNotExist
+                                          type: string
+                                        values:
+                                          items:
+                                            maxLength: 63
+                                            type: string
+                                          maxItems: 64
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    maxItems: 64
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    maxProperties: 64
+                                    type: object
+                                type: object
+                              podSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          maxLength: 317
+                                          type: string
+                                        operator:
+                                          enum:
+                                          - In
+                                          - NotIn
+                                          - Exists
+                                          - DoesNotExist
+                                          type: string
+                                        values:
+                                          items:
+                                            maxLength: 63
+                                            type: string
+                                          maxItems: 64
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    maxItems: 64
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    maxProperties: 64
+                                    type: object
+                                type: object
+                            type: object
+                          maxItems: 64
+                          type: array
+                      type: object
+                    maxItems: 64
+                    type: array
+                  enabled:
+                    default: true
+                    description: If false, the operator creates no NetworkPolicy and deletes its own.
+                    type: boolean
+                type: object
+                x-kubernetes-validations:
+                - message: "networkPolicy: clients and egress need enabled: true"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)"
               paused:
                 default: false
                 description: If true, the operator makes no changes but still updates the status.
@@ -617,6 +835,15 @@ spec:
                 description: TLS certificates. If set, client and inter-broker connections use TLS.
                 nullable: true
                 properties:
+                  allowedPeers:
+                    description: >-
+                      DNS names and IP addresses whose certificates open the peer and admin ports,
+                      besides the resource's own.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
                   altNames:
                     description: More DNS names and IP addresses for an issued certificate.
                     items:
@@ -761,6 +988,12 @@ spec:
                 description: |-
                   The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
                   none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
+                nullable: true
+                type: string
+              appliedSpec:
+                description: |-
+                  The last applied spec, as JSON, if it differs from `stableSpec`. Backups and certificate renewal follow it while
+                  the spec is invalid.
                 nullable: true
                 type: string
               brokers:

@@ -80,7 +80,9 @@ spec:
                 properties:
                   keep:
                     default: 7
-                    description: How many good backups of this resource are kept.
+                    description: >-
+                      How many good backups of this resource are kept. Suspect ones and those that
+                      failed verification do not count.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -109,12 +111,15 @@ spec:
                         maxLength: 63
                         type: string
                       secretName:
-                        description: >-
-                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally
-                          `AWS_SESSION_TOKEN` and `ca.crt`.
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
                         maxLength: 253
                         minLength: 1
                         type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
                     required:
                     - bucket
                     - secretName
@@ -245,6 +250,224 @@ spec:
                       installations look for.
                     type: boolean
                 type: object
+              networkPolicy:
+                description: >-
+                  The generated NetworkPolicy. By default it admits all clients and does not
+                  restrict egress.
+                nullable: true
+                properties:
+                  clients:
+                    description: >-
+                      The NetworkPolicy peers that may reach the client and health ports. Absent
+                      admits all, and an empty list none.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 49
+                              type: string
+                            except:
+                              items:
+                                maxLength: 49
+                                type: string
+                              maxItems: 64
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
+                  egress:
+                    description: >-
+                      NetworkPolicy egress rules. If set, even empty, the pods reach only each other,
+                      DNS and these destinations.
+                    items:
+                      properties:
+                        ports:
+                          items:
+                            properties:
+                              endPort:
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              port:
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              protocol:
+                                enum:
+                                - TCP
+                                - UDP
+                                - SCTP
+                                type: string
+                            type: object
+                          maxItems: 64
+                          type: array
+                        to:
+                          items:
+                            properties:
+                              ipBlock:
+                                properties:
+                                  cidr:
+                                    maxLength: 49
+                                    type: string
+                                  except:
+                                    items:
+                                      maxLength: 49
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - cidr
+                                type: object
+                              namespaceSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          maxLength: 317
+                                          type: string
+                                        operator:
+                                          enum:
+                                          - In
+                                          - NotIn
+                                          - Exists
+                                          - DoesNotExist
+                                          type: string
+                                        values:
+                                          items:
+                                            maxLength: 63
+                                            type: string
+                                          maxItems: 64
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    maxItems: 64
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    maxProperties: 64
+                                    type: object
+                                type: object
+                              podSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          maxLength: 317
+                                          type: string
+                                        operator:
+                                          enum:
+                                          - In
+                                          - NotIn
+                                          - Exists
+                                          - DoesNotExist
+                                          type: string
+                                        values:
+                                          items:
+                                            maxLength: 63
+                                            type: string
+                                          maxItems: 64
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    maxItems: 64
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    maxProperties: 64
+                                    type: object
+                                type: object
+                            type: object
+                          maxItems: 64
+                          type: array
+                      type: object
+                    maxItems: 64
+                    type: array
+                  enabled:
+                    default: true
+                    description: If false, the operator creates no NetworkPolicy and deletes its own.
+                    type: boolean
+                type: object
+                x-kubernetes-validations:
+                - message: "networkPolicy: clients and egress need enabled: true"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)"
               paused:
                 default: false
                 description: If true, the operator makes no changes but still updates the status.
@@ -517,12 +740,15 @@ spec:
                         maxLength: 63
                         type: string
                       secretName:
-                        description: >-
-                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally
-                          `AWS_SESSION_TOKEN` and `ca.crt`.
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
                         maxLength: 253
                         minLength: 1
                         type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
                     required:
                     - bucket
                     - secretName
@@ -783,6 +1009,15 @@ spec:
                 description: "TLS certificates. If set, clients must use TLS. The certificate must cover every region: TAG is `geo-REGION`."
                 nullable: true
                 properties:
+                  allowedPeers:
+                    description: >-
+                      DNS names and IP addresses whose certificates open the peer and admin ports,
+                      besides the resource's own.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
                   altNames:
                     description: More DNS names and IP addresses for an issued certificate.
                     items:
@@ -915,6 +1150,12 @@ spec:
                   none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
                 nullable: true
                 type: string
+              appliedSpec:
+                description: |-
+                  The last applied spec, as JSON, if it differs from `stableSpec`. Backups and certificate renewal follow it while
+                  the spec is invalid.
+                nullable: true
+                type: string
               backup:
                 description: Its backups.
                 nullable: true
@@ -928,9 +1169,15 @@ spec:
                           description: Its stored size.
                           format: int64
                           type: integer
+                        failedVerification:
+                          description: Whether its last verification failed.
+                          type: boolean
                         name:
                           description: Its name.
                           type: string
+                        suspect:
+                          description: Whether its source may have lacked data.
+                          type: boolean
                         time:
                           description: When it started.
                           format: date-time
@@ -975,6 +1222,10 @@ spec:
                         description: When it started.
                         format: date-time
                         type: string
+                      warning:
+                        description: Why the backup is suspect.
+                        nullable: true
+                        type: string
                     required:
                     - name
                     - request
@@ -986,6 +1237,10 @@ spec:
                     type: string
                   restoredFrom:
                     description: The backup that the resource started from.
+                    nullable: true
+                    type: string
+                  retentionError:
+                    description: Why old backups could not be deleted after the last backup.
                     nullable: true
                     type: string
                   scheduled:
@@ -1016,6 +1271,10 @@ spec:
                       startTime:
                         description: When it started.
                         format: date-time
+                        type: string
+                      warning:
+                        description: Why the backup is suspect.
+                        nullable: true
                         type: string
                     required:
                     - name

@@ -1113,11 +1113,33 @@ tests:
         summary: "CommitLog default/demo: demo-clg-0 coordinates a consumer group with subscribed partitions that no consumer is assigned to"
   - eval_time: 40m
     alertname: QuoratePartitionsUnread
+- name: QuorateDiskFull
+  interval: 1m
+  input_series:
+  - series: quorate_commit_log_free_bytes{namespace="default",pod="demo-clg-0"}
+    values: 671088640 671088640+0x9 671088639+0x19 671088640+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateDiskFull
+  - eval_time: 30m
+    alertname: QuorateDiskFull
+    exp_alerts:
+    - exp_labels:
+        kind: CommitLog
+        name: demo
+        namespace: default
+        pod: demo-clg-0
+        severity: page
+      exp_annotations:
+        runbook: docs/runbooks/QuorateDiskFull.md
+        summary: "CommitLog default/demo: demo-clg-0 has less than 671088640 bytes of free disk space. It rejects writes below 134217728"
+  - eval_time: 40m
+    alertname: QuorateDiskFull
 - name: QuorateDiskFills
   interval: 1m
   input_series:
   - series: quorate_commit_log_free_bytes{namespace="default",pod="demo-clg-0"}
-    values: 5780 5779-1x9 4770-1000x74 1000005780+0x9
+    values: 134223508 134223507-1x9 134222498-1000x74 1134223508+0x9
   alert_rule_test:
   - eval_time: 10m
     alertname: QuorateDiskFills

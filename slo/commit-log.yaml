@@ -265,10 +265,23 @@ groups:
     annotations:
       runbook: docs/runbooks/QuoratePartitionsUnread.md
       summary: "CommitLog default/demo: {{ $labels.pod }} coordinates a consumer group with subscribed partitions that no consumer is assigned to"
+  - alert: QuorateDiskFull
+    expr: >-
+      min by (pod)
+      (quorate_commit_log_free_bytes{namespace="default",pod=~"demo-clg-[0-9]+"}) < 671088640
+    for: 1m
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "CommitLog default/demo: {{ $labels.pod }} has less than 671088640 bytes of free disk space. It rejects writes below 134217728"
   - alert: QuorateDiskFills
     expr: >-
       min by (pod)
-      (predict_linear(quorate_commit_log_free_bytes{namespace="default",pod=~"demo-clg-[0-9]+"}[6h], 345600)) < 0
+      (predict_linear(quorate_commit_log_free_bytes{namespace="default",pod=~"demo-clg-[0-9]+"}[6h], 345600)) < 134217728
     for: 1h
     labels:
       kind: CommitLog

@@ -2434,6 +2434,28 @@ tests:
         summary: "GeoStore default/demo: demo-geo-eu-0 cannot prune tombstones, because some member has confirmed no update for 15 minutes"
   - eval_time: 40m
     alertname: QuoratePruningStalled
+- name: QuorateDiskFull
+  interval: 1m
+  input_series:
+  - series: quorate_geo_store_free_bytes{namespace="default",pod="demo-geo-eu-0"}
+    values: 603979776 603979776+0x9 603979775+0x19 603979776+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateDiskFull
+  - eval_time: 30m
+    alertname: QuorateDiskFull
+    exp_alerts:
+    - exp_labels:
+        kind: GeoStore
+        name: demo
+        namespace: default
+        pod: demo-geo-eu-0
+        severity: page
+      exp_annotations:
+        runbook: docs/runbooks/QuorateDiskFull.md
+        summary: "GeoStore default/demo: demo-geo-eu-0 has less than 603979776 bytes of free disk space. It rejects writes below 67108864"
+  - eval_time: 40m
+    alertname: QuorateDiskFull
 - name: QuorateDiskFills
   interval: 1m
   input_series:

@@ -523,6 +523,19 @@ groups:
     annotations:
       runbook: docs/runbooks/QuoratePruningStalled.md
       summary: "GeoStore default/demo: {{ $labels.pod }} cannot prune tombstones, because some member has confirmed no update for 15 minutes"
+  - alert: QuorateDiskFull
+    expr: >-
+      min by (pod)
+      (quorate_geo_store_free_bytes{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}) < 603979776
+    for: 1m
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "GeoStore default/demo: {{ $labels.pod }} has less than 603979776 bytes of free disk space. It rejects writes below 67108864"
   - alert: QuorateDiskFills
     expr: >-
       min by (pod)

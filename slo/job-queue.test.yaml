@@ -1949,28 +1949,6 @@ tests:
         summary: "JobQueue default/demo: the Raft group has no leader. Requests fail, and workers kill their jobs when their leases expire"
   - eval_time: 40m
     alertname: QuorateNoLeader
-- name: QuorateDiskFills
-  interval: 1m
-  input_series:
-  - series: quorate_group_free_bytes{namespace="default",pod="demo-job-0"}
-    values: 67114644 67114643-1x9 67113634-1000x74 1067114644+0x9
-  alert_rule_test:
-  - eval_time: 10m
-    alertname: QuorateDiskFills
-  - eval_time: 85m
-    alertname: QuorateDiskFills
-    exp_alerts:
-    - exp_labels:
-        kind: JobQueue
-        name: demo
-        namespace: default
-        pod: demo-job-0
-        severity: ticket
-      exp_annotations:
-        runbook: docs/runbooks/QuorateDiskFills.md
-        summary: "JobQueue default/demo: the volume of demo-job-0 is predicted to fill up within four days"
-  - eval_time: 95m
-    alertname: QuorateDiskFills
 - name: QuorateQueueStalled
   interval: 1m
   input_series:
@@ -1995,3 +1973,47 @@ tests:
         summary: "JobQueue default/demo: the same job has been the oldest in queue demo-job-0/demo-job-0 for an hour"
   - eval_time: 40m
     alertname: QuorateQueueStalled
+- name: QuorateDiskFull
+  interval: 1m
+  input_series:
+  - series: quorate_group_free_bytes{namespace="default",pod="demo-job-0"}
+    values: 603979776 603979776+0x9 603979775+0x19 603979776+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateDiskFull
+  - eval_time: 30m
+    alertname: QuorateDiskFull
+    exp_alerts:
+    - exp_labels:
+        kind: JobQueue
+        name: demo
+        namespace: default
+        pod: demo-job-0
+        severity: page
+      exp_annotations:
+        runbook: docs/runbooks/QuorateDiskFull.md
+        summary: "JobQueue default/demo: demo-job-0 has less than 603979776 bytes of free disk space. It rejects writes below 67108864"
+  - eval_time: 40m
+    alertname: QuorateDiskFull
+- name: QuorateDiskFills
+  interval: 1m
+  input_series:
+  - series: quorate_group_free_bytes{namespace="default",pod="demo-job-0"}
+    values: 67114644 67114643-1x9 67113634-1000x74 1067114644+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateDiskFills
+  - eval_time: 85m
+    alertname: QuorateDiskFills
+    exp_alerts:
+    - exp_labels:
+        kind: JobQueue
+        name: demo
+        namespace: default
+        pod: demo-job-0
+        severity: ticket
+      exp_annotations:
+        runbook: docs/runbooks/QuorateDiskFills.md
+        summary: "JobQueue default/demo: the volume of demo-job-0 is predicted to fill up within four days"
+  - eval_time: 95m
+    alertname: QuorateDiskFills

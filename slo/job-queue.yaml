@@ -428,19 +428,6 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateNoLeader.md
       summary: "JobQueue default/demo: the Raft group has no leader. Requests fail, and workers kill their jobs when their leases expire"
-  - alert: QuorateDiskFills
-    expr: >-
-      min by (pod)
-      (predict_linear(quorate_group_free_bytes{namespace="default",pod=~"demo(-job|-job-worker)-[0-9]+"}[6h], 345600)) < 67108864
-    for: 1h
-    labels:
-      kind: JobQueue
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateDiskFills.md
-      summary: "JobQueue default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
   - alert: QuorateQueueStalled
     expr: >-
       max by (tenant, queue)
@@ -454,6 +441,32 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateQueueStalled.md
       summary: "JobQueue default/demo: the same job has been the oldest in queue {{ $labels.tenant }}/{{ $labels.queue }} for an hour"
+  - alert: QuorateDiskFull
+    expr: >-
+      min by (pod)
+      (quorate_group_free_bytes{namespace="default",pod=~"demo(-job|-job-worker)-[0-9]+"}) < 603979776
+    for: 1m
+    labels:
+      kind: JobQueue
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "JobQueue default/demo: {{ $labels.pod }} has less than 603979776 bytes of free disk space. It rejects writes below 67108864"
+  - alert: QuorateDiskFills
+    expr: >-
+      min by (pod)
+      (predict_linear(quorate_group_free_bytes{namespace="default",pod=~"demo(-job|-job-worker)-[0-9]+"}[6h], 345600)) < 67108864
+    for: 1h
+    labels:
+      kind: JobQueue
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFills.md
+      summary: "JobQueue default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
 - name: JobQueue default/demo, days
   interval: 4m
   rules:

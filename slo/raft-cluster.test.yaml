@@ -1972,11 +1972,34 @@ tests:
         summary: "RaftCluster default/demo: demo-rcl-0 has been more than 1000 entries behind the leader for 10 minutes"
   - eval_time: 45m
     alertname: QuorateMemberLags
+- name: QuorateDiskAils
+  interval: 1m
+  input_series:
+  - series: quorate_group_ailing{ailment="slow",namespace="default",pod="demo-rcl-0"}
+    values: 0 0+0x9 1+0x19 0+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateDiskAils
+  - eval_time: 30m
+    alertname: QuorateDiskAils
+    exp_alerts:
+    - exp_labels:
+        ailment: slow
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        pod: demo-rcl-0
+        severity: ticket
+      exp_annotations:
+        runbook: docs/runbooks/QuorateDiskAils.md
+        summary: "RaftCluster default/demo: the disk of demo-rcl-0 is degraded (slow). Leadership moves to a healthy member if there is one"
+  - eval_time: 40m
+    alertname: QuorateDiskAils
 - name: QuorateDiskFull
   interval: 1m
   input_series:
   - series: quorate_group_free_bytes{namespace="default",pod="demo-rcl-0"}
-    values: 67108864 67108864+0x9 67108863+0x19 67108864+0x9
+    values: 603979776 603979776+0x9 603979775+0x19 603979776+0x9
   alert_rule_test:
   - eval_time: 10m
     alertname: QuorateDiskFull
@@ -1991,7 +2014,7 @@ tests:
         severity: page
       exp_annotations:
         runbook: docs/runbooks/QuorateDiskFull.md
-        summary: "RaftCluster default/demo: demo-rcl-0 has less than 67108864 bytes of free disk space. Writes are rejected unless a quorum has more"
+        summary: "RaftCluster default/demo: demo-rcl-0 has less than 603979776 bytes of free disk space. It rejects writes below 67108864"
   - eval_time: 40m
     alertname: QuorateDiskFull
 - name: QuorateDiskFills
@@ -2016,26 +2039,3 @@ tests:
         summary: "RaftCluster default/demo: the volume of demo-rcl-0 is predicted to fill up within four days"
   - eval_time: 95m
     alertname: QuorateDiskFills
-- name: QuorateDiskAils
-  interval: 1m
-  input_series:
-  - series: quorate_group_ailing{ailment="slow",namespace="default",pod="demo-rcl-0"}
-    values: 0 0+0x9 1+0x19 0+0x9
-  alert_rule_test:
-  - eval_time: 10m
-    alertname: QuorateDiskAils
-  - eval_time: 30m
-    alertname: QuorateDiskAils
-    exp_alerts:
-    - exp_labels:
-        ailment: slow
-        kind: RaftCluster
-        name: demo
-        namespace: default
-        pod: demo-rcl-0
-        severity: ticket
-      exp_annotations:
-        runbook: docs/runbooks/QuorateDiskAils.md
-        summary: "RaftCluster default/demo: the disk of demo-rcl-0 is degraded (slow). Leadership moves to a healthy member if there is one"
-  - eval_time: 40m
-    alertname: QuorateDiskAils

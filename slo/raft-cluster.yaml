@@ -438,32 +438,6 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateMemberLags.md
       summary: "RaftCluster default/demo: {{ $labels.peer }} has been more than 1000 entries behind the leader for 10 minutes"
-  - alert: QuorateDiskFull
-    expr: >-
-      min by (pod)
-      (quorate_group_free_bytes{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 67108864
-    for: 1m
-    labels:
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDiskFull.md
-      summary: "RaftCluster default/demo: {{ $labels.pod }} has less than 67108864 bytes of free disk space. Writes are rejected unless a quorum has more"
-  - alert: QuorateDiskFills
-    expr: >-
-      min by (pod)
-      (predict_linear(quorate_group_free_bytes{namespace="default",pod=~"demo-rcl-[0-9]+"}[6h], 345600)) < 67108864
-    for: 1h
-    labels:
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateDiskFills.md
-      summary: "RaftCluster default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
   - alert: QuorateDiskAils
     expr: >-
       max by (pod, ailment)
@@ -477,6 +451,32 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateDiskAils.md
       summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one"
+  - alert: QuorateDiskFull
+    expr: >-
+      min by (pod)
+      (quorate_group_free_bytes{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 603979776
+    for: 1m
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "RaftCluster default/demo: {{ $labels.pod }} has less than 603979776 bytes of free disk space. It rejects writes below 67108864"
+  - alert: QuorateDiskFills
+    expr: >-
+      min by (pod)
+      (predict_linear(quorate_group_free_bytes{namespace="default",pod=~"demo-rcl-[0-9]+"}[6h], 345600)) < 67108864
+    for: 1h
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFills.md
+      summary: "RaftCluster default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
 - name: RaftCluster default/demo, days
   interval: 4m
   rules:
