@@ -349,8 +349,10 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_answered(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
-            prop_assert!(apply(&mut Stored::default(), bytes.into()).is_ok());
+        fn exactly_the_proposable_bytes_are_applied(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+            let bytes = Bytes::from(bytes);
+            let is_proposable = KeyValue.required_level(&bytes).is_ok();
+            prop_assert_eq!(apply(&mut Stored::default(), bytes).is_ok(), is_proposable);
         }
     }
 }
