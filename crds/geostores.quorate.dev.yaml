@@ -1381,6 +1381,11 @@ spec:
                   Absent unless the operator is configured with a Prometheus that evaluates its rules.
                 nullable: true
                 type: string
+              initialized:
+                description: >-
+                  Whether the store has served. From then on, an empty member copies its data
+                  from the others.
+                type: boolean
               insecure:
                 default: false
                 description: Whether any member has a listener that should use TLS but has no certificates.

@@ -154,6 +154,11 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
         None
     }
 
+    /// Whether clients may have written to the resource, so that its backup must not be restored again.
+    fn has_served(&mut self) -> bool {
+        self.common().stable.is_some()
+    }
+
     /// Clears the fields that are valid only while an operator observes the members.
     fn clear_observed(&mut self) {}
 }
@@ -267,14 +272,14 @@ impl<K: Kind + ?Sized> Desired<K> {
         observed: &Observed,
         now: Timestamp,
     ) {
-        let has_been_ready = KindStatus::common(&mut decision.status).stable.is_some();
+        let has_served = decision.status.has_served();
         if decision.stage.is_some()
             && let Some(backups) = Backups::of(self, observed, now)
             && let Some(status) = decision.status.backup()
         {
             let step = backups.advance(
                 self.resource.meta(),
-                has_been_ready,
+                has_served,
                 status.get_or_insert_default(),
             );
             decision.actions.extend(step.actions);

@@ -43,11 +43,11 @@ impl Maintenance {
             ..Self::default()
         };
         let mut status = desired.resource.status()?.clone();
-        let has_been_ready = status.common().stable.is_some();
+        let has_served = status.has_served();
         if let Some((backups, status)) = Backups::of(&desired, observed, now).zip(status.backup()) {
             let status = this.backup.insert(status.take().unwrap_or_default());
             if observed.unobserved_writes.is_empty() {
-                let step = backups.advance(desired.resource.meta(), has_been_ready, status);
+                let step = backups.advance(desired.resource.meta(), has_served, status);
                 (this.actions, this.events) = (step.actions, step.events);
                 let pools = desired.pools.iter();
                 this.config_maps = pools

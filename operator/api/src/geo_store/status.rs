@@ -16,6 +16,9 @@ pub struct GeoStoreStatus {
     /// Its backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<crate::BackupStatus>,
+    /// Whether the store has served. From then on, an empty member copies its data from the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub initialized: bool,
     /// Regions whose members are all Ready, out of those with members, such as `2/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_regions: Option<String>,

@@ -70,12 +70,7 @@ impl<'a> Backups<'a> {
     }
 
     /// Updates the status, and returns the requests and events.
-    pub fn advance(
-        &self,
-        meta: &ObjectMeta,
-        has_been_ready: bool,
-        status: &mut BackupStatus,
-    ) -> Step {
+    pub fn advance(&self, meta: &ObjectMeta, has_served: bool, status: &mut BackupStatus) -> Step {
         let refusal = &self.first.backup.restore_refusal;
         if std::mem::replace(&mut status.restore_refusal, refusal.clone()) != *refusal
             && let Some(message) = refusal.clone()
@@ -91,7 +86,7 @@ impl<'a> Backups<'a> {
         }
         let config = &self.first.backup.config;
         if let Some(source) = &config.restore {
-            if has_been_ready {
+            if has_served {
                 let mut members = self.pools.iter().flat_map(|(_, pool)| pool.statuses());
                 let restored = members.find_map(|member| member.backup.as_ref()?.restored.clone());
                 status.restored_from = restored.or_else(|| Some(source.name.clone()));

@@ -166,6 +166,11 @@ impl KindStatus for GeoStoreStatus {
         Some(&mut self.backup)
     }
 
+    /// A store serves before it is Ready if a member never starts.
+    fn has_served(&mut self) -> bool {
+        self.initialized || self.common.stable.is_some()
+    }
+
     fn clear_observed(&mut self) {
         (self.divergence, self.diverged) = (None, None);
         for region in &mut self.regions {

@@ -79,8 +79,9 @@ pub(super) fn restore_status(resource: &mut Value, objects: StoredObjects<'_>) {
 pub(super) fn needs_bootstrap(resource: &GeoStore) -> bool {
     resource.status.as_ref().is_some_and(|status| {
         let members = || status.members.iter();
-        let is_new =
-            status.common.stable.is_none() && members().all(|it| it.keys.unwrap_or(0) == 0);
+        let is_new = !status.initialized
+            && status.common.stable.is_none()
+            && members().all(|it| it.keys.unwrap_or(0) == 0);
         is_new && members().any(|member| !member.unreachable.is_empty())
     })
 }

@@ -120,6 +120,11 @@ pub(super) fn report(
         }
         status.members.extend(members_of(name, pool));
     }
+    // A running member that is not ready may still need the bootstrap flag or the backup.
+    let running = pools.iter().flat_map(|pool| pool.statuses()).count();
+    let was_initialized = resource.status.as_ref().is_some_and(|old| old.initialized);
+    status.initialized =
+        was_initialized || usize::try_from(ready_pods).is_ok_and(|ready| ready >= running.max(1));
     status.ready_regions = Some(format!("{ready_regions}/{wanted_regions}"));
     status.ready_members = Some(format!("{ready_pods}/{pods}"));
 }

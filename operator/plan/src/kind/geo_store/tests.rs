@@ -289,9 +289,29 @@ fn only_a_store_that_never_served_starts_without_unreachable_members() {
         it.report("eu-0", "unreachable", json!(["us-0"]));
         it.report("us-1", "keys", keys);
         let mut status = it.decide().status;
+        status.initialized = false;
         status.common.stable = was_ready.then(|| it.desired().pools[0].release.clone());
         it.resource["status"] = json!(status);
         let file = it.desired().pools[0].program.live_file.clone().unwrap();
         assert_eq!(file.content.contains("bootstrap"), expected);
     }
+}
+
+#[test]
+fn a_store_that_served_without_being_ready_is_not_bootstrapped_or_restored_again() {
+    let backup = "demo-20261227-030000-5c1f09ab";
+    let mut it = Scenario::new();
+    it.resource["spec"]["restoreFrom"] =
+        json!({ "name": backup, "volume": { "claimName": "backups" } });
+    it.stop("us-0");
+    it.report("eu-0", "unreachable", json!(["us-0"]));
+    it.resource["status"]["stable"].take();
+    let status = crate::AnyDesired::decide(&it.desired(), &it.observed, scenario::NOW)
+        .status
+        .json();
+    assert!(status["stable"].is_null(), "{status}");
+    assert_eq!(status["backup"]["restoredFrom"], backup);
+    it.resource["status"] = status;
+    let file = it.desired().pools[0].program.live_file.clone().unwrap();
+    assert!(!file.content.contains("bootstrap"));
 }

@@ -12,7 +12,7 @@ use crate::{
     StatusResponse,
 };
 
-const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+pub const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 /// A resource and what the operator observes of it.
 pub struct Scenario {
