@@ -9,9 +9,10 @@ use crate::resource::Resource;
 /// Narrows, widens, disables and enables the policy `name` of a Ready resource.
 pub fn check(resource: &Resource, name: &str) -> Result<()> {
     let cluster = &resource.cluster;
-    let selector = format!("--field-selector=metadata.name={name}");
-    let policy =
-        || anyhow::Ok(cluster.get(&["networkpolicies", &selector])?["items"][0]["spec"].clone());
+    let policy = || {
+        let policies = cluster.items(&["networkpolicies"], &resource.selector())?;
+        anyhow::Ok(policies[0]["spec"].clone())
+    };
     let change = |what: &str, settings: Value, is_done: &dyn Fn(&Value) -> bool| {
         resource.patch(&json!({ "networkPolicy": settings }))?;
         wait(what, || Ok(is_done(&policy()?).then_some(())))
