@@ -265,6 +265,17 @@ impl<K: Kind + ?Sized> Desired<K> {
         Some(K::pools(&K::validate(&before, env).ok()?))
     }
 
+    fn backups<'a>(&'a self, observed: &'a Observed, now: Timestamp) -> Option<Backups<'a>> {
+        let is_group = K::voters(&self.valid).is_some();
+        Backups::of(
+            &self.pools,
+            is_group,
+            |members| K::backup_sources(&self.resource, members),
+            observed,
+            now,
+        )
+    }
+
     /// Backups run beside all other phases, and never delay them.
     fn advance_backups(
         &self,
@@ -274,7 +285,7 @@ impl<K: Kind + ?Sized> Desired<K> {
     ) {
         let has_served = decision.status.has_served();
         if decision.stage.is_some()
-            && let Some(backups) = Backups::of(self, observed, now)
+            && let Some(backups) = self.backups(observed, now)
             && let Some(status) = decision.status.backup()
         {
             let step = backups.advance(
@@ -563,7 +574,23 @@ where
         observed: &Observed,
         now: Timestamp,
     ) -> Option<Maintenance> {
-        Maintenance::of::<K>(resource, env, observed, now)
+        if resource["spec"]["paused"] == true
+            || !resource["metadata"]["deletionTimestamp"].is_null()
+        {
+            return None;
+        }
+        let desired = Desired::<K>::of(maintenance::last_applied(resource)?, env).ok()?;
+        let mut work = Maintenance {
+            certificate: ManagedCertificate::of(&desired.pools, env),
+            ..Maintenance::default()
+        };
+        let mut status = desired.resource.status()?.clone();
+        let (meta, has_served) = (desired.resource.meta(), status.has_served());
+        if let Some((backups, status)) = desired.backups(observed, now).zip(status.backup()) {
+            work.backup = status.take();
+            work.advance_backups(&backups, meta, has_served, &desired.pools, observed);
+        }
+        Some(work)
     }
 
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
@@ -587,7 +614,7 @@ where
     fn tls_secret_name(&self, resource: &Value) -> Option<String> {
         // The members do not mount a Secret that an invalid spec names.
         let applied = maintenance::is_reported_invalid(resource)
-            .then(|| maintenance::last_applied::<K>(resource));
+            .then(|| maintenance::last_applied::<K::Resource>(resource));
         let resource = applied.flatten().or_else(|| read::<K>(resource))?;
         let base = set_name(
             resource.meta().name.as_deref()?,

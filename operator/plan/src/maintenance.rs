@@ -1,14 +1,13 @@
 //! Backups and certificate renewal of a resource whose spec is invalid. They follow the last applied spec.
 
-use jiff::Timestamp;
-use kube::core::Resource;
-use kube::core::object::HasStatus;
+use kube::core::ObjectMeta;
 use quorate_api::BackupStatus;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::pool::build::with_current_backup_file;
-use crate::pool::{Backups, ManagedCertificate, Reason};
-use crate::{ADOPT_CLAIMS, Action, Desired, Env, Event, Kind, KindStatus, Object, Observed};
+use crate::pool::{Backups, ManagedCertificate, Pool, Reason};
+use crate::{ADOPT_CLAIMS, Action, Event, Object, Observed};
 
 /// What one reconcile does for an invalid resource. It changes no StatefulSet and restarts no member.
 #[derive(Debug, Default)]
@@ -26,41 +25,29 @@ pub struct Maintenance {
 }
 
 impl Maintenance {
-    pub(crate) fn of<K: Kind>(
-        resource: &Value,
-        env: &Env,
+    /// Advances the backups of the last applied spec.
+    pub(crate) fn advance_backups(
+        &mut self,
+        backups: &Backups<'_>,
+        meta: &ObjectMeta,
+        has_served: bool,
+        pools: &[Pool],
         observed: &Observed,
-        now: Timestamp,
-    ) -> Option<Self> {
-        if resource["spec"]["paused"] == true
-            || !resource["metadata"]["deletionTimestamp"].is_null()
-        {
-            return None;
+    ) {
+        let status = self.backup.get_or_insert_default();
+        if observed.unobserved_writes.is_empty() {
+            let step = backups.advance(meta, has_served, status);
+            (self.actions, self.events) = (step.actions, step.events);
+            let pools = pools.iter();
+            self.config_maps = pools
+                .filter_map(|pool| with_current_backup_file(pool, &observed.objects))
+                .collect();
         }
-        let desired = Desired::<K>::of(last_applied::<K>(resource)?, env).ok()?;
-        let mut this = Self {
-            certificate: ManagedCertificate::of(&desired.pools, env),
-            ..Self::default()
-        };
-        let mut status = desired.resource.status()?.clone();
-        let has_served = status.has_served();
-        if let Some((backups, status)) = Backups::of(&desired, observed, now).zip(status.backup()) {
-            let status = this.backup.insert(status.take().unwrap_or_default());
-            if observed.unobserved_writes.is_empty() {
-                let step = backups.advance(desired.resource.meta(), has_served, status);
-                (this.actions, this.events) = (step.actions, step.events);
-                let pools = desired.pools.iter();
-                this.config_maps = pools
-                    .filter_map(|pool| with_current_backup_file(pool, &observed.objects))
-                    .collect();
-            }
-        }
-        Some(this)
     }
 }
 
 /// The resource with the spec that its members run.
-pub(crate) fn last_applied<K: Kind>(resource: &Value) -> Option<K::Resource> {
+pub(crate) fn last_applied<R: DeserializeOwned>(resource: &Value) -> Option<R> {
     let status = &resource["status"];
     let spec = status["appliedSpec"]
         .as_str()

@@ -15,7 +15,7 @@ use super::backup_source::{BackupSource, SourceState};
 use super::observed_members::{Member, ObservedMembers};
 use super::spec::Pool;
 use super::step::Step;
-use crate::{Action, Desired, Event, Kind, Observed};
+use crate::{Action, Event, Observed};
 
 /// Annotation of a resource: `create ID` or `verify BACKUP ID`. Each new value starts one operation.
 pub const BACKUP: &str = "quorate.dev/backup";
@@ -38,12 +38,13 @@ pub(crate) struct Backups<'a> {
 
 impl<'a> Backups<'a> {
     /// `None` if the spec has neither backups nor a restore.
-    pub fn of<K: Kind + ?Sized>(
-        desired: &'a Desired<K>,
+    pub fn of(
+        pools: &'a [Pool],
+        is_group: bool,
+        sources: impl FnOnce(&[&ObservedMembers<'_>]) -> Vec<BackupSource>,
         observed: &'a Observed,
         now: Timestamp,
     ) -> Option<Self> {
-        let pools = &desired.pools;
         let first = pools.first().filter(|pool| pool.backup.is_enabled())?;
         let members = |pool: &Pool| {
             ObservedMembers::of(
@@ -62,9 +63,9 @@ impl<'a> Backups<'a> {
         let members: Vec<_> = pools.iter().map(|(_, members)| members).collect();
         Some(Self {
             first,
-            sources: K::backup_sources(&desired.resource, &members),
+            sources: sources(&members),
             pools,
-            is_group: K::voters(&desired.valid).is_some(),
+            is_group,
             now,
         })
     }

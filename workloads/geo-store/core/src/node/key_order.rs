@@ -1,20 +1,12 @@
 //! Keeps a key's requests in order while a write waits for its quorum read. The reads of a
 //! pipeline still run in parallel, and its writes share an fsync.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
-use super::pending::Accepted;
+use super::pending::{Accepted, Ticket};
 use super::state::Node;
 use crate::api::{Command, Error};
-
-/// A request's key, and its position among the requests for that key.
-pub(super) type Ticket = (Bytes, u64);
-
-/// The requests with a ticket. One that is still reading is `None`.
-pub(super) type KeyQueues = BTreeMap<Ticket, Option<Accepted>>;
 
 impl<S: Read> Node<S> {
     /// Gives a request a ticket if later ones must wait for it, or if it must wait itself.

@@ -4,14 +4,21 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use quorate_replication::Quorum;
 
 use super::io::RequestId;
-use super::key_order::{KeyQueues, Ticket};
 use super::placement::PartitionSet;
 use crate::api::{Request, Response};
 use crate::causal::Partition;
 use crate::replica::ReadSet;
+
+/// A request's key, and its position among the requests for that key.
+pub(super) type Ticket = (Bytes, u64);
+
+/// The requests with a ticket. One that is still reading is `None`.
+pub(super) type KeyQueues = BTreeMap<Ticket, Option<Accepted>>;
 
 /// Further requests are refused.
 const MAX_PENDING: usize = 1 << 16;

@@ -26,7 +26,7 @@ pub enum Role {
     Explicit = 0,
     /// A write kept the expiry. Its time counts only if a delete has removed all explicit ones.
     Inherited = 1,
-    /// Hides expired contents: see [`super::mask`]. An actor's masks take the indexes from here on.
+    /// Hides expired contents: see [`super::masking`]. An actor's masks take the indexes from here on.
     Mask = 2,
 }
 
@@ -102,7 +102,7 @@ impl Row {
 
     fn covered_dots(&self) -> impl Iterator<Item = Dot> {
         self.live(Kind::Expiry).flat_map(|entry| {
-            // A mask shares its dot with the write that starts the key anew.
+            // A mask shares its dot with the write that recreates the key.
             let own = (entry.role() != Some(Role::Mask)).then(|| entry.dot());
             entry.listed_dots().chain(own)
         })

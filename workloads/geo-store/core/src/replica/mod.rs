@@ -33,6 +33,7 @@ mod fold;
 mod keys;
 mod maintain;
 mod mask;
+mod masking;
 mod merge;
 mod metadata;
 mod pages;

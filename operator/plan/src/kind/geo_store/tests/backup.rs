@@ -4,9 +4,9 @@ use jiff::Timestamp;
 use quorate_wire::{BackupProgress, is_suspect_backup};
 use serde_json::{Value, json};
 
+use super::Edit;
 use super::scenario::{Scenario, parse};
-use super::{Edit, GeoStores};
-use crate::{AnyDesired, BACKUP, Maintenance, Object, Stage};
+use crate::{AnyDesired, BACKUP, Object, Stage};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
@@ -214,8 +214,12 @@ fn an_invalid_resource_follows_its_last_applied_spec_even_if_that_was_never_read
     reconcile(&mut it);
     assert!(it.resource["status"]["stableSpec"].is_null());
     let desired = it.desired();
-    let maintenance =
-        |it: &Scenario| Maintenance::of::<GeoStores>(&it.resource, &desired.env, &it.observed, NOW);
+    let maintenance = |it: &Scenario| {
+        let kind = crate::kinds()
+            .iter()
+            .find(|kind| kind.names().kind == "GeoStore")?;
+        kind.maintenance(&it.resource, &desired.env, &it.observed, NOW)
+    };
     it.resource["spec"]["backup"]["schedule"] = json!("never");
     it.resource["spec"]["tls"]["altNames"] = json!(["?"]);
     let work = maintenance(&it).unwrap();

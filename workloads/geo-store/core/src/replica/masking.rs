@@ -1,0 +1,116 @@
+//! Masks: how a write recreates an expired key without deleting its old contents.
+//!
+//! Another replica may have renewed the expiry, so the write only hides the contents. It adds a
+//! mask entry to the head row, with the expiry time and the hidden dots. A renewal that arrives
+//! later lifts the mask. Once the mask is causally stable no renewal can still arrive, and
+//! maintenance deletes what it hides.
+
+use quorate_store::{Read, StateError};
+
+use super::entry::Entry;
+use super::expiry::Role;
+use super::mask::Mask;
+use super::row::Row;
+use super::transaction::Transaction;
+use crate::causal::VersionVector;
+use crate::planted::planted; // test-only bugs that the simulator must find
+
+/// Bounds the head row of a key that expires again and again while a replica is absent. The oldest
+/// masks stay, because they hide the contents that the absent replica knows.
+const MAX_MASKS: usize = 16;
+
+impl Mask {
+    /// The mask of the key with this head row.
+    pub fn of(head: &Row) -> Self {
+        let mut union = Self::default();
+        for mask in head
+            .expiries(Role::Mask)
+            .filter(|mask| !is_lifted(head, mask))
+        {
+            union.add(mask);
+        }
+        union
+    }
+}
+
+/// The expiries that were set before a mask's time, and end after it.
+fn renewals<'a>(head: &'a Row, mask: &'a Entry) -> impl Iterator<Item = &'a Entry> {
+    let expiries = head.expiries(Role::Explicit);
+    expiries.filter(|expiry| expiry.since_ms() < mask.time && mask.time < expiry.time)
+}
+
+/// Whether a renewal kept the key alive up to its latest write.
+fn is_lifted(head: &Row, mask: &Entry) -> bool {
+    renewals(head, mask).any(|renewal| {
+        let mut writes = head.expirable().filter(|it| it.id.kind.has_update_time());
+        writes.all(|write| write.time < renewal.time)
+    })
+}
+
+impl Row {
+    /// Whether a head row has mask entries, lifted or not.
+    pub fn has_masks(&self) -> bool {
+        self.expiries(Role::Mask).next().is_some()
+    }
+
+    /// Whether a head row has masks, and every update that could lift one has arrived.
+    pub fn has_stable_masks(&self, frontier: &VersionVector) -> bool {
+        let is_stable = |entry: &Entry| frontier.covers(entry.dot());
+        self.has_masks()
+            && self.expiries(Role::Mask).all(|mask| {
+                // A replica that lacks the write after a lapsed renewal may have renewed once more.
+                let has_lapsed = renewals(self, mask).next().is_some() && !is_lifted(self, mask);
+                is_stable(mask) && (!has_lapsed || self.expirable().all(is_stable))
+            })
+    }
+}
+
+impl<S: Read> Transaction<'_, S> {
+    /// Hides the contents of a key that expired at `time`, and removes its expiry.
+    pub fn hide_expired(&mut self, time: u64) -> Result<(), StateError> {
+        let mut head = self.head().clone();
+        // After an earlier change, it was this request that expired the key.
+        if !self.uses_masks || self.has_changes() || planted!(DeletesExpiredOnWrite) {
+            return self.delete(head);
+        }
+        if head.row.expiries(Role::Mask).count() >= MAX_MASKS {
+            let mask = head.row.mask.clone();
+            return self.delete_matching(head, &|entry| {
+                !(mask.hides(entry)
+                    || entry.id.kind.is_marker()
+                    || entry.role() == Some(Role::Mask))
+            });
+        }
+        let mut dots = VersionVector::default();
+        self.visit_subtree(head.clone(), &mut |_, record| {
+            for entry in record.row.expirable() {
+                dots.advance(entry.dot());
+            }
+        })?;
+        let mut mask = self.expiry_entry(Role::Mask, time, &dots);
+        mask.id = head.row.free_id(mask.id);
+        head.row.remove_expiry(self.dot);
+        head.row.put(mask);
+        self.save(&mut head);
+        Ok(())
+    }
+
+    /// Deletes what stable masks hide. The masks are removed only when that deletion is stable,
+    /// because a replica may receive the head row before the others.
+    pub fn purge_hidden(&mut self, frontier: &VersionVector) -> Result<(), StateError> {
+        let mut head = self.head().clone();
+        let (mask, mut is_purged) = (head.row.mask.clone(), true);
+        self.visit_subtree(head.clone(), &mut |_, record| {
+            let mut hidden = record.row.entries.iter().filter(|entry| mask.hides(entry));
+            is_purged &=
+                hidden.all(|it| !it.is_live() && it.dots().all(|dot| frontier.covers(dot)));
+        })?;
+        if !is_purged {
+            return self.delete_matching(head, &|entry| mask.hides(entry));
+        }
+        head.row
+            .remove(self.dot, |entry| entry.role() == Some(Role::Mask));
+        self.save(&mut head);
+        Ok(())
+    }
+}
