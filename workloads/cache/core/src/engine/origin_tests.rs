@@ -212,7 +212,7 @@ fn pushes_after(client: &mut Client, millis: u64) -> usize {
 }
 
 #[test]
-fn tracking_clients_are_told_when_a_read_is_no_longer_fresh() {
+fn tracking_clients_are_notified_when_a_read_is_no_longer_fresh() {
     let value = Some(&b"v"[..]);
     for tracking in ["client tracking on", "client tracking on bcast prefix r"] {
         for (value, age, kept_for) in [

@@ -147,7 +147,7 @@ fn a_source_that_is_emptied_after_it_was_chosen_is_replaced() {
 }
 
 #[test]
-fn members_of_release_3_are_told_to_keep_doubtful_backups_in_addition() {
+fn members_of_release_3_keep_doubtful_backups_in_addition() {
     let keep = |it: &Scenario| {
         let destination = it.desired().pools[0]
             .backup
