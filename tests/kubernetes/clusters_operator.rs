@@ -10,7 +10,7 @@ use crate::install::{PROMETHEUS, SYSTEM, install_crds, path};
 use crate::monitoring::install_prometheus_crds;
 
 const CHART: &str = "charts/quorate";
-const OLDER_CHART: &str = "xtask/tests/kubernetes/older/quorate-0.1.0.tgz";
+const OLDER_CHART: &str = "tests/kubernetes/older/quorate-0.1.0.tgz";
 const SECOND_SYSTEM: &str = "quorate-second";
 
 #[test]

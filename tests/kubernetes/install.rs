@@ -17,7 +17,7 @@ pub const ARGO_INSTANCE: &str = "lab";
 const OPERATOR: &str = "quorate";
 const CRDS_CHART: &str = "quorate-crds";
 /// The 0.1.0 charts, which have two kinds.
-const OLDER: &str = "xtask/tests/kubernetes/older";
+const OLDER: &str = "tests/kubernetes/older";
 
 /// The test tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

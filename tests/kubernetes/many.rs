@@ -27,7 +27,7 @@ use crate::raft_fixture::curl;
 use crate::simulated::{CLASS, Kubelet, Provisioner, SCHEDULER};
 
 #[expect(dead_code, reason = "the benchmarks use the rest")]
-#[path = "../../src/bench/usage.rs"]
+#[path = "../../xtask/src/bench/usage.rs"]
 mod usage;
 
 /// The numbers of resources, separated by commas. Each gets a new cluster.

@@ -10,8 +10,8 @@ use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
-use quorate_model::is_terminating;
-use quorate_model::testing::{
+use quorate_statefulset_model::is_terminating;
+use quorate_statefulset_model::testing::{
     Objects, Replay, Step, TRACES, Trace, edit, is_ended, plain, status_of,
 };
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_node::tls::Tls;
+use quorate_server_base::tls::Tls;
 use quorate_wire::{Bootstrap, MemberStatus, Role};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 

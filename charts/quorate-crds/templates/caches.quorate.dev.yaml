@@ -215,7 +215,7 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, alone or after MODULE=, separated by commas without spaces"
+                - message: "logging.filter must be levels by module, such as info,quorate_multi_raft=debug: off, error, warn, info, debug or trace, alone or after MODULE=, separated by commas without spaces"
                   rule: >-
                     self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')
               memory:

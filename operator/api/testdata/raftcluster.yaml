@@ -40,7 +40,7 @@
       imagePullSecrets: [registry]
       terminationGracePeriodSeconds: 60
 - case: logs for machines, one module in detail
-  spec: { logging: { format: Json, filter: "info,quorate_group=debug" } }
+  spec: { logging: { format: Json, filter: "info,quorate_multi_raft=debug" } }
 - case: a sidecar and a variable of its own
   spec:
     podOverrides:
@@ -210,7 +210,7 @@
   spec: { logging: { filter: "foo=bar=baz" } }
   error: logging.filter must be levels by module
 - case: a log filter with a space
-  spec: { logging: { filter: "info, quorate_group=debug" } }
+  spec: { logging: { filter: "info, quorate_multi_raft=debug" } }
   error: logging.filter must be levels by module
 - case: a Secret that is no name
   spec: { tls: { secretName: My_Secret } }

@@ -7,8 +7,10 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
 use quorate_engine::HostError;
-use quorate_model::{Change, FeatureGates, adopt, is_terminating, newest_revision, ordinal, sync};
 use quorate_plan::Object;
+use quorate_statefulset_model::{
+    Change, FeatureGates, adopt, is_terminating, newest_revision, ordinal, sync,
+};
 use serde_json::{Value, json};
 
 /// The stored objects of one resource.

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use fastrand::Rng;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::ControllerRevision;
-use quorate_model::{is_ready, ordinal};
 use quorate_plan::fake::FakeMembers;
 use quorate_plan::slo::Slo;
 use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, Observed};
+use quorate_statefulset_model::{is_ready, ordinal};
 use quorate_wire::CertificateProblem;
 use serde_json::Value;
 

@@ -11,7 +11,7 @@ use hyper::header::HeaderValue;
 use hyper::{Method, Request, Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::Secret;
-use quorate_forecast::DryRunResult;
+use quorate_dry_run::DryRunResult;
 use quorate_plan::certificate_names;
 use serde_json::{Value, json};
 use tokio::net::UnixStream;

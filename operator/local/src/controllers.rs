@@ -7,7 +7,7 @@ use std::fs;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
-use quorate_model::{Change, FeatureGates};
+use quorate_statefulset_model::{Change, FeatureGates};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -49,7 +49,7 @@ fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
     let pods: BTreeMap<String, Pod> = named(owned("pods"));
     let claims: BTreeMap<String, PersistentVolumeClaim> =
         named(node.store.list("persistentvolumeclaims", Some(namespace)));
-    let outcome = quorate_model::sync(
+    let outcome = quorate_statefulset_model::sync(
         FeatureGates::default(),
         &set,
         revisions.clone(),
@@ -85,7 +85,7 @@ fn adopt(node: &Node, namespace: &str, set: &StatefulSet) -> Result<(), StoreErr
         !owners.any(|owner| owner["controller"] == true)
     });
     for (name, mut pod) in named::<Pod>(free) {
-        if quorate_model::adopt(set, &mut pod) {
+        if quorate_statefulset_model::adopt(set, &mut pod) {
             let key = ObjectKey::new("pods", namespace, &name);
             let owners = json!(pod.metadata.owner_references);
             let adopted = node
@@ -284,7 +284,7 @@ fn names_of(service: &Service, pods: &[Pod]) -> Vec<(String, std::net::Ipv4Addr)
             .all(|(key, value)| labels.and_then(|labels| labels.get(key)) == Some(value));
         selected
             && pod.metadata.namespace.as_ref() == Some(namespace)
-            && (all || quorate_model::is_ready(pod))
+            && (all || quorate_statefulset_model::is_ready(pod))
     });
     let named = behind.filter(|pod| {
         pod.spec

@@ -56,7 +56,7 @@ pub use monitoring::{
 pub use node::{Node, Notice, RunMode};
 pub use pod_status::PID_ANNOTATION;
 pub use predict::predict_creation;
-pub use quorate_forecast::{ActionKind, DryRunResult, FinalState, ObjectDiff, PlannedAction};
+pub use quorate_dry_run::{ActionKind, DryRunResult, FinalState, ObjectDiff, PlannedAction};
 pub use quorate_plan::{BACKUP, REBUILD_FROM, ROLLOUT, RolloutVerb};
 pub use quorate_wire::SummaryPair;
 pub use resources::{Column, ResourceType, ResourceTypes, Writers, resource_types};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::ControllerRevision;
+use quorate_dry_run::{DryRunResult, FinalState, InitialState, ObjectDiff};
 use quorate_engine::{Host, Key};
-use quorate_forecast::{DryRunResult, FinalState, InitialState, ObjectDiff};
 use quorate_plan::AnyKind;
 use serde_json::{Value, json};
 
@@ -85,7 +85,7 @@ fn predict(
     resource: Value,
     before: InitialState,
 ) -> Result<DryRunResult, StoreError> {
-    let prediction = quorate_forecast::dry_run(kind, resource, before, env(), Timestamp::now());
+    let prediction = quorate_dry_run::dry_run(kind, resource, before, env(), Timestamp::now());
     prediction.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
 }
 

@@ -1,4 +1,4 @@
-# Scripted StatefulSet traces. The model in quorate-model and the real controller must reach the
+# Scripted StatefulSet traces. The model in quorate-statefulset-model and the real controller must reach the
 # same state after each step. Pods of an image whose name begins with `bad` never become ready.
 #
 #   scale: N         partition: N      image: NAME       change: {several of these in one write}

@@ -18,7 +18,7 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::reflector::{ObjectRef, Store, reflector, store};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
-use quorate_model::{is_ready, is_terminating, ordinal};
+use quorate_statefulset_model::{is_ready, is_terminating, ordinal};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::task::JoinSet;

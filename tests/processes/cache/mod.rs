@@ -27,7 +27,7 @@ use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "caches";
 const DEADLINE: Duration = Duration::from_secs(60);
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/cache");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/processes/cache");
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/cache.yaml");
 
 struct Cache {

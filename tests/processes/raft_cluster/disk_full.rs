@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 const CAPACITY_BYTES: u64 = 4 << 30;
-/// The normal size of a log segment: the default of `quorate_group_core::Config`.
+/// The normal size of a log segment: the default of `quorate_multi_raft_core::Config`.
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Above the reserve, so that writes are accepted, but too little for a segment on each of the three members.
 const SHORT_BYTES: u64 = 112 << 20;

@@ -10,21 +10,21 @@ use Layer::{
 /// A crate's layer, derived from its folder as in docs/architecture.md.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layer {
-    /// `operator/wire`
+    /// `libs/wire`
     Wire,
-    /// `operator/certificates`
+    /// `libs/certificates`
     Certificates,
-    /// `operator/backup`
+    /// `libs/backup`
     Backup,
     /// `operator/api`
     Api,
     /// `operator/plan`
     Plan,
-    /// `operator/model`
+    /// `operator/statefulset-model`
     Model,
     /// `operator/engine`
     Engine,
-    /// `operator/forecast`
+    /// `operator/dry-run`
     Forecast,
     /// `operator/client`
     Client,
@@ -32,7 +32,7 @@ pub enum Layer {
     Local,
     /// `operator/manager`
     Manager,
-    /// `workloads/common/planted`: planted (deliberately injected) bugs, for any crate that the simulator runs.
+    /// `libs/planted`: planted (deliberately injected) bugs, for any crate that the simulator runs.
     Planted,
     /// `workloads/common/*`, sans-io.
     Sans(String),
@@ -60,30 +60,36 @@ pub enum Layer {
 const SANS_IO: [&str; 7] = [
     "store",
     "raft",
-    "group-core",
+    "multi-raft-core",
     "ring",
     "resp",
     "kafka",
     "replication",
 ];
-const SHELLS: [&str; 5] = ["node", "rocks", "group", "grpc", "member"];
+const SHELLS: [&str; 5] = [
+    "server-base",
+    "rocks",
+    "multi-raft",
+    "grpc",
+    "member-runtime",
+];
 
 impl Layer {
     /// The layer of a folder; `None` if the folder is unknown.
     pub fn of(folder: &str) -> Option<Self> {
         let layer = match folder.split('/').collect::<Vec<_>>()[..] {
-            ["operator", "wire"] => Wire,
-            ["operator", "certificates"] => Certificates,
-            ["operator", "backup"] => Backup,
+            ["libs", "wire"] => Wire,
+            ["libs", "certificates"] => Certificates,
+            ["libs", "backup"] => Backup,
             ["operator", "api"] => Api,
             ["operator", "plan"] => Plan,
-            ["operator", "model"] => Model,
+            ["operator", "statefulset-model"] => Model,
             ["operator", "engine"] => Engine,
-            ["operator", "forecast"] => Forecast,
+            ["operator", "dry-run"] => Forecast,
             ["operator", "client"] => Client,
             ["operator", "local"] => Local,
             ["operator", "manager"] => Manager,
-            ["workloads", "common", "planted"] => Planted,
+            ["libs", "planted"] => Planted,
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
@@ -169,7 +175,7 @@ impl fmt::Display for Layer {
             | Local | Manager => {
                 write!(f, "operator/{}", format!("{self:?}").to_lowercase())
             }
-            Planted => f.write_str("workloads/common/planted"),
+            Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),
             Core(kind) => write!(f, "workloads/{kind}/core"),

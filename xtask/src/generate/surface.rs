@@ -86,7 +86,7 @@ fn from_sources(workspace: &Metadata) -> Result<BTreeSet<String>> {
     entries.extend(alerts::of_sources(&operator));
     entries.extend(served("operator", &operator)?);
 
-    let wire = sources.with_dependencies(Path::new("operator/wire"));
+    let wire = sources.with_dependencies(Path::new("libs/wire"));
     entries.extend(status::entries(&wire)?);
 
     for kind in quorate_plan::kinds() {

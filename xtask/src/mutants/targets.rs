@@ -3,7 +3,7 @@
 /// Every sans-io core.
 pub static TARGETS: &[Target] = &[
     Target::whole("workloads/common/raft", &["raft"]),
-    Target::whole("workloads/common/group-core", &["raft", "cache"]),
+    Target::whole("workloads/common/multi-raft-core", &["raft", "cache"]),
     Target::whole("workloads/common/replication", &["geo"]),
     Target::whole("workloads/common/ring", &["geo"]),
     Target::whole("workloads/cache/core", &["cache"]),

@@ -9,8 +9,8 @@ use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{
     ClusterMap, ControllerResponse, Envelope, Layout, MapStateMachine, Message, Name,
 };
-use quorate_group_core::Request;
-use quorate_group_core::metadata::Driver;
+use quorate_multi_raft_core::Request;
+use quorate_multi_raft_core::metadata::Driver;
 
 use super::World;
 use super::client::{Client, Op, Reply};
@@ -238,7 +238,7 @@ impl Kind for Cache {
     }
 
     /// As in production, an election takes less than one lease.
-    fn configure_member(&self, _: usize, config: &mut quorate_group_core::Config) {
+    fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         config.election_timeout = Duration::from_millis(100);
         config.heartbeat_interval = Duration::from_millis(30);
         config.request_timeout = Duration::from_millis(200);

@@ -7,7 +7,7 @@ use quorate_cache_core::cluster::{
     ControllerRequest, ControllerResponse, Endpoint, Envelope, Message, Name, Payload, ProcessId,
     ReplicationMessage, Role,
 };
-use quorate_group_core::metadata::Driver;
+use quorate_multi_raft_core::metadata::Driver;
 
 use super::World;
 use super::client::Op;

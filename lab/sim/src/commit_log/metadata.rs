@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{ClusterMetadata, Message, MetadataMachine, PartitionState};
-use quorate_group_core::metadata::Driver;
+use quorate_multi_raft_core::metadata::Driver;
 
 use super::oracle::check_leader_epochs;
 use super::process::Process;

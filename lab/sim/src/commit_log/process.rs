@@ -11,8 +11,8 @@ use quorate_commit_log_core::cluster::{Command, Envelope, Message, ReplicaAction
 use quorate_commit_log_core::{
     Broker, ClientId, Flushes, Millis, OFFSETS_RETENTION, Settings, TopicSettings,
 };
-use quorate_group_core::metadata::Driver;
 use quorate_kafka::Batch;
+use quorate_multi_raft_core::metadata::Driver;
 
 use super::{Event, ISR_CHANGE, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World, bulk};
 use crate::harness::{Phase, metered};

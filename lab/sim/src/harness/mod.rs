@@ -118,7 +118,7 @@ pub(crate) trait Kind: Sized {
     }
 
     /// Adjusts the configuration of a Raft member that is about to start.
-    fn configure_member(&self, _at: usize, _config: &mut quorate_group_core::Config) {}
+    fn configure_member(&self, _at: usize, _config: &mut quorate_multi_raft_core::Config) {}
 
     /// Reports what a node's Raft member did.
     fn on_group_event(_world: &mut World<Self>, _at: usize, _event: GroupEvent<'_>) {}

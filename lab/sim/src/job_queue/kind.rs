@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use fastrand::Rng;
-use quorate_group_core::metadata::Driver;
-use quorate_group_core::read_state;
 use quorate_job_queue_core::agent;
 use quorate_job_queue_core::controller::{self, Call, JobController, Output, Reply};
 use quorate_job_queue_core::machine::JobMachine;
 use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse};
 use quorate_job_queue_core::state::Rows;
+use quorate_multi_raft_core::metadata::Driver;
+use quorate_multi_raft_core::read_state;
 use quorate_wire::job_queue::Policy;
 use serde_json::json;
 

@@ -10,7 +10,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
-use quorate_forecast::FakeApi;
+use quorate_dry_run::FakeApi;
 use quorate_plan::{AnyKind, OWNER_UID};
 use serde_json::json;
 

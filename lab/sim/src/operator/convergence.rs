@@ -1,7 +1,7 @@
 //! The operator simulation's convergence check: after the faults end, the custom resource must match its spec.
 
-use quorate_forecast::set_of;
-use quorate_model::{is_ready, is_terminating, revision_of};
+use quorate_dry_run::set_of;
+use quorate_statefulset_model::{is_ready, is_terminating, revision_of};
 use serde_json::Value;
 
 use super::cluster::{Cluster, NAME, partition, pod_image, replicas};

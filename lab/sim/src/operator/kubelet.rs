@@ -1,8 +1,8 @@
 //! The kubelets of the operator simulation: they start and stop member processes, and report their pods' status.
 
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus};
-use quorate_forecast::{pod_status, version};
-use quorate_model::{is_ready, is_terminating};
+use quorate_dry_run::{pod_status, version};
+use quorate_statefulset_model::{is_ready, is_terminating};
 
 use super::cluster::{Cluster, Process};
 use super::members::Members;

@@ -1,8 +1,8 @@
 //! The operator simulation's main loop: advances time, injects faults and runs reconciles until the cluster converges.
 
+use quorate_dry_run::block_on;
 use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
-use quorate_forecast::block_on;
-use quorate_model::is_terminating;
+use quorate_statefulset_model::is_terminating;
 
 use super::cluster::{NAME, has_uid, is_owned_by};
 use super::convergence::{CONVERGENCE_TIMEOUT, condition, divergence};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_group_core::{Reply, Request};
+use quorate_multi_raft_core::{Reply, Request};
 use quorate_raft::{Change, CorrelationId, MemberId, Raft};
 use quorate_wire::MemberState;
 

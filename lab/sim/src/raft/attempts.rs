@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorate_group_core::{Request, request_in};
+use quorate_multi_raft_core::{Request, request_in};
 use quorate_raft::{Change, Configuration, CorrelationId, Entry, Index, MemberId, Payload, Term};
 
 /// Counts how often each operation was requested, refused and committed.

@@ -2,7 +2,7 @@
 //! and clients must make progress while the fault lasts. If all disks are equally bad, the group must keep its leader.
 
 use fastrand::Rng;
-use quorate_group_core::{Degradation, Input};
+use quorate_multi_raft_core::{Degradation, Input};
 use quorate_raft::MemberId;
 
 use super::World;

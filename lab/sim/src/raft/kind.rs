@@ -198,7 +198,7 @@ impl Kind for Raft {
         }
     }
 
-    fn configure_member(&self, slot: usize, config: &mut quorate_group_core::Config) {
+    fn configure_member(&self, slot: usize, config: &mut quorate_multi_raft_core::Config) {
         self.parameters.configure(slot, config);
     }
 
@@ -219,6 +219,6 @@ impl Kind for Raft {
     }
 
     fn bugs() -> Vec<Bug> {
-        bugs_of!(quorate_raft, quorate_group_core, quorate_store)
+        bugs_of!(quorate_raft, quorate_multi_raft_core, quorate_store)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_group_core::{Input, Reply, Request};
+use quorate_multi_raft_core::{Input, Reply, Request};
 use quorate_raft::MemberId;
 use quorate_store::{FileSystem, MapStore};
 

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use quorate_group_core::{Effect, Input, PeerBody, PeerMessage, Reply, Task, TaskResult};
+use quorate_multi_raft_core::{Effect, Input, PeerBody, PeerMessage, Reply, Task, TaskResult};
 use quorate_raft::{Body, CorrelationId, MemberId, SnapshotMeta, Term};
 use quorate_store::{FileSystem, TornTail};
 

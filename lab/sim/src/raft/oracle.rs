@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_group_core::{PeerBody, PeerMessage, Record};
+use quorate_multi_raft_core::{PeerBody, PeerMessage, Record};
 use quorate_raft::{Body, Configuration, Entry, Index, MemberId, Payload, Raft, Role, Term};
 
 use crate::counters::Counters;

@@ -193,8 +193,8 @@ impl Parameters {
     }
 
     /// Sets the timeouts and limits of a node's member.
-    pub fn configure(&self, slot: usize, config: &mut quorate_group_core::Config) {
-        *config = quorate_group_core::Config {
+    pub fn configure(&self, slot: usize, config: &mut quorate_multi_raft_core::Config) {
+        *config = quorate_multi_raft_core::Config {
             election_timeout: Duration::from_millis(ELECTION_MS),
             lag_bound_entries: 20,
             request_timeout: Duration::from_millis(self.request_timeout_ms),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_group_core::Record;
+use quorate_multi_raft_core::Record;
 use quorate_raft::{Index, MemberId, Raft, Term, Vote};
 
 /// The durable log and vote of one identity, and what was written to it since the last sync.

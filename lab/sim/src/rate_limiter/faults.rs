@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_group_core::metadata::proposal;
+use quorate_multi_raft_core::metadata::proposal;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{Command, Machine};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_group_core::metadata::Driver;
+use quorate_multi_raft_core::metadata::Driver;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::controller::Controller;

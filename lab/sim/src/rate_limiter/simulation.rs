@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
-use quorate_group_core::metadata;
+use quorate_multi_raft_core::metadata;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
     DecideResponse, ForwardedResponse, Machine, Message, Notification, ProcessId, Ring,
@@ -216,7 +216,7 @@ impl Kind for RateLimiter {
     }
 
     /// The leases and the controller have production timeouts, so the group needs them too.
-    fn configure_member(&self, _: usize, config: &mut quorate_group_core::Config) {
+    fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         let production = metadata::config(config.member_address.clone(), config.feature_level, 0);
         config.election_timeout = production.election_timeout;
         config.heartbeat_interval = production.heartbeat_interval;

@@ -9,7 +9,7 @@ use crate::rules::{Rule, attach};
 /// Accepts a safe subset of tracing's filter grammar, because an invalid filter would stop members from starting.
 pub const FILTER_SYNTAX: Rule = (
     "self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')",
-    "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, \
+    "logging.filter must be levels by module, such as info,quorate_multi_raft=debug: off, error, warn, info, debug or trace, \
      alone or after MODULE=, separated by commas without spaces",
 );
 

@@ -10,7 +10,7 @@ use crate::test_lock::lock_machine;
 
 const SOURCES: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/tests/processes/cache/suites/applications"
+    "/../tests/processes/cache/suites/applications"
 );
 const EXPECTED: &str = include_str!("applications/expected.txt");
 

@@ -9,7 +9,7 @@ use crate::test_lock::lock_machine;
 
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/tests/processes/cache/suites/differential.py"
+    "/../tests/processes/cache/suites/differential.py"
 );
 const SEEDS: u32 = 100;
 

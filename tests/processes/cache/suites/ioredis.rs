@@ -12,7 +12,7 @@ use crate::test_lock::lock_machine;
 const PACKAGE: &str = "ioredis@6.0.0";
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/tests/processes/cache/suites/ioredis.js"
+    "/../tests/processes/cache/suites/ioredis.js"
 );
 
 #[test]

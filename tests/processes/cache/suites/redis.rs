@@ -26,7 +26,7 @@ const TAGS: &str = "-needs:debug -needs:repl";
 /// Tests that fail on a Cache and disturb the tests after them. They run on neither server.
 const SKIPPED: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/tests/processes/cache/suites/redis_skipped.txt"
+    "/../tests/processes/cache/suites/redis_skipped.txt"
 );
 /// Changes how the units are set up, and no test: scripts run with EVAL only and not also as functions, the units for ACLs and
 /// shard channels accept an external server, and lists do not tune Redis's own encoding.

@@ -18,7 +18,7 @@ use crate::test_lock::lock_machine;
 
 const SCRIPTS: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/tests/processes/commit_log/suites/applications"
+    "/../tests/processes/commit_log/suites/applications"
 );
 
 /// The clients and libraries that `fetch.sh` pins.

@@ -1,6 +1,6 @@
 //! Reloads the Cache's ACL users when their mounted Secret changes.
 
-use quorate_node::watched_file::WatchedFile;
+use quorate_server_base::watched_file::WatchedFile;
 
 use crate::data::DataHandle;
 

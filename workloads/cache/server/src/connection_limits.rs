@@ -1,7 +1,7 @@
 //! Divides the Cache server's open-file limit between Redis clients, HTTP clients and the cluster.
 
-use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
-use quorate_node::http_listeners::ADMIN_MAX_FDS;
+use quorate_server_base::fd_limit::{FdLimit, FdLimitTooLow};
+use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 
 use crate::backends::OriginClient;
 use crate::settings::{MemberSettings, Mode};

@@ -1,6 +1,6 @@
 //! Reloads the Cache's hot key threshold (requests per second) from the file that the operator writes.
 
-use quorate_node::watched_file::WatchedFile;
+use quorate_server_base::watched_file::WatchedFile;
 
 use crate::data::DataHandle;
 
@@ -32,8 +32,8 @@ mod tests {
     use std::time::Duration;
 
     use prometheus::Registry;
-    use quorate_node::health::Heartbeat;
     use quorate_resp::Request;
+    use quorate_server_base::health::Heartbeat;
     use tokio::net::TcpListener;
     use tokio::time::sleep;
     use tokio_util::sync::CancellationToken;

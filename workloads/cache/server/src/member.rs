@@ -2,12 +2,12 @@
 
 use anyhow::Context;
 use quorate_cache_core::Engine;
-use quorate_member::Member;
-use quorate_member::metadata::MetadataGroup;
-use quorate_node::conn::ClientAuth;
-use quorate_node::http_listeners::HttpListener;
-use quorate_node::patterns::Patterns;
-use quorate_node::watched_file::WatchedFile;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_server_base::conn::ClientAuth;
+use quorate_server_base::http_listeners::HttpListener;
+use quorate_server_base::patterns::Patterns;
+use quorate_server_base::watched_file::WatchedFile;
 
 use crate::backends::{Backends, OriginClient, TierFile};
 use crate::connection_limits::ConnectionLimits;

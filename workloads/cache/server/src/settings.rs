@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 use std::time::Instant;
 
 use quorate_cache_core::{EventClasses, Eviction, Origin};
-use quorate_member::{CommonSettings, RaftSettings, ZoneSettings};
-use quorate_node::config::{ConfigErrors, Settings, check_limits};
-use quorate_node::password;
-use quorate_node::patterns::Patterns;
+use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
+use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
+use quorate_server_base::password;
+use quorate_server_base::patterns::Patterns;
 use quorate_wire::cache as limits;
 use serde::Serialize;
 
@@ -238,7 +238,7 @@ impl Settings for MemberSettings {
 
 #[cfg(test)]
 mod tests {
-    use quorate_node::config::{Loaded, Program, load_from};
+    use quorate_server_base::config::{Loaded, Program, load_from};
 
     use super::*;
 

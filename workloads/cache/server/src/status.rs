@@ -1,10 +1,10 @@
 //! The Cache server's `/status` and `/readyz` responses.
 
 use quorate_cache_core::cluster::Role;
-use quorate_group::GroupStatusSource;
-use quorate_member::Member;
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_member_runtime::Member;
+use quorate_multi_raft::GroupStatusSource;
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::cache::CacheMemberStatus;
 use quorate_wire::{LeadershipDeficit, MemberStatus, RestartBlocker, SummaryPair};
 use tokio::sync::watch;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_group_core::metadata::{Controller as _, Outcome};
+use quorate_multi_raft_core::metadata::{Controller as _, Outcome};
 use quorate_store::{Disk, LogError};
 
 use crate::broker::Broker;

@@ -20,8 +20,8 @@ mod status;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_member::Kind;
-use quorate_node::config::Program;
+use quorate_member_runtime::Kind;
+use quorate_server_base::config::Program;
 
 pub use settings::MemberSettings;
 
@@ -45,5 +45,5 @@ pub fn start() -> ExitCode {
         version: VERSION,
         about: "A Kafka-compatible broker of a CommitLog",
     };
-    quorate_node::program::main(program, member::run, |_| None)
+    quorate_server_base::program::main(program, member::run, |_| None)
 }

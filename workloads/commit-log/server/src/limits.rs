@@ -1,7 +1,7 @@
 //! The broker's limits on client connections and memory, derived from its settings and the open-file limit.
 
-use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
-use quorate_node::http_listeners::ADMIN_MAX_FDS;
+use quorate_server_base::fd_limit::{FdLimit, FdLimitTooLow};
+use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 
 use crate::settings::MemberSettings;
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use quorate_commit_log_core::{Broker, StandaloneController};
-use quorate_member::Member;
-use quorate_member::metadata::MetadataGroup;
-use quorate_node::conn::ClientAuth;
-use quorate_node::http_listeners::HttpListener;
-use quorate_node::patterns::Patterns;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_server_base::conn::ClientAuth;
+use quorate_server_base::http_listeners::HttpListener;
+use quorate_server_base::patterns::Patterns;
 use quorate_store::{Disk, RealFs};
 
 use crate::data::{self, Metrics, Mode, Options};

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use quorate_commit_log_core::log::Retention;
 use quorate_commit_log_core::{Millis, Policy, Settings as BrokerSettings, TopicSettings};
-use quorate_member::{CommonSettings, RaftSettings, ZoneSettings};
-use quorate_node::config::{ConfigErrors, Settings, check_limits};
-use quorate_node::patterns::Patterns;
+use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
+use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
+use quorate_server_base::patterns::Patterns;
 use quorate_wire::commit_log as limits;
 use serde::Serialize;
 
@@ -238,7 +238,7 @@ impl Settings for MemberSettings {
 
 #[cfg(test)]
 mod tests {
-    use quorate_node::config::{Loaded, Program, load_from};
+    use quorate_server_base::config::{Loaded, Program, load_from};
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! The CommitLog broker's `/status` and `/readyz` responses.
 
-use quorate_group::GroupStatusSource;
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_multi_raft::GroupStatusSource;
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::commit_log::{CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD};
 use quorate_wire::{
     LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,

@@ -9,8 +9,8 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE};
 use http::{HeaderMap, StatusCode};
-use quorate_node::http::problem::ApiError;
 use quorate_resp::password_matches;
+use quorate_server_base::http::problem::ApiError;
 use tonic::Status;
 
 /// The client password.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::Router;
-use quorate_node::health::StatusSource;
+use quorate_server_base::health::StatusSource;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;

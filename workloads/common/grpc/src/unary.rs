@@ -15,7 +15,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use prost::Message;
-use quorate_node::http::admission::{Admission, Admitted, ConnectionUsage};
+use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;

@@ -22,6 +22,6 @@ mod settings;
 mod zone;
 
 pub use lifecycle::{Kind, Member};
-pub use quorate_node::accept::{Acceptor, Incoming};
+pub use quorate_server_base::accept::{Acceptor, Incoming};
 pub use settings::{CommonSettings, RaftSettings};
 pub use zone::ZoneSettings;

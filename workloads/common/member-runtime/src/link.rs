@@ -116,7 +116,7 @@ async fn connection(
 mod tests {
     use std::future::{pending, ready};
 
-    use quorate_node::dial::Dialler;
+    use quorate_server_base::dial::Dialler;
     use tokio::net::TcpSocket;
 
     use super::*;

@@ -1,5 +1,5 @@
 //! Runs this member's replica of the Raft group that stores the cluster's metadata, and the workload's controller beside it. The
-//! sans-io part is [`quorate_group_core::metadata`].
+//! sans-io part is [`quorate_multi_raft_core::metadata`].
 
 use std::marker::PhantomData;
 use std::path::PathBuf;
@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
-use quorate_group::admin::Admin;
-use quorate_group::lifecycle::run_until;
-use quorate_group::{GroupAccess, GroupHandle, GroupStatusSource, Handle, Options, Running, data};
-use quorate_group_core::metadata::{self, Action, Controller, Driver, GROUP, Machine};
-use quorate_node::member_info::MemberInfo;
+use quorate_multi_raft::admin::Admin;
+use quorate_multi_raft::lifecycle::run_until;
+use quorate_multi_raft::{
+    GroupAccess, GroupHandle, GroupStatusSource, Handle, Options, Running, data,
+};
+use quorate_multi_raft_core::metadata::{self, Action, Controller, Driver, GROUP, Machine};
 use quorate_raft::MemberAddress;
 use quorate_rocks::{RocksOptions, RocksStore};
+use quorate_server_base::member_info::MemberInfo;
 use quorate_store::Disk;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -93,7 +95,7 @@ impl<M: Machine> MetadataGroup<M> {
         };
         let (disks, machine) = (data.disks.clone(), Arc::new(M::default()));
         let (handle, running) =
-            quorate_group::start(options, disks, machine, listener, &member.registry)
+            quorate_multi_raft::start(options, disks, machine, listener, &member.registry)
                 .await
                 .context("data-dir: the member cannot start; check the disk and its free space")?;
         Ok(Self {

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use quorate_node::accept::{Acceptor, Incoming};
-use quorate_node::conn::{ClientAuth, Conn};
-use quorate_node::dial::Dialler;
-use quorate_node::write_timeout::WriteTimeout;
+use quorate_server_base::accept::{Acceptor, Incoming};
+use quorate_server_base::conn::{ClientAuth, Conn};
+use quorate_server_base::dial::Dialler;
+use quorate_server_base::write_timeout::WriteTimeout;
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
 use tokio::net::TcpListener;

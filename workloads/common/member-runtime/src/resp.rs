@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::accept::{Acceptor, Incoming};
-use quorate_node::tls::Tls;
-use quorate_node::write_timeout::WriteTimeout;
 use quorate_resp::{Limits, Parser};
+use quorate_server_base::accept::{Acceptor, Incoming};
+use quorate_server_base::tls::Tls;
+use quorate_server_base::write_timeout::WriteTimeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

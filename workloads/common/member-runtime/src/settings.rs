@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_node::address::{bind_address_error, name_error, own_names, peer_address_error};
-use quorate_node::config::ConfigErrors;
-use quorate_node::http::origin_policy::OriginPolicy;
-use quorate_node::patterns::Patterns;
-use quorate_node::resolve::split;
-use quorate_node::telemetry::{LogFilter, LogFormat};
+use quorate_server_base::address::{bind_address_error, name_error, own_names, peer_address_error};
+use quorate_server_base::config::ConfigErrors;
+use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::patterns::Patterns;
+use quorate_server_base::resolve::split;
+use quorate_server_base::telemetry::{LogFilter, LogFormat};
 use serde::Serialize;
 
 /// The settings of every member: identity, addresses, certificates, shutdown and logging.
@@ -50,7 +50,7 @@ pub struct CommonSettings {
     /// Log format
     #[arg(long, value_enum, default_value_t = LogFormat::Human)]
     pub log_format: LogFormat,
-    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_group=debug
+    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_multi_raft=debug
     #[arg(long, default_value = "info")]
     pub log_filter: LogFilter,
 }

@@ -1,5 +1,5 @@
 //! Multi-Raft on top of `quorate-raft`: shared WAL, snapshots, client sessions and membership. The crate is sans-io, so
-//! the runtime (`quorate-group`) and the simulator (`quorate-sim`) run the same code.
+//! the runtime (`quorate-multi-raft`) and the simulator (`quorate-sim`) run the same code.
 //!
 //! # Usage
 //! ```text

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_group_core::{GroupId, Refused, Reply, Request, read_state};
+use quorate_multi_raft_core::{GroupId, Refused, Reply, Request, read_state};
 use quorate_store::{Read, StateError};
 use quorate_wire::{ConfiguredMember, GroupStatus};
 

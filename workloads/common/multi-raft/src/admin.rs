@@ -10,11 +10,13 @@ use axum::extract::{FromRequest, Path, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::{Method, StatusCode, Uri};
-use quorate_group_core::{Reply, Request};
-use quorate_node::address::{name_error, peer_address_error};
-use quorate_node::http::body;
-use quorate_node::http::problem::{ApiError, bad_request, internal, no_such_method, no_such_path};
+use quorate_multi_raft_core::{Reply, Request};
 use quorate_raft::{Change, MemberAddress, MemberId};
+use quorate_server_base::address::{name_error, peer_address_error};
+use quorate_server_base::http::body;
+use quorate_server_base::http::problem::{
+    ApiError, bad_request, internal, no_such_method, no_such_path,
+};
 use quorate_wire::{
     AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, Quarantine, RaiseLevel,
     TransferLeader,

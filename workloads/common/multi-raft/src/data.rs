@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
-use quorate_group_core::open_identity;
+use quorate_multi_raft_core::open_identity;
 use quorate_raft::MemberId;
 use quorate_store::{Disk, MapStore, RealFs, StateError, StateStore};
 

@@ -1,6 +1,6 @@
 //! Metric labels, status codes and messages for each [`Degradation`] of a Raft member: a slow, full or stalled disk.
 
-use quorate_group_core::Degradation;
+use quorate_multi_raft_core::Degradation;
 use quorate_wire::{DISK_FULL, DISK_SLOW, DISK_STALLED};
 
 /// Every degradation.

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_group_core::{
+use quorate_multi_raft_core::{
     Degradation, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Refused, Reply, Request,
     Task, TaskResult,
 };
@@ -360,7 +360,11 @@ impl Driver {
         Ok(changed)
     }
 
-    fn log(&mut self, id: WriteId, records: Vec<quorate_group_core::Record>) -> Result<(), Fatal> {
+    fn log(
+        &mut self,
+        id: WriteId,
+        records: Vec<quorate_multi_raft_core::Record>,
+    ) -> Result<(), Fatal> {
         self.state.latencies.logged(&records, Instant::now());
         self.state.logged = id;
         self.metrics.log_rounds.inc();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_group_core::{GroupId, Imported, Input};
+use quorate_multi_raft_core::{GroupId, Imported, Input};
 use quorate_raft::MemberId;
 use tokio::sync::{mpsc, oneshot};
 

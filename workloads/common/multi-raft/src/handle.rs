@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_group_core::{GroupId, Input, Refused, Reply, Request, StateMachine};
-use quorate_node::trace::{self, TraceContext};
+use quorate_multi_raft_core::{GroupId, Input, Refused, Reply, Request, StateMachine};
 use quorate_raft::Now;
+use quorate_server_base::trace::{self, TraceContext};
 use quorate_store::{StateError, StateStore};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -98,7 +98,7 @@ impl Handle {
         reply
     }
 
-    /// The state of all groups: read a group's with [`quorate_group_core::read_state`], after `Reply::Ready`.
+    /// The state of all groups: read a group's with [`quorate_multi_raft_core::read_state`], after `Reply::Ready`.
     pub fn store(&self) -> &Arc<dyn StateStore> {
         &self.store
     }

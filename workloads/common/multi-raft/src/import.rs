@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use quorate_group_core::{
+use quorate_multi_raft_core::{
     Context, GroupId, Import, apply_whole_log, export, quarantine_dir, retire_identity,
 };
 use quorate_raft::MemberId;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use prometheus::Histogram;
-use quorate_group_core::{GroupId, Record};
+use quorate_multi_raft_core::{GroupId, Record};
 use quorate_raft::{Entry, Index};
 
 /// Bounds memory while a group commits nothing. Further batches are not measured.

@@ -1,4 +1,4 @@
-//! The multi-Raft runtime: runs the sans-io groups of `quorate-group-core` on threads, disks and sockets.
+//! The multi-Raft runtime: runs the sans-io groups of `quorate-multi-raft-core` on threads, disks and sockets.
 //!
 //! - The [`driver`] task owns the groups. It drains its inputs, steps the groups once and dispatches the effects. It never
 //!   blocks.

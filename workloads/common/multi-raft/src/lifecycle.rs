@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_group_core::{GroupId, Refused, Reply, Request};
-use quorate_node::health::Heartbeat;
+use quorate_multi_raft_core::{GroupId, Refused, Reply, Request};
+use quorate_server_base::health::Heartbeat;
 
 use crate::handle::Handle;
 use crate::start::Running;

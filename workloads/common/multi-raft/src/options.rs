@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::dial::Dialler;
-use quorate_node::resolve::Resolver;
-use quorate_node::tls::Tls;
+use quorate_server_base::dial::Dialler;
+use quorate_server_base::resolve::Resolver;
+use quorate_server_base::tls::Tls;
 use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 
 /// Options of the runtime. The groups' own timeouts and limits are in `core`.
@@ -15,7 +15,7 @@ pub struct Options {
     /// The cluster that this member belongs to: the UID of its resource. Peers of another are refused.
     pub cluster: String,
     /// Timeouts and limits of the groups. `core.member_address` is how peers find this member.
-    pub core: quorate_group_core::Config,
+    pub core: quorate_multi_raft_core::Config,
     /// Source address of outgoing connections, so that an address-based firewall rule can isolate the member.
     pub bind_address: IpAddr,
     /// Resolves peer names.
@@ -32,7 +32,7 @@ impl Options {
     /// The defaults.
     pub fn new(
         cluster: impl Into<String>,
-        core: quorate_group_core::Config,
+        core: quorate_multi_raft_core::Config,
         bind_address: IpAddr,
     ) -> Self {
         Self {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use quorate_group_core::Refused;
-use quorate_node::http::problem::{ApiError, busy};
+use quorate_multi_raft_core::Refused;
 use quorate_raft as raft;
+use quorate_server_base::http::problem::{ApiError, busy};
 
 /// Roughly the duration of an election.
 const RETRY_AFTER_ELECTION: Duration = Duration::from_secs(1);

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_group_core::{PeerBody, PeerMessage, Reply};
-use quorate_node::trace::TraceContext;
+use quorate_multi_raft_core::{PeerBody, PeerMessage, Reply};
 use quorate_raft::MemberId;
+use quorate_server_base::trace::TraceContext;
 use tracing::Span;
 
 /// Bounds the memory that a faulty peer can pin. Normally each span ends with its reply.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use prometheus::Registry;
-use quorate_group_core::{Identity, Input, RecoverError, Recovered, StateMachine, recover};
+use quorate_multi_raft_core::{Identity, Input, RecoverError, Recovered, StateMachine, recover};
 use quorate_store::{Disk, StateStore};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -190,7 +190,7 @@ pub async fn start(
 }
 
 async fn read(
-    config: quorate_group_core::Config,
+    config: quorate_multi_raft_core::Config,
     disks: Disks,
     origin: Instant,
 ) -> Result<Recovered, StartError> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::{Degradation, GroupId, Groups};
+use quorate_multi_raft_core::{Degradation, GroupId, Groups};
 use quorate_raft::{MemberAddress, MemberId, Now};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
 use tokio::sync::watch;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_group_core::{Degradation, GroupId};
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_multi_raft_core::{Degradation, GroupId};
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::{MAX_LISTED_GROUPS, MemberProblem, MemberState, MemberStatus, Role};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

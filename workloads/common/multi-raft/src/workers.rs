@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use quorate_group_core::{
+use quorate_multi_raft_core::{
     Context, GroupId, Input, StateMachine, Task, TaskKind, TaskQueue, TaskResult, run,
 };
 use quorate_store::{Disk, StateStore};

@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use quorate_group_core::{LogWriter, Record};
+use quorate_multi_raft_core::{LogWriter, Record};
 use quorate_raft::WriteId;
 use quorate_store::LogError;
 

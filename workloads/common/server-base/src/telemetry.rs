@@ -16,7 +16,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// A log filter in tracing's `EnvFilter` syntax, such as `info` or `info,quorate_group=debug`.
+/// A log filter in tracing's `EnvFilter` syntax, such as `info` or `info,quorate_multi_raft=debug`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct LogFilter(String);
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn filter_is_validated_when_parsed() {
-        assert!("info,quorate_group=debug".parse::<LogFilter>().is_ok());
-        assert!("info,quorate_group=loud".parse::<LogFilter>().is_err());
+        assert!("info,quorate_multi_raft=debug".parse::<LogFilter>().is_ok());
+        assert!("info,quorate_multi_raft=loud".parse::<LogFilter>().is_err());
     }
 }

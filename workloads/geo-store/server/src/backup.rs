@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::node::backup::{export, import};
 use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
-use quorate_member::backup::{Backup, Backups, Sink, Snapshot};
+use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot};
 use quorate_rocks::CachedStore;
 use quorate_store::Read;
 use quorate_store::StateStore as _;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use quorate_geo_store_core::proto::FILE_DESCRIPTOR_SET;
 use quorate_grpc::password::guarded;
 use quorate_grpc::tools::{self, HealthReporter};
-use quorate_member::Member;
-use quorate_node::conn::ClientAuth;
-use quorate_node::fd_limit::FdLimit;
-use quorate_node::http::origin_policy::OriginPolicy;
-use quorate_node::http_listeners::{ADMIN_MAX_FDS, HttpListener};
-use quorate_node::password;
+use quorate_member_runtime::Member;
+use quorate_server_base::conn::ClientAuth;
+use quorate_server_base::fd_limit::FdLimit;
+use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::http_listeners::{ADMIN_MAX_FDS, HttpListener};
+use quorate_server_base::password;
 use tokio::task::JoinHandle;
 
 use crate::data_dir::MAX_OPEN_TABLES;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
-use quorate_node::health::Heartbeat;
 use quorate_rocks::CachedStore;
+use quorate_server_base::health::Heartbeat;
 use quorate_store::StateError;
 use quorate_store::StateStore as _;
 use tokio_util::sync::CancellationToken;

@@ -35,7 +35,7 @@ mod watches;
 
 use std::process::ExitCode;
 
-use quorate_node::config::Program;
+use quorate_server_base::config::Program;
 
 pub use settings::MemberSettings;
 
@@ -49,7 +49,7 @@ pub fn start() -> ExitCode {
     let exit_code = |error: &anyhow::Error| {
         error
             .is::<runtime::Fatal>()
-            .then_some(quorate_group::EXIT_CODE)
+            .then_some(quorate_multi_raft::EXIT_CODE)
     };
-    quorate_node::program::main(program, member::run, exit_code)
+    quorate_server_base::program::main(program, member::run, exit_code)
 }

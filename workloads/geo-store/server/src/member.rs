@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_member::backup::Backups;
-use quorate_member::peer::PeerConfig;
-use quorate_member::{Kind, Member};
-use quorate_node::health::Heartbeat;
+use quorate_member_runtime::backup::Backups;
+use quorate_member_runtime::peer::PeerConfig;
+use quorate_member_runtime::{Kind, Member};
+use quorate_server_base::health::Heartbeat;
 use tokio::time::{sleep, timeout};
 
 use crate::backup::{self, ReplicaSnapshot};

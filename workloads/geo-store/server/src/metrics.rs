@@ -6,7 +6,7 @@ use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
 };
 use quorate_geo_store_core::api::{Error, Response};
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 
 /// The values of the `protocol` label, by [`Protocol`].
 const PROTOCOLS: [&str; 3] = ["http", "grpc", "resp"];

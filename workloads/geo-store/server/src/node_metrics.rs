@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use prometheus::{Gauge, GaugeVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use quorate_geo_store_core::node::Status;
 use quorate_geo_store_core::replica::ConflictKind;
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 use strum::VariantArray;
 
 /// How often the divergence to each other region is checked against the objective.

@@ -8,9 +8,9 @@ use prometheus::Registry;
 use quorate_geo_store_core::node::{Config, Input};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
-use quorate_member::peer::PeerConfig;
-use quorate_node::health::Heartbeat;
+use quorate_member_runtime::peer::PeerConfig;
 use quorate_rocks::CachedStore;
+use quorate_server_base::health::Heartbeat;
 use quorate_store::StateError;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -120,7 +120,7 @@ impl Runtime {
             problem,
         ));
         let (is_full, changes) = watch::channel(false);
-        tasks.spawn(quorate_group::space::watch(
+        tasks.spawn(quorate_multi_raft::space::watch(
             data.disk,
             settings.free_space_reserve_bytes,
             driver.metrics.free_bytes.clone(),

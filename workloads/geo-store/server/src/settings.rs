@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use quorate_geo_store_core::node::MemberId;
-use quorate_member::CommonSettings;
-use quorate_member::backup::BackupSettings;
-use quorate_node::address::name_error;
-use quorate_node::config::{ConfigErrors, Settings};
+use quorate_member_runtime::CommonSettings;
+use quorate_member_runtime::backup::BackupSettings;
+use quorate_server_base::address::name_error;
+use quorate_server_base::config::{ConfigErrors, Settings};
 use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 use serde::Serialize;
 
@@ -145,7 +145,7 @@ impl Settings for MemberSettings {
 /// Parses a member's flags, given as one line.
 #[cfg(test)]
 pub fn parse(flags: &str) -> Result<MemberSettings, String> {
-    use quorate_node::config::{Loaded, Program, load_from};
+    use quorate_server_base::config::{Loaded, Program, load_from};
     let program = Program {
         name: "member",
         version: "1",

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate_geo_store_core::node::MemberId;
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::geo_store::{GeoStoreMemberStatus, Region};
 use quorate_wire::{
     DISK_FULL, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,

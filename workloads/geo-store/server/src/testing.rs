@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus::Registry;
-use quorate_member::peer::PeerConfig;
-use quorate_node::dial::Dialler;
-use quorate_node::health::Heartbeat;
+use quorate_member_runtime::peer::PeerConfig;
+use quorate_server_base::dial::Dialler;
+use quorate_server_base::health::Heartbeat;
 use quorate_wire::geo_store::{Region, Topology};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

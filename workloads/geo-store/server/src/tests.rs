@@ -38,7 +38,7 @@ async fn add(member: &TestMember, by: i64) -> Result<i128, Error> {
 }
 
 fn has_metric(member: &TestMember, line: &str) -> bool {
-    let text = quorate_node::metrics::text(&member.registry).unwrap();
+    let text = quorate_server_base::metrics::text(&member.registry).unwrap();
     text.lines()
         .any(|it| it.strip_prefix("quorate_geo_store_") == Some(line))
 }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use quorate_geo_store_core::node::Input;
-use quorate_node::address::name_error;
-use quorate_node::resolve::split;
-use quorate_node::watched_file::WatchedFile;
+use quorate_server_base::address::name_error;
+use quorate_server_base::resolve::split;
+use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::geo_store::{ORDINAL, Region, Topology};
 use tokio::sync::watch;
 

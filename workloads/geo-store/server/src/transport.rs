@@ -10,10 +10,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 use quorate_geo_store_core::node::{Input, MAX_MESSAGE_BYTES, MemberId};
-use quorate_member::bus::read_all;
-use quorate_member::link::Link;
-use quorate_member::peer::PeerConfig;
-use quorate_node::metrics::register;
+use quorate_member_runtime::bus::read_all;
+use quorate_member_runtime::link::Link;
+use quorate_member_runtime::peer::PeerConfig;
+use quorate_server_base::metrics::register;
 use quorate_wire::geo_store::Topology;
 use tokio::net::TcpListener;
 

@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_group_core::metadata::{Get, Machine};
-use quorate_group_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::metadata::{Get, Machine};
+use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use crate::planted::planted; // test-only bugs that the simulator must find
@@ -185,7 +185,7 @@ fn delete_range(txn: &mut Txn<'_, '_>, start: &str, end: &str) -> Result<(), Sta
 
 #[cfg(test)]
 mod tests {
-    use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+    use quorate_multi_raft_core::conformance::{assert_stops_at_command, assert_stops_at_state};
 
     use super::*;
 

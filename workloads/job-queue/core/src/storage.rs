@@ -8,8 +8,8 @@
 
 use std::ops::Range;
 
-use quorate_group_core::machine_prefix;
-use quorate_group_core::metadata::GROUP;
+use quorate_multi_raft_core::machine_prefix;
+use quorate_multi_raft_core::metadata::GROUP;
 use quorate_store::{Read, StateError};
 use serde_json::Value;
 
@@ -66,7 +66,7 @@ pub(crate) fn scan(
         &mut |key, value| {
             let key = String::from_utf8_lossy(&key[machine_prefix(GROUP).len()..]);
             visit(&key, value).unwrap_or_else(|error| {
-                result = Err(quorate_group_core::undecodable(&key, error));
+                result = Err(quorate_multi_raft_core::undecodable(&key, error));
                 false
             })
         },

@@ -1,4 +1,4 @@
-//! Tests the translation of Pods. `xtask/tests/kubernetes/job_queue.rs` tests the backend on a real cluster.
+//! Tests the translation of Pods. `tests/kubernetes/job_queue.rs` tests the backend on a real cluster.
 
 use std::sync::Arc;
 

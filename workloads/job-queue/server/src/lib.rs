@@ -9,10 +9,10 @@ mod worker;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_group::{EXIT_CODE, Fatal};
 use quorate_job_queue_core::machine::FORMAT;
-use quorate_member::{Kind, Member};
-use quorate_node::config::Program;
+use quorate_member_runtime::{Kind, Member};
+use quorate_multi_raft::{EXIT_CODE, Fatal};
+use quorate_server_base::config::Program;
 
 pub use settings::MemberSettings;
 
@@ -38,7 +38,7 @@ pub fn start() -> ExitCode {
         version: KIND.version,
         about: "A scheduler or a worker of a JobQueue",
     };
-    quorate_node::program::main(program, run, |error| {
+    quorate_server_base::program::main(program, run, |error| {
         error.is::<Fatal>().then_some(EXIT_CODE)
     })
 }

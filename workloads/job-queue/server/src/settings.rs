@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use quorate_member::backup::BackupSettings;
-use quorate_member::{CommonSettings, RaftSettings};
-use quorate_node::config::{ConfigErrors, Settings};
-use quorate_node::resolve::split;
+use quorate_member_runtime::backup::BackupSettings;
+use quorate_member_runtime::{CommonSettings, RaftSettings};
+use quorate_server_base::config::{ConfigErrors, Settings};
+use quorate_server_base::resolve::split;
 use quorate_wire::job_queue::Amounts;
 
 /// The flags, variables and file keys.

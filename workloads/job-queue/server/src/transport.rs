@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use quorate_node::conn::Conn;
+use quorate_server_base::conn::Conn;
 
 include!(concat!(env!("OUT_DIR"), "/quorate.jobqueue.v1.rs"));
 

@@ -1,7 +1,7 @@
 //! RaftCluster's Raft state machine: applies committed commands to the key-value state.
 
 use bytes::{Buf, Bytes};
-use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use crate::command::{Command, InvalidCommand, Operation};
@@ -178,7 +178,7 @@ fn write(
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use quorate_group_core::conformance::assert_stops_at_command;
+    use quorate_multi_raft_core::conformance::assert_stops_at_command;
 
     use super::*;
     use crate::command::{Condition, Expect};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use quorate_group_core::machine_prefix;
+use quorate_multi_raft_core::machine_prefix;
 use quorate_store::{Read, StateError};
 
 use crate::machine::Table;

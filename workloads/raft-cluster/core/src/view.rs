@@ -1,7 +1,7 @@
 //! Reads RaftCluster's key-value state: one key, or a page of a key range.
 
 use bytes::Bytes;
-use quorate_group_core::{GroupId, machine_prefix};
+use quorate_multi_raft_core::{GroupId, machine_prefix};
 use quorate_store::{Read, StateError};
 
 use crate::layout::{RECORDS, REVISION, decode_revision, prefix_end, record_key};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::Router;
-use quorate_member::Kind;
+use quorate_member_runtime::Kind;
 use quorate_store::Disk;
 
 use crate::VERSION;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use quorate_group::data::{self, Data};
-use quorate_group::{Handle, Options, Running, TransportLimits};
-use quorate_group_core::Config;
-use quorate_member::Member;
-use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
-use quorate_node::http_listeners::ADMIN_MAX_FDS;
+use quorate_member_runtime::Member;
+use quorate_multi_raft::data::{self, Data};
+use quorate_multi_raft::{Handle, Options, Running, TransportLimits};
+use quorate_multi_raft_core::Config;
 use quorate_raft::MemberAddress;
 use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
+use quorate_server_base::fd_limit::{FdLimit, FdLimitTooLow};
+use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use tokio::net::TcpListener;
 
 use crate::GROUP;
@@ -68,7 +68,7 @@ pub async fn start(
         options(member, settings, build, fd_budget),
         data.disks.clone(),
     );
-    let started = quorate_group::start(options, disks, watches, listener, &member.registry);
+    let started = quorate_multi_raft::start(options, disks, watches, listener, &member.registry);
     let (handle, running) = started.await.with_context(|| {
         let dir = settings.data_dir.display();
         format!("data-dir: the member cannot start on {dir}; check the disk and its free space")
@@ -100,7 +100,7 @@ fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> an
     };
     let (cluster, name) = (&settings.common.cluster, &settings.common.name);
     if let Some(survivor) = settings.survivor() {
-        quorate_group::retire_survivor(&settings.data_dir, cluster, survivor)?;
+        quorate_multi_raft::retire_survivor(&settings.data_dir, cluster, survivor)?;
     }
     data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
         let store = RocksStore::open(dir, &options)?;

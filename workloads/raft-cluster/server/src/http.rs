@@ -21,12 +21,12 @@ use ::http::{HeaderName, Uri};
 use axum::Router;
 use axum::routing::{get, post};
 use bytes::Bytes;
-use quorate_group::GroupAccess;
-use quorate_group_core::{Refused, Reply, Request};
-use quorate_node::http::admission::Admission;
-use quorate_node::http::body;
-use quorate_node::http::problem::{ApiError, method_not_allowed, no_such_path};
-use quorate_node::resolve::{Resolver, split};
+use quorate_multi_raft::GroupAccess;
+use quorate_multi_raft_core::{Refused, Reply, Request};
+use quorate_server_base::http::admission::Admission;
+use quorate_server_base::http::body;
+use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
+use quorate_server_base::resolve::{Resolver, split};
 use tokio::sync::Semaphore;
 
 use crate::settings::MemberSettings;

@@ -16,7 +16,7 @@ pub use program::start;
 pub use settings::MemberSettings;
 
 /// The only group of a RaftCluster.
-pub const GROUP: quorate_group_core::GroupId = 1;
+pub const GROUP: quorate_multi_raft_core::GroupId = 1;
 
 /// The version of the released build.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

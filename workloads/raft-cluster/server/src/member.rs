@@ -2,13 +2,13 @@
 
 use std::future::pending;
 
-use quorate_group::GroupStatusSource;
-use quorate_group::admin::Admin;
-use quorate_group::lifecycle::{probe_liveness, run_until};
-use quorate_member::Member;
-use quorate_member::backup::{Backups, group_routes};
-use quorate_node::conn::ClientAuth;
-use quorate_node::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
+use quorate_member_runtime::Member;
+use quorate_member_runtime::backup::{Backups, group_routes};
+use quorate_multi_raft::GroupStatusSource;
+use quorate_multi_raft::admin::Admin;
+use quorate_multi_raft::lifecycle::{probe_liveness, run_until};
+use quorate_server_base::conn::ClientAuth;
+use quorate_server_base::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
 
 use crate::GROUP;
 use crate::build_variant::Build;

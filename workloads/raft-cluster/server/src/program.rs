@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use quorate_group::{EXIT_CODE, Fatal};
-use quorate_node::config::Program;
-use quorate_node::program;
+use quorate_multi_raft::{EXIT_CODE, Fatal};
+use quorate_server_base::config::Program;
+use quorate_server_base::program;
 
 use crate::build_variant::Build;
 use crate::member::run;

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_member::backup::BackupSettings;
-use quorate_member::{CommonSettings, RaftSettings};
-use quorate_node::config::{ConfigErrors, Settings, check_limits};
-use quorate_node::http::origin_policy::OriginPolicy;
-use quorate_node::patterns::Patterns;
+use quorate_member_runtime::backup::BackupSettings;
+use quorate_member_runtime::{CommonSettings, RaftSettings};
+use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
+use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::patterns::Patterns;
 use quorate_wire::raft_cluster as limits;
 use serde::Serialize;
 
@@ -105,7 +105,7 @@ pub struct MemberSettings {
 impl MemberSettings {
     /// The member to rebuild from.
     pub fn survivor(&self) -> Option<quorate_raft::MemberId> {
-        quorate_group::parse_id(self.rebuild_from.as_deref()?)
+        quorate_multi_raft::parse_id(self.rebuild_from.as_deref()?)
     }
 
     /// The group's limit on pending command bytes. It leaves room for the largest admitted body plus its key and encoding.
@@ -158,7 +158,7 @@ const COMMAND_OVERHEAD_BYTES: usize = 64 << 10;
 mod tests {
     use std::ffi::OsString;
 
-    use quorate_node::config::{Loaded, Program, load_from};
+    use quorate_server_base::config::{Loaded, Program, load_from};
 
     use super::*;
 

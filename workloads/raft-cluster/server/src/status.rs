@@ -1,7 +1,7 @@
 //! A RaftCluster member's `/status` and `/readyz` responses. Test builds can force it to be unready.
 
-use quorate_group::GroupStatusSource;
-use quorate_node::health::StatusSource;
+use quorate_multi_raft::GroupStatusSource;
+use quorate_server_base::health::StatusSource;
 use quorate_wire::MemberStatus;
 
 use crate::build_variant::Build;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_group_core::{StateMachine, Txn};
+use quorate_multi_raft_core::{StateMachine, Txn};
 use quorate_raft_cluster_core::{ChangeFeed, KeyValue};
 use quorate_store::StateError;
 use tokio::sync::{Notify, Semaphore};

@@ -10,7 +10,7 @@ use axum::response::Response;
 use axum::routing::post;
 use quorate_grpc::tools::{self, HealthReporter};
 use quorate_grpc::unary::{ReadError, Unary, reply};
-use quorate_node::http::admission::{Admission, ConnectionUsage};
+use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 
 use crate::batch;
 use crate::envoy::{self, Envoy};

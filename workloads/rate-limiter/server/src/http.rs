@@ -12,10 +12,10 @@ use axum::routing::post;
 use axum::{Json, Router};
 use futures::future::join_all;
 use quorate_grpc::unary::BODY_TIMEOUT;
-use quorate_node::http::admission::{Admission, ConnectionUsage};
-use quorate_node::http::body::{self, Object, object};
-use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
+use quorate_server_base::http::admission::{Admission, ConnectionUsage};
+use quorate_server_base::http::body::{self, Object, object};
+use quorate_server_base::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -31,8 +31,8 @@ mod verdict;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_member::Kind;
-use quorate_node::config::Program;
+use quorate_member_runtime::Kind;
+use quorate_server_base::config::Program;
 
 pub use settings::MemberSettings;
 
@@ -56,5 +56,5 @@ pub fn start() -> ExitCode {
         version: VERSION,
         about: "A member of a RateLimiter",
     };
-    quorate_node::program::main(program, member::run, |_| None)
+    quorate_server_base::program::main(program, member::run, |_| None)
 }

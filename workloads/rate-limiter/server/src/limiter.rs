@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_node::health::Heartbeat;
 use quorate_rate_limiter_core::{CounterOp, Decision, DecisionMode, Descriptor, Overdraft};
+use quorate_server_base::health::Heartbeat;
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 use tokio::time::interval;
 

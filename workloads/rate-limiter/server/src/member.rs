@@ -4,10 +4,10 @@ use std::future::pending;
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
-use quorate_member::Member;
-use quorate_member::metadata::MetadataGroup;
-use quorate_node::watched_file::WatchedFile;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_rate_limiter_core::ring;
+use quorate_server_base::watched_file::WatchedFile;
 
 use crate::clients::ClientListeners;
 use crate::counter_store::CounterStore;

@@ -2,8 +2,8 @@
 //! was full, with all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
-use quorate_node::metrics::register;
 use quorate_rate_limiter_core::{CounterOp, OpResult, Rule, Source};
+use quorate_server_base::metrics::register;
 
 use crate::rules::OVERRIDE_NAME;
 

@@ -6,9 +6,9 @@ pub mod commands;
 use std::sync::Arc;
 
 use quorate_grpc::password::Password;
-use quorate_member::resp::RespListener;
-use quorate_node::tls::Tls;
+use quorate_member_runtime::resp::RespListener;
 use quorate_resp::Limits;
+use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 

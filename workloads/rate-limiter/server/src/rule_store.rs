@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use anyhow::Context;
-use quorate_node::watched_file::WatchedFile;
 use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL};
 use quorate_rate_limiter_core::{Rules, Sharing};
+use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::rate_limiter::RuleSet;
 
 use crate::metrics::{Metrics, RuleMetrics};

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use quorate_member::{CommonSettings, RaftSettings};
-use quorate_node::config::{ConfigErrors, Settings, check_limits};
+use quorate_member_runtime::{CommonSettings, RaftSettings};
+use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
 use quorate_wire::rate_limiter as limits;
 use serde::Serialize;
 
@@ -100,7 +100,7 @@ impl Settings for MemberSettings {
 
 #[cfg(test)]
 mod tests {
-    use quorate_node::config::{Loaded, Program, load_from};
+    use quorate_server_base::config::{Loaded, Program, load_from};
 
     use super::*;
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_group::GroupStatusSource;
-use quorate_member::Member;
-use quorate_member::metadata::MetadataGroup;
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_multi_raft::GroupStatusSource;
 use quorate_rate_limiter_core::ring::Machine;
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::rate_limiter::BAD_RULES;
 use quorate_wire::{MemberProblem, MemberState, MemberStatus, SummaryPair};
 use tokio_util::sync::CancellationToken;

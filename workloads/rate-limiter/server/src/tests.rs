@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use prometheus::Registry;
 use prost::Message;
-use quorate_member::resp::Handler;
+use quorate_member_runtime::resp::Handler;
 use quorate_rate_limiter_core::ring::Command;
 use quorate_resp::{Limits, Parser};
 use quorate_wire::rate_limiter::RuleSet;
@@ -55,7 +55,10 @@ fn limiter_with(set: RuleSet) -> (Arc<Limiter>, Arc<RuleStore>) {
 fn router(limiter: &Arc<Limiter>, has_headers: bool) -> axum::Router {
     let limiter = Arc::clone(limiter);
     let envoy = crate::envoy::Envoy::new(Arc::clone(&limiter), has_headers);
-    let admission = Arc::new(quorate_node::http::admission::Admission::new(8, 1 << 20));
+    let admission = Arc::new(quorate_server_base::http::admission::Admission::new(
+        8,
+        1 << 20,
+    ));
     let api = Api {
         limiter,
         name: "a-0".into(),
@@ -531,7 +534,7 @@ async fn capacity_rejections_are_exported_under_both_names() {
         rejected += u32::from(post(&limiter, "/api/v1/check", body).await.0 != 200);
     }
     assert!(rejected > 0);
-    let text = quorate_node::metrics::text(&registry).unwrap();
+    let text = quorate_server_base::metrics::text(&registry).unwrap();
     for name in ["capacity_rejections", "crowded_out"] {
         let line = format!("\nquorate_rate_limiter_{name}_total {rejected}\n");
         assert!(text.contains(&line), "{line}: {text}");

@@ -1,4 +1,4 @@
-//! Backward compatibility check: lists the fields of the servers' `/status` document, from the serde types in `operator/wire`.
+//! Backward compatibility check: lists the fields of the servers' `/status` document, from the serde types in `libs/wire`.
 
 use anyhow::{Context, Result, bail, ensure};
 use syn::ext::IdentExt;

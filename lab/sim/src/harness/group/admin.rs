@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_group_core::Request;
+use quorate_multi_raft_core::Request;
 use quorate_raft::{Change, CorrelationId, MemberId};
 
 use super::GROUP;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use quorate_group_core::Request;
-use quorate_group_core::metadata::{Action, Controller, Driver};
+use quorate_multi_raft_core::Request;
+use quorate_multi_raft_core::metadata::{Action, Controller, Driver};
 use quorate_store::MapStore;
 
 use super::{GROUP, GroupEvent};

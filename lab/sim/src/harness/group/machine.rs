@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use quorate_group_core::{StateMachine, Txn};
+use quorate_multi_raft_core::{StateMachine, Txn};
 use quorate_raft::Index;
 use quorate_store::StateError;
 

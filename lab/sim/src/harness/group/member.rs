@@ -1,11 +1,11 @@
 //! A simulated Raft member: recovery from the disk, event loop rounds and peer messages. It stands in for the event loop of the
-//! production runtime, `quorate-group`.
+//! production runtime, `quorate-multi-raft`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_group_core::{
+use quorate_multi_raft_core::{
     Config, Effect, Groups, Input, LogWriter, PeerBody, PeerMessage, Reply, Task, decode_message,
     encode_message, open_identity, recover,
 };

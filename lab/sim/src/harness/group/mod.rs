@@ -1,4 +1,4 @@
-//! A real Raft group inside the simulated processes: `quorate-group-core` with its WAL, snapshots and state store on the
+//! A real Raft group inside the simulated processes: `quorate-multi-raft-core` with its WAL, snapshots and state store on the
 //! nodes' disks.
 //!
 //! | module | contents |
@@ -19,8 +19,8 @@ mod storage;
 
 use std::sync::Arc;
 
-pub use quorate_group_core::metadata::GROUP;
-use quorate_group_core::{
+pub use quorate_multi_raft_core::metadata::GROUP;
+use quorate_multi_raft_core::{
     Effect, Input, PeerMessage, Record, Reply, Request, StateMachine, TaskResult,
 };
 use quorate_raft::{CorrelationId, Index, MemberAddress, MemberId, Raft, Role, Term};
@@ -59,7 +59,7 @@ impl GroupConfig {
         GroupConfig {
             members,
             machine: Arc::new(machine),
-            feature_level: quorate_group_core::FIRST_LEVEL,
+            feature_level: quorate_multi_raft_core::FIRST_LEVEL,
             upgrade_at: 0,
             network: FaultRates::default(),
             is_managed: true,

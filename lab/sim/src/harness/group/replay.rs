@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_group_core::{Context, Task, run};
+use quorate_multi_raft_core::{Context, Task, run};
 use quorate_raft::{Entry, Index};
 use quorate_store::{Disk, MapStore, MemFs, Read};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use quorate_group_core::{Context, Input, Record, Task, TaskQueue, TaskResult, run};
+use quorate_multi_raft_core::{Context, Input, Record, Task, TaskQueue, TaskResult, run};
 use quorate_raft::WriteId;
 use quorate_store::{Batch, Disk, MapStore, Read, StateError, StateStore};
 

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
+use quorate_dry_run::FakeApi;
 use quorate_engine::Snapshot;
-use quorate_forecast::FakeApi;
-use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
 use quorate_plan::testing::group::{ConfigMember, Configuration, FakeGroup, Id, format_id};
 use quorate_plan::{GROUP_MARK, INCARNATION};
+use quorate_statefulset_model::{is_terminating, ordinal, pod_name, revision_of};
 use quorate_wire::{MemberState, Suffrage};
 
 use super::nodes::{Disk, KIND, Nodes, SET};

@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PodStatus;
-use quorate_model::pod_name;
 use quorate_plan::INCARNATION;
 use quorate_plan::testing::group::{Id, format_id};
+use quorate_statefulset_model::pod_name;
 use quorate_wire::{MemberState, Suffrage};
 use serde_json::Value;
 

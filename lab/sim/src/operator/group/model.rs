@@ -3,9 +3,9 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use quorate_engine::Snapshot;
-use quorate_model::{is_synced, ordinal, pod_name};
 use quorate_plan::Action;
 use quorate_plan::testing::group::FakeGroup;
+use quorate_statefulset_model::{is_synced, ordinal, pod_name};
 use quorate_wire::{MemberRequest, MemberState, MemberStatus, Suffrage};
 
 use super::checker::ClusterState;

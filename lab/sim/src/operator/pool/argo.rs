@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::revision_of;
 use quorate_plan::{AnalysisRun, Argo, analysis_run};
+use quorate_statefulset_model::revision_of;
 use serde_json::{Value, json};
 
 use crate::operator::cluster::{Cluster, Process};

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_forecast::{FakeApi, set_of};
-use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
+use quorate_dry_run::{FakeApi, set_of};
 use quorate_plan::Observed;
 use quorate_plan::testing::FakeMembers;
 use quorate_plan::testing::group::{Configuration, Id};
+use quorate_statefulset_model::{is_terminating, ordinal, pod_name, revision_of};
 use quorate_wire::Suffrage;
 use serde_json::Value;
 

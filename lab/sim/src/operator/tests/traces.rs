@@ -2,7 +2,7 @@
 //! They must behave like a plain StatefulSet, whose traces are checked against real Kubernetes.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_model::testing::{Replay, TRACES, Trace, View, plain};
+use quorate_statefulset_model::testing::{Replay, TRACES, Trace, View, plain};
 
 use super::for_every_kind;
 use crate::operator::cluster::NAME;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_group_core::{Outcome, Refused, Reply, Request, Write, read_state};
+use quorate_multi_raft_core::{Outcome, Refused, Reply, Request, Write, read_state};
 use quorate_raft::{CorrelationId, Index, Role};
 use quorate_raft_cluster_core::{
     Command, CommandResponse, Condition, Expect, Operation, Verdict, View,

@@ -6,7 +6,7 @@ mod model;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_group_core::read_state;
+use quorate_multi_raft_core::read_state;
 use quorate_raft_cluster_core::{PageQuery, View};
 
 pub(super) use client::{Client, Op};

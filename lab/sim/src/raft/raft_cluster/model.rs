@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorate_group_core::Outcome;
+use quorate_multi_raft_core::Outcome;
 use quorate_raft::{Index, Term};
 use quorate_raft_cluster_core::{Command, CommandResponse, Expect, Operation, Verdict};
 

@@ -15,7 +15,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use quorate_cache_core::{CircuitBreaker, Origin};
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::Semaphore;

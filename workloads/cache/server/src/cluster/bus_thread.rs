@@ -10,8 +10,8 @@ use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::{
     ControllerRequest, Envelope, Keepalive, MAX_FRAME, Message, Name, Role,
 };
-use quorate_member::bus::{Bus, read_all};
-use quorate_member::metadata::QUEUE_CAPACITY;
+use quorate_member_runtime::bus::{Bus, read_all};
+use quorate_member_runtime::metadata::QUEUE_CAPACITY;
 use quorate_wire::cache::MAX_MEMBERS;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc;

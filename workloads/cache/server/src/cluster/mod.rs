@@ -15,9 +15,9 @@ use quorate_cache_core::cluster::control::{Controller, Event};
 use quorate_cache_core::cluster::{
     Acknowledge, Endpoint, MapStateMachine, Message, Name, ProcessId, Settings,
 };
-use quorate_member::Member;
-use quorate_member::metadata::{MetadataGroup, QUEUE_CAPACITY};
-use quorate_member::peer::PeerConfig;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::{MetadataGroup, QUEUE_CAPACITY};
+use quorate_member_runtime::peer::PeerConfig;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 

@@ -14,7 +14,7 @@ use quorate_cache_core::cluster::{
     ClusterMap, ControllerRequest, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
 };
 use quorate_cache_core::{Engine, Millis, Publication};
-use quorate_member::bus::Bus;
+use quorate_member_runtime::bus::Bus;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::clock::Clock;

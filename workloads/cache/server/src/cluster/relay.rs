@@ -8,7 +8,7 @@ use prometheus::IntCounter;
 use quorate_cache_core::Publication;
 use quorate_cache_core::cluster::member::Node;
 use quorate_cache_core::cluster::{Envelope, Message, Name};
-use quorate_member::bus::Bus;
+use quorate_member_runtime::bus::Bus;
 
 use crate::data::Reservation;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_cache_core::cluster::Envelope;
 use quorate_cache_core::cluster::member::Input;
-use quorate_member::bus::Bus;
+use quorate_member_runtime::bus::Bus;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 

@@ -14,9 +14,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use quorate_cache_core::cluster::member::{Barrier, Release};
-use quorate_node::conn::Conn;
-use quorate_node::write_timeout::WriteTimeout;
 use quorate_resp::Parser;
+use quorate_server_base::conn::Conn;
+use quorate_server_base::write_timeout::WriteTimeout;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::clients::Client;

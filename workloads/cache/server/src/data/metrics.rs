@@ -5,7 +5,7 @@ use prometheus::local::LocalHistogram;
 use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 
 use super::Report;
 

@@ -31,9 +31,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
-use quorate_member::{Acceptor, Incoming};
-use quorate_node::health::Heartbeat;
-use quorate_node::tls::Tls;
+use quorate_member_runtime::{Acceptor, Incoming};
+use quorate_server_base::health::Heartbeat;
+use quorate_server_base::tls::Tls;
 use quorate_wire::cache::CacheMemberStatus;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;

@@ -334,7 +334,7 @@ fn evictions_and_expirations_are_exported_under_both_names() {
     let mut report = super::Report::default();
     (report.statistics.evicted, report.statistics.expired) = (3, 5);
     Metrics::new(&registry).unwrap().publish(&report);
-    let text = quorate_node::metrics::text(&registry).unwrap();
+    let text = quorate_server_base::metrics::text(&registry).unwrap();
     for line in [
         "quorate_cache_evicted_keys_total 3",
         "quorate_cache_gone_total{reason=\"evicted\"} 3",

@@ -3,7 +3,7 @@
 use ::http::{HeaderMap, Uri};
 use axum::body::{Body, HttpBody};
 use http_body_util::BodyExt;
-use quorate_node::http::problem::{HttpError, bad_request, slow_body, too_large};
+use quorate_server_base::http::problem::{HttpError, bad_request, slow_body, too_large};
 use tokio::time::timeout;
 
 use super::{Api, REQUEST_TIMEOUT};

@@ -2,7 +2,7 @@
 
 use ::http::header::{LOCATION, WWW_AUTHENTICATE};
 use ::http::{HeaderName, StatusCode, Uri};
-use quorate_node::http::problem::{ApiError, HttpError};
+use quorate_server_base::http::problem::{ApiError, HttpError};
 
 use super::Api;
 use crate::data::{ReserveError, RespValue};

@@ -6,10 +6,10 @@ use ::http::{HeaderMap, StatusCode, Uri};
 use axum::Json;
 use axum::extract::State;
 use quorate_cache_core::cluster::{ClusterMap, Shard};
-use quorate_node::http::base64::Base64;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, HttpError};
 use quorate_resp::Request;
+use quorate_server_base::http::base64::Base64;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, HttpError};
 use serde::Serialize;
 
 use super::Api;

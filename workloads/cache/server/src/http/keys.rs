@@ -9,12 +9,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use quorate_node::http::admission::ConnectionUsage;
-use quorate_node::http::etags::{Conditions, ReadOutcome};
-use quorate_node::http::keys::key;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, HttpError, bad_request, internal};
 use quorate_resp::Request;
+use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::etags::{Conditions, ReadOutcome};
+use quorate_server_base::http::keys::key;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, internal};
 use siphasher::sip128::SipHasher13;
 
 use super::body::BodyLimits;

@@ -17,13 +17,13 @@ use ::http::{HeaderMap, Uri};
 use axum::Router;
 use axum::routing::{get, post};
 use bytes::Bytes;
-use quorate_node::http::admission::Admission;
-use quorate_node::http::base64;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{
+use quorate_resp::Request;
+use quorate_server_base::http::admission::Admission;
+use quorate_server_base::http::base64;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
 };
-use quorate_resp::Request;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::metadata;
+use quorate_multi_raft_core::metadata;
 
 use super::machine::MetadataMachine;
 use super::message::{ControllerHint, ControllerRequest, ControllerResponse, Envelope, Message};
@@ -316,8 +316,8 @@ fn send(to: i32, message: Message, out: &mut Vec<Effect>) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_group_core::metadata::Controller as _;
     use quorate_kafka::ErrorCode;
+    use quorate_multi_raft_core::metadata::Controller as _;
 
     use super::super::message::BrokerHeartbeat;
     use super::super::state::{

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::metadata::{self, Controller as _};
+use quorate_multi_raft_core::metadata::{self, Controller as _};
 
 use super::control::{Controller, Effect, Input};
 use super::*;

@@ -1,8 +1,8 @@
 //! The Raft state machine that holds a CommitLog cluster's metadata: brokers, topics and partition states.
 
 use bytes::Bytes;
-use quorate_group_core::metadata::{Get, Machine};
-use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::metadata::{Get, Machine};
+use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::state::{ClusterMetadata, Command, Outcome, format_of, level_of};
@@ -67,8 +67,8 @@ fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
-    use quorate_group_core::{Refused, check_command};
+    use quorate_multi_raft_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+    use quorate_multi_raft_core::{Refused, check_command};
 
     use super::super::state::Elect;
     use super::*;

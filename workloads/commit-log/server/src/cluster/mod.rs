@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{Envelope, Message, MetadataMachine};
-use quorate_member::Member;
-use quorate_member::metadata::{MetadataGroup, QUEUE_CAPACITY};
-use quorate_member::peer::PeerConfig;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::{MetadataGroup, QUEUE_CAPACITY};
+use quorate_member_runtime::peer::PeerConfig;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 

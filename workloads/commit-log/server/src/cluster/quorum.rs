@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_group::{GroupAccess, GroupHandle};
 use quorate_kafka::apis::{Quorum, QuorumReplica};
+use quorate_multi_raft::{GroupAccess, GroupHandle};
 use quorate_wire::{Role, Suffrage};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,8 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::conn::Conn;
-use quorate_node::tls::Tls;
+use quorate_server_base::conn::Conn;
+use quorate_server_base::tls::Tls;
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_commit_log_core::{BadRequest, Broker, ClientId};
-use quorate_node::conn::Conn;
-use quorate_node::write_timeout::WriteTimeout;
+use quorate_server_base::conn::Conn;
+use quorate_server_base::write_timeout::WriteTimeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 

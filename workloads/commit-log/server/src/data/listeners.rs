@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_commit_log_core::Identity;
-use quorate_member::{Acceptor, Incoming};
-use quorate_node::conn::Conn;
-use quorate_node::tls::Tls;
+use quorate_member_runtime::{Acceptor, Incoming};
+use quorate_server_base::conn::Conn;
+use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;

@@ -2,7 +2,7 @@
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 use quorate_commit_log_core::{Broker, Millis, ProduceOutcome};
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 
 use super::Report;
 use super::offset_metrics::OffsetMetrics;

@@ -26,8 +26,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
-use quorate_node::health::Heartbeat;
-use quorate_node::tls::Tls;
+use quorate_server_base::health::Heartbeat;
+use quorate_server_base::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
 use rustls::server::danger::ClientCertVerifier;
 use tokio::net::TcpListener;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use prometheus::{IntGauge, IntGaugeVec, Opts, Registry};
 use quorate_commit_log_core::{Broker, Millis};
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 
 const REFRESH_INTERVAL: Millis = 2_000;
 /// Limit per gauge. Clients choose the label values, so they must not be able to grow a scrape without bound.
@@ -118,7 +118,7 @@ mod tests {
         let registry = Registry::new();
         let mut gauges = OffsetMetrics::new(&registry).unwrap().high_watermarks;
         let series = || {
-            let text = quorate_node::metrics::text(&registry).unwrap();
+            let text = quorate_server_base::metrics::text(&registry).unwrap();
             let lines = text.lines();
             let lines =
                 lines.filter_map(|line| line.strip_prefix("quorate_commit_log_high_watermark"));

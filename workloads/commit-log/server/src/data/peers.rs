@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use quorate_member::bus::Bus;
+use quorate_member_runtime::bus::Bus;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 

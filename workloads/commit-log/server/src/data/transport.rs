@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::Envelope;
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
-use quorate_member::bus::Bus;
+use quorate_member_runtime::bus::Bus;
 use tokio::sync::mpsc;
 
 /// The broker's message transport.

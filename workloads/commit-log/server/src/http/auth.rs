@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use quorate_node::http::problem::{ApiError, HttpError};
+use quorate_server_base::http::problem::{ApiError, HttpError};
 
 use super::Api;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ::http::StatusCode;
 use ::http::header::LOCATION;
-use quorate_node::http::problem::{ApiError, HttpError};
+use quorate_server_base::http::problem::{ApiError, HttpError};
 
 /// The `Retry-After` value. Leader changes complete within it.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_commit_log_core::{Access, Broker, ConsumerPosition, ErrorCode, GroupOverview, Offset};
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::HttpError;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::HttpError;
 use serde::Serialize;
 
 use super::auth::require;

@@ -20,7 +20,7 @@ use axum::extract::{Path, Request};
 use axum::routing::get;
 use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::ClusterMetadata;
-use quorate_node::http::problem::{
+use quorate_server_base::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
 };
 use tokio::sync::Semaphore;

@@ -10,9 +10,9 @@ use quorate_commit_log_core::Access;
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_kafka::apis::ProduceRequest;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch, partition_for};
-use quorate_node::http::body;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, HttpError, bad_request, busy};
+use quorate_server_base::http::body;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy};
 use serde::{Deserialize, Serialize};
 
 use super::auth::require;

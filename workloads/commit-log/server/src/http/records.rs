@@ -9,9 +9,9 @@ use axum::{Extension, Json};
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_commit_log_core::{Access, Broker, ErrorCode, Millis, Offset, RecordPage};
-use quorate_node::http::base64::Base64;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, HttpError, bad_request, busy, internal};
+use quorate_server_base::http::base64::Base64;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy, internal};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 

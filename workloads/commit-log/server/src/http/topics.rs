@@ -10,8 +10,8 @@ use axum::{Extension, Json};
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_commit_log_core::cluster::{self, PartitionState, Topic};
 use quorate_commit_log_core::{Access, Broker, Offset};
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, HttpError};
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, HttpError};
 use serde::Serialize;
 
 use super::auth::require;

@@ -4,10 +4,10 @@ use anyhow::{Context, Result, bail};
 use axum::routing::post;
 use axum::{Json, Router};
 use quorate_backup::{Backup, Sink};
-use quorate_group::problems::refused;
-use quorate_group::{GroupAccess, GroupHandle, Handle};
-use quorate_group_core::{GroupId, Refused, Reply, Request, export};
-use quorate_node::http::problem::ApiError;
+use quorate_multi_raft::problems::refused;
+use quorate_multi_raft::{GroupAccess, GroupHandle, Handle};
+use quorate_multi_raft_core::{GroupId, Refused, Reply, Request, export};
+use quorate_server_base::http::problem::ApiError;
 use quorate_store::Read;
 use quorate_wire::{Bootstrap, MemberState};
 

@@ -8,9 +8,9 @@ use axum::extract::Request;
 use axum::routing::post;
 use axum::{Json, Router};
 use quorate_backup::{Backup, Contents, Sink};
-use quorate_node::health::StatusSource;
-use quorate_node::http::body;
-use quorate_node::http::problem::{ApiError, busy};
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::http::body;
+use quorate_server_base::http::problem::{ApiError, busy};
 use quorate_wire::{
     BackupDestination, BackupProgress, BackupRequest, BackupSummary, MemberProblem, MemberStatus,
     RESTORE_FAILED, RestoreSource,

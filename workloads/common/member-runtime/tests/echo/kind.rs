@@ -6,10 +6,10 @@ use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_member::{Acceptor, CommonSettings, Incoming, Kind, Member};
-use quorate_node::config::{ConfigErrors, Program, Settings};
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_member_runtime::{Acceptor, CommonSettings, Incoming, Kind, Member};
+use quorate_server_base::config::{ConfigErrors, Program, Settings};
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::MemberStatus;
 use tokio_util::sync::CancellationToken;
 
@@ -79,5 +79,5 @@ pub fn main() -> ExitCode {
         version: KIND.version,
         about: "An echo server",
     };
-    quorate_node::program::main(program, run, |_| None)
+    quorate_server_base::program::main(program, run, |_| None)
 }

@@ -7,7 +7,7 @@ mod kind;
 
 use std::time::Duration;
 
-use quorate_node::config::{Loaded, Program, load_from};
+use quorate_server_base::config::{Loaded, Program, load_from};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

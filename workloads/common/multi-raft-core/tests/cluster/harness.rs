@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_group_core::*;
+use quorate_multi_raft_core::*;
 use quorate_raft::{Change, Index, MemberAddress, MemberId, Role, WriteId};
 use quorate_store::{Disk, MapStore, MemFs, StateError, StateStore};
 use quorate_wire::MemberState;

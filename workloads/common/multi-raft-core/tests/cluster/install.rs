@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_group_core::*;
+use quorate_multi_raft_core::*;
 use quorate_raft::{Entry, MemberId, Payload};
 use quorate_store::{Batch, Disk, FileSystem as _, MapStore, MemFs, Read, StateError, StateStore};
 use quorate_wire::MemberState;

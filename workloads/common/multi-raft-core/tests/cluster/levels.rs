@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_group_core::*;
+use quorate_multi_raft_core::*;
 use quorate_store::Disk;
 
 use crate::harness::*;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::*;
+use quorate_multi_raft_core::*;
 use quorate_raft::{Change, MemberId};
 use quorate_store::{Disk, FileSystem as _, MapStore, MemFs, NEWEST};
 use quorate_wire::MemberState;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_group_core::*;
+use quorate_multi_raft_core::*;
 use quorate_raft::{Change, Refusal};
 use quorate_store::FileSystem as _;
 use quorate_wire::{MemberState, Suffrage};

@@ -1,7 +1,7 @@
-//! Tests that a Raft member emits [`Effect::Changed`](quorate_group_core::Effect::Changed) for the status fields that observers
+//! Tests that a Raft member emits [`Effect::Changed`](quorate_multi_raft_core::Effect::Changed) for the status fields that observers
 //! reread only after that effect.
 
-use quorate_group_core::{Degradation, GroupId, Groups};
+use quorate_multi_raft_core::{Degradation, GroupId, Groups};
 use quorate_raft::{Index, MemberId, Role, Term};
 use quorate_wire::MemberState;
 

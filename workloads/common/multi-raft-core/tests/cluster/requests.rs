@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_group_core::*;
+use quorate_multi_raft_core::*;
 use quorate_raft::MemberId;
 
 use crate::harness::*;

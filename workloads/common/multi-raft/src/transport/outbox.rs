@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use quorate_group_core::{Input, PeerBody, PeerMessage, Refused, Reply};
-use quorate_node::trace::TraceContext;
+use quorate_multi_raft_core::{Input, PeerBody, PeerMessage, Refused, Reply};
 use quorate_raft::{Body, MemberAddress, MemberId, Payload};
+use quorate_server_base::trace::TraceContext;
 
 use crate::events::{Event, Events};
 use crate::options::TransportLimits;
@@ -152,7 +152,7 @@ fn payload_size(payload: &Payload) -> usize {
     }
 }
 
-fn configuration_size(snapshot: &quorate_group_core::SnapshotFile) -> usize {
+fn configuration_size(snapshot: &quorate_multi_raft_core::SnapshotFile) -> usize {
     addresses_size(&snapshot.meta.configuration.addresses)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_group_core::Input;
+use quorate_multi_raft_core::Input;
 use quorate_raft::{MemberAddress, MemberId};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;

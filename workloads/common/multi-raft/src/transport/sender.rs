@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use quorate_group_core::{Input, PeerBody, PeerMessage, encode_message};
-use quorate_node::dial::DialError;
+use quorate_multi_raft_core::{Input, PeerBody, PeerMessage, encode_message};
 use quorate_raft::{MemberAddress, MemberId};
+use quorate_server_base::dial::DialError;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
 use tokio_stream::Stream;
@@ -337,7 +337,7 @@ fn envelope(outgoing: Outgoing) -> proto::Envelope {
         message: encode_message(&outgoing.message),
         trace: outgoing
             .trace
-            .map(quorate_node::trace::TraceContext::to_bytes)
+            .map(quorate_server_base::trace::TraceContext::to_bytes)
             .unwrap_or_default(),
     }
 }

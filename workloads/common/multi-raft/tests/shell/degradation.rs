@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_group_core::Degradation;
+use quorate_multi_raft_core::Degradation;
 
 use crate::cluster::{Cluster, GROUP, eventually};
 

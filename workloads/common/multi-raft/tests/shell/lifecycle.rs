@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use quorate_group::Fatal;
-use quorate_group_core::{Refused, Reply};
+use quorate_multi_raft::Fatal;
+use quorate_multi_raft_core::{Refused, Reply};
 use quorate_wire::MemberState;
 
 use crate::cluster::{Cluster, GROUP, eventually};

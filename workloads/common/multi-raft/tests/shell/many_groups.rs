@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use quorate_group_core::Request;
+use quorate_multi_raft_core::Request;
 use quorate_wire::Role;
 use tokio::task::JoinSet;
 

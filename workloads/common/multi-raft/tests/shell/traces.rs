@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use quorate_group_core::{Reply, Request, Write};
-use quorate_node::trace::{TraceContext, within};
+use quorate_multi_raft_core::{Reply, Request, Write};
+use quorate_server_base::trace::{TraceContext, within};
 use tracing_subscriber::fmt::MakeWriter;
 
 use crate::cluster::{Cluster, GROUP};
@@ -36,7 +36,7 @@ impl<'a> MakeWriter<'a> for Lines {
 async fn the_commit_on_the_leader_belongs_to_the_client_s_trace() {
     let lines = Lines::default();
     let subscriber = tracing_subscriber::fmt()
-        .with_env_filter("quorate_group=debug")
+        .with_env_filter("quorate_multi_raft=debug")
         .with_ansi(false)
         .with_writer(lines.clone())
         .finish();

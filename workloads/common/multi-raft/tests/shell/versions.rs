@@ -1,8 +1,8 @@
 //! Tests of Raft members of different versions: a command that a member cannot decode is refused before it enters the log, or
 //! stops that member.
 
-use quorate_group::Fatal;
-use quorate_group_core::{Refused, Reply, Request, undecodable};
+use quorate_multi_raft::Fatal;
+use quorate_multi_raft_core::{Refused, Reply, Request, undecodable};
 use quorate_raft::Change;
 use tokio::time::timeout;
 

@@ -16,7 +16,7 @@ use quorate_geo_store_core::api::{Error, MAX_REQUEST_BYTES, WriteLevel};
 use quorate_geo_store_core::proto::bounds::{self, ClientMessage};
 use quorate_geo_store_core::proto::{request, response, v1};
 use quorate_grpc::unary::{self, ReadError, Unary};
-use quorate_node::http::admission::ConnectionUsage;
+use quorate_server_base::http::admission::ConnectionUsage;
 use tonic::{Code, Status};
 
 use crate::handle::Protocol;

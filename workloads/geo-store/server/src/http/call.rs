@@ -13,10 +13,10 @@ use axum::response::{IntoResponse, Response};
 use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
 use quorate_geo_store_core::causal::Dependencies;
 use quorate_grpc::unary::BODY_TIMEOUT;
-use quorate_node::http::admission::{Admitted, ConnectionUsage};
-use quorate_node::http::body;
-use quorate_node::http::parameters::{Parameters, decode};
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::admission::{Admitted, ConnectionUsage};
+use quorate_server_base::http::body;
+use quorate_server_base::http::parameters::{Parameters, decode};
+use quorate_server_base::http::problem::{ApiError, bad_request};
 
 use super::fields::Fields;
 use super::operation::Target;

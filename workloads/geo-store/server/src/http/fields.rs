@@ -4,9 +4,9 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use bytes::Bytes;
-use quorate_node::http::base64::Base64;
-use quorate_node::http::body::object;
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::base64::Base64;
+use quorate_server_base::http::body::object;
+use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_geo_store_core::api::{Command, Operation};
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde_json::json;
 
 use super::call::{Call, IDEMPOTENCY_KEY, SESSION, header};

@@ -16,7 +16,7 @@ use axum::extract::{Request, State};
 use axum::http::Uri;
 use axum::middleware::from_fn_with_state;
 use axum::routing::{get, post};
-use quorate_node::http::problem::{method_not_allowed, no_such_path};
+use quorate_server_base::http::problem::{method_not_allowed, no_such_path};
 
 use self::operation::Op;
 use crate::service::Service;

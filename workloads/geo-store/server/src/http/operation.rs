@@ -8,7 +8,7 @@ use quorate_geo_store_core::api::{
 };
 use quorate_geo_store_core::proto::bounds::MAX_FIELDS;
 use quorate_geo_store_core::token::Tokens;
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use quorate_geo_store_core::api::Error;
-use quorate_node::http::problem::ApiError;
+use quorate_server_base::http::problem::ApiError;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 

@@ -20,9 +20,9 @@ mod tests;
 
 use std::sync::Arc;
 
-use quorate_member::resp::RespListener;
-use quorate_node::tls::Tls;
+use quorate_member_runtime::resp::RespListener;
 use quorate_resp::{Connection, Limits, ServerInfo};
+use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@ use std::mem::take;
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::{Command, Error, MAX_REQUEST_BYTES};
-use quorate_member::resp::Handler;
+use quorate_member_runtime::resp::Handler;
 use quorate_resp::{Args, Limits, Parser};
 
 use super::client::Client;

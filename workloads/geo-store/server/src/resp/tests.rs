@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_geo_store_core::api::MAX_VALUE_BYTES;
-use quorate_member::resp::Handler;
+use quorate_member_runtime::resp::Handler;
 use quorate_resp::Parser;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use quorate_geo_store_core::api::{Command, Error};
-use quorate_node::http::admission::{Admission, ConnectionUsage};
+use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 

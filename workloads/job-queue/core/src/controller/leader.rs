@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_group_core::metadata::Effect;
+use quorate_multi_raft_core::metadata::Effect;
 
 use super::messages::{Call, Output, Reply};
 use super::sessions::{Replies, Sessions};

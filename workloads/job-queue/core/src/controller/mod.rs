@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use prost::Message;
-use quorate_group_core::metadata::{Controller, Effect, Input, Outcome};
+use quorate_multi_raft_core::metadata::{Controller, Effect, Input, Outcome};
 use quorate_wire::job_queue::Policy;
 
 use crate::error::Error;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use quorate_group_core::metadata::Machine;
+use quorate_multi_raft_core::metadata::Machine;
 use quorate_store::{Read, StateError};
 use serde::{Deserialize, Serialize};
 

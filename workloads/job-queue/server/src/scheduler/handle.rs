@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorate_group::{GroupAccess, GroupHandle};
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::{Call, Event, Reply};
 use quorate_job_queue_core::error::{Error, Result};
 use quorate_job_queue_core::pods::{PodAssignment, PodSync};
 use quorate_job_queue_core::state::Report;
+use quorate_multi_raft::{GroupAccess, GroupHandle};
 use quorate_store::{Read, StateError};
 use quorate_wire::job_queue::Policy;
 use serde_json::Value;

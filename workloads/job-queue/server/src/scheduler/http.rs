@@ -10,7 +10,7 @@ use axum::{Json, Router};
 use http::{StatusCode, Uri, header};
 use quorate_job_queue_core::api::{Caller, Filter, Request, Verb};
 use quorate_job_queue_core::storage::{Journal, read_records};
-use quorate_node::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
+use quorate_server_base::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

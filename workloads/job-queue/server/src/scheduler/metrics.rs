@@ -8,7 +8,7 @@ use prometheus::{GaugeVec, IntCounterVec, Opts, Registry};
 use quorate_job_queue_core::job::Outcome;
 use quorate_job_queue_core::resources::Resources;
 use quorate_job_queue_core::state::Report;
-use quorate_node::metrics::register;
+use quorate_server_base::metrics::register;
 use quorate_wire::job_queue::Amounts;
 
 const QUEUE: &[&str] = &["tenant", "queue"];

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use quorate_job_queue_core::error::Error;
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::problem::{ApiError, bad_request};
 
 pub(super) fn problem(error: Error) -> ApiError {
     let detail = error.to_string();
@@ -27,7 +27,7 @@ pub(super) fn problem(error: Error) -> ApiError {
             detail,
         )
         .retry_after(Duration::from_secs(1)),
-        Error::NotLeader => quorate_group::problems::no_leader(None),
+        Error::NotLeader => quorate_multi_raft::problems::no_leader(None),
         Error::OutcomeUnknown => {
             let detail = format!(
                 "{detail}; it may have taken effect. A submission with an Idempotency-Key is safe to repeat"

@@ -6,9 +6,9 @@ use std::time::Duration;
 use axum::extract::Request;
 use http::{HeaderName, StatusCode, Uri, header};
 use quorate_job_queue_core::api::{Caller, Filter};
-use quorate_node::http::body;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::body;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_job_queue_core::controller::Event;
-use quorate_node::health::Heartbeat;
-use quorate_node::watched_file::WatchedFile;
+use quorate_server_base::health::Heartbeat;
+use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::job_queue::Policy;
 
 use super::handle::Handle;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_group::GroupStatusSource;
-use quorate_node::health::StatusSource;
+use quorate_multi_raft::GroupStatusSource;
+use quorate_server_base::health::StatusSource;
 use quorate_wire::job_queue::SchedulerStatus;
 use quorate_wire::{MemberProblem, MemberStatus};
 

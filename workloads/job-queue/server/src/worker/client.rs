@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::Context;
 use quorate_job_queue_core::proto::{SyncRequest, SyncResponse};
-use quorate_member::Member;
-use quorate_node::conn::Conn;
-use quorate_node::dial::{DialError, Dialler};
-use quorate_node::resolve::split;
+use quorate_member_runtime::Member;
+use quorate_server_base::conn::Conn;
+use quorate_server_base::dial::{DialError, Dialler};
+use quorate_server_base::resolve::split;
 use quorate_wire::job_queue::POOL_TOKEN_PREFIX;
 use tokio::sync::Mutex;
 use tokio::time::timeout;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::ProcessId;
-use quorate_member::Member;
+use quorate_member_runtime::Member;
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 

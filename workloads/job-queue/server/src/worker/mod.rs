@@ -14,8 +14,8 @@ use std::sync::Arc;
 use anyhow::Context;
 use quorate_job_queue_core::agent::Agent;
 use quorate_job_queue_core::proto::SyncRequest;
-use quorate_member::Member;
-use quorate_node::fd_limit::FdLimit;
+use quorate_member_runtime::Member;
+use quorate_server_base::fd_limit::FdLimit;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 

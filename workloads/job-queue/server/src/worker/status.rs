@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_member::Member;
-use quorate_node::health::StatusSource;
-use quorate_node::member_info::MemberInfo;
+use quorate_member_runtime::Member;
+use quorate_server_base::health::StatusSource;
+use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::{MemberStatus, SummaryPair};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

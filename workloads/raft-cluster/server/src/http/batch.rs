@@ -8,16 +8,16 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Uri};
-use quorate_group::GroupAccess;
-use quorate_node::http::admission::ConnectionUsage;
-use quorate_node::http::base64::Base64;
-use quorate_node::http::body::{Object, object};
-use quorate_node::http::keys::check_key;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, too_large};
+use quorate_multi_raft::GroupAccess;
 use quorate_raft_cluster_core::{
     Command, Condition, Expect, InvalidCommand, Operation, OperationResult,
 };
+use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::base64::Base64;
+use quorate_server_base::http::body::{Object, object};
+use quorate_server_base::http::keys::check_key;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, bad_request, too_large};
 use serde::{Deserialize, Serialize};
 
 use super::outcome::WriteKind;

@@ -1,9 +1,9 @@
 //! Conditional writes in RaftCluster's HTTP API: `If-Match` and `If-None-Match`. An entity tag is the key's revision in quotes.
 
 use http::header::{HeaderMap, IF_MATCH, IF_NONE_MATCH};
-use quorate_node::http::etags::{Tag, Tags, invalid_header};
-use quorate_node::http::problem::{ApiError, bad_request};
 use quorate_raft_cluster_core::Expect;
+use quorate_server_base::http::etags::{Tag, Tags, invalid_header};
+use quorate_server_base::http::problem::{ApiError, bad_request};
 
 /// The entity tag of a revision.
 pub fn tag(revision: u64) -> String {

@@ -1,10 +1,10 @@
 //! Maps the Raft group's replies to the statuses and errors of RaftCluster's HTTP API. All functions are pure.
 
 use http::StatusCode;
-use quorate_group::problems::{read_timed_out, refused};
-use quorate_group_core::{Outcome, Reply};
-use quorate_node::http::problem::{ApiError, busy, internal};
+use quorate_multi_raft::problems::{read_timed_out, refused};
+use quorate_multi_raft_core::{Outcome, Reply};
 use quorate_raft_cluster_core::{CommandResponse, Failed, OperationResult, Verdict};
+use quorate_server_base::http::problem::{ApiError, busy, internal};
 
 use super::problems::{condition_failed, no_such_key, outcome_unknown};
 

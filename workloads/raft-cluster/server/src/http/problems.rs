@@ -1,8 +1,8 @@
 //! The error responses (RFC 9457 problem details) specific to RaftCluster's HTTP API. Shared ones are in
-//! [`quorate_node::http::problem`] and [`quorate_group::problems`].
+//! [`quorate_server_base::http::problem`] and [`quorate_multi_raft::problems`].
 
 use http::StatusCode;
-use quorate_node::http::problem::ApiError;
+use quorate_server_base::http::problem::ApiError;
 
 /// 404: no such key.
 pub fn no_such_key() -> ApiError {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
-use quorate_group::GroupAccess;
-use quorate_group::problems::installing;
-use quorate_group_core::Request;
-use quorate_node::http::admission::{Admitted, ConnectionUsage};
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request, busy, internal};
+use quorate_multi_raft::GroupAccess;
+use quorate_multi_raft::problems::installing;
+use quorate_multi_raft_core::Request;
 use quorate_raft_cluster_core::View;
+use quorate_server_base::http::admission::{Admitted, ConnectionUsage};
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, bad_request, busy, internal};
 use quorate_store::{Read, StateError};
 
 use super::{Api, MAX_AGE, outcome};

@@ -1,7 +1,7 @@
 //! The HTTP headers that make the retry of a RaftCluster write safe: `Quorate-Session` and `Quorate-Seq`.
 
 use http::HeaderMap;
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::problem::{ApiError, bad_request};
 
 /// The header with the session ID.
 pub const SESSION: &str = "quorate-session";

@@ -10,12 +10,12 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::header::LOCATION;
 use http::{HeaderMap, StatusCode, Uri};
-use quorate_group::GroupAccess;
-use quorate_group_core::Request;
-use quorate_node::http::admission::ConnectionUsage;
-use quorate_node::http::body::object;
-use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{ApiError, bad_request};
+use quorate_multi_raft::GroupAccess;
+use quorate_multi_raft_core::Request;
+use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::body::object;
+use quorate_server_base::http::parameters::Parameters;
+use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::{Deserialize, Serialize};
 
 use super::{Api, REVISION, outcome, session};

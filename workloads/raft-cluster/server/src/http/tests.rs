@@ -9,11 +9,11 @@ use axum::response::Response;
 use http_body_util::BodyExt;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use quorate_group_core::{GroupId, Outcome, Write};
-use quorate_node::config::{Loaded, Program, load_from};
+use quorate_multi_raft_core::{GroupId, Outcome, Write};
 use quorate_raft_cluster_core::{
     Applied, Command, CommandResponse, Condition, Expect, Operation, OperationResult, Verdict,
 };
+use quorate_server_base::config::{Loaded, Program, load_from};
 use quorate_store::{MapStore, Read, StateError, StateStore};
 use quorate_wire::GroupStatus;
 use tower::ServiceExt;

@@ -1,8 +1,8 @@
 //! The RateLimiter's Raft state machine. It stores the hash ring (the member list) and the rules.
 
 use bytes::{Buf, Bytes};
-use quorate_group_core::metadata::{self, Get};
-use quorate_group_core::{StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::metadata::{self, Get};
+use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::{Command, Ring};
@@ -90,8 +90,8 @@ fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
-    use quorate_group_core::{FIRST_LEVEL, Refused, check_command};
+    use quorate_multi_raft_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+    use quorate_multi_raft_core::{FIRST_LEVEL, Refused, check_command};
 
     use super::*;
 

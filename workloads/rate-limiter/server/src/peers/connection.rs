@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_member::peer::{PeerConfig, PeerLimits, PeerStream};
+use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Notification, Ring};
 use quorate_rate_limiter_core::{CounterOp, DecisionMode, OpResult};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::IntCounter;
-use quorate_member::Member;
-use quorate_member::metadata::MetadataGroup;
-use quorate_node::http_listeners::ADMIN_MAX_FDS;
-use quorate_node::metrics::register;
+use quorate_member_runtime::Member;
+use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_rate_limiter_core::Checkpoint;
 use quorate_rate_limiter_core::ring::{Machine, ProcessId};
+use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
+use quorate_server_base::metrics::register;
 
 use super::Peers;
 use super::handover::hand_over;

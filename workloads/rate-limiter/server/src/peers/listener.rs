@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use quorate_member::Incoming;
+use quorate_member_runtime::Incoming;
 use quorate_rate_limiter_core::ring::{DecideResponse, Message};
 use tokio::net::TcpListener;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_member::metadata::MetadataGroup;
+use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_rate_limiter_core::ring::controller::{Controller, Output};
 use quorate_rate_limiter_core::ring::{Machine, Membership};
 use quorate_wire::rate_limiter::VOTERS;

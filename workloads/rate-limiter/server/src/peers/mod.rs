@@ -22,8 +22,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prometheus::IntCounter;
-use quorate_member::metadata::QUEUE_CAPACITY;
-use quorate_member::peer::{PeerConfig, PeerLimits};
+use quorate_member_runtime::metadata::QUEUE_CAPACITY;
+use quorate_member_runtime::peer::{PeerConfig, PeerLimits};
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::{

@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::Arc;
 
-use quorate_member::peer::PeerStream;
+use quorate_member_runtime::peer::PeerStream;
 use quorate_rate_limiter_core::ring::{FORWARD_TIMEOUT, ForwardedRequest};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;

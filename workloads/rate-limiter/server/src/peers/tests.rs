@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_node::dial::Dialler;
 use quorate_rate_limiter_core::ring::Command;
 use quorate_rate_limiter_core::{
     Action, Algorithm, CounterOp, DecisionMode, OnPartition, OpResult, Quota, Sharing, Source, Unit,
 };
+use quorate_server_base::dial::Dialler;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -55,7 +55,9 @@ impl World {
             let peer_config = PeerConfig {
                 dialler: Dialler {
                     from: listener.local_addr().unwrap().ip(),
-                    resolver: Arc::new(quorate_node::resolve::Resolver::new(Some(file.clone()))),
+                    resolver: Arc::new(quorate_server_base::resolve::Resolver::new(Some(
+                        file.clone(),
+                    ))),
                     tls: None,
                     timeout: Duration::from_secs(1),
                 },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_member::resp::Handler;
+use quorate_member_runtime::resp::Handler;
 use quorate_rate_limiter_core::{Action, Algorithm, DecisionMode, Descriptor, Quota, Unit, Window};
 use quorate_resp::{Args, Connection, Parser, ServerInfo, integer};
 

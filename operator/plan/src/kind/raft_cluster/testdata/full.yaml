@@ -62,7 +62,7 @@ spec:
     minFailures: 7
   logging:
     format: Json
-    filter: info,quorate_group=debug
+    filter: info,quorate_multi_raft=debug
   paused: true
   pods:
     nodeSelector:

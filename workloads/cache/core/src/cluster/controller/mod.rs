@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::FIRST_LEVEL;
-use quorate_group_core::metadata::{self, Outcome};
+use quorate_multi_raft_core::FIRST_LEVEL;
+use quorate_multi_raft_core::metadata::{self, Outcome};
 
 use self::failover::Failover;
 use super::bus::{ControllerRequest, ControllerResponse, Message, Position};

@@ -1,6 +1,6 @@
 //! Tests of the Cache cluster's controller against a fake Raft group that responds immediately.
 
-use quorate_group_core::metadata::Controller as _;
+use quorate_multi_raft_core::metadata::Controller as _;
 
 use super::*;
 use crate::cluster::map::Endpoint;

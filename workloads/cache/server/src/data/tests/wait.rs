@@ -7,8 +7,8 @@ use quorate_cache_core::cluster::{
     ClusterMap, ControllerResponse, Endpoint, Member as Node, Message, Name, ProcessId, Settings,
     Shard,
 };
-use quorate_member::peer::PeerConfig;
-use quorate_node::dial::Dialler;
+use quorate_member_runtime::peer::PeerConfig;
+use quorate_server_base::dial::Dialler;
 use tokio::sync::mpsc;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Table tests of the mapping from Raft group replies to RaftCluster's HTTP responses.
 
 use bytes::Bytes;
-use quorate_group_core::Refused;
+use quorate_multi_raft_core::Refused;
 use quorate_raft::{MemberId, Refusal as Raft};
 use quorate_raft_cluster_core::Applied;
 

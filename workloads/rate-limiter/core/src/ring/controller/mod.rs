@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::FIRST_LEVEL;
-use quorate_group_core::metadata::{self, Effect, Input};
+use quorate_multi_raft_core::FIRST_LEVEL;
+use quorate_multi_raft_core::metadata::{self, Effect, Input};
 
 use super::forward::{ForwardedRequest, ForwardedResponse, is_voter, split_ordinal};
 use super::machine::{Machine, Metadata};

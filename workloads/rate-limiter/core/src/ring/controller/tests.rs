@@ -1,6 +1,6 @@
 //! Tests of the RateLimiter's membership controller against a fake Raft group that responds at once.
 
-use quorate_group_core::metadata::{Controller as _, Outcome};
+use quorate_multi_raft_core::metadata::{Controller as _, Outcome};
 
 use super::*;
 
