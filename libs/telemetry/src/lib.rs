@@ -1,0 +1,1 @@
+//! Trace context and OTLP export, for members and the operator.
