@@ -26,8 +26,8 @@ pub(crate) fn rows(
 ) -> Vec<Vec<String>> {
     let now = Timestamp::now();
     let columns: Vec<_> = resource
-        .columns
-        .iter()
+        .columns()
+        .into_iter()
         .filter(|column| wide || !column.wide)
         .collect();
     let head = namespaces

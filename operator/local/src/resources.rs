@@ -28,8 +28,7 @@ pub struct ResourceType {
     pub short: Vec<String>,
     /// Who may write it.
     pub writers: Writers,
-    /// The table columns after the name.
-    pub columns: Vec<Column>,
+    built_in_columns: Vec<Column>,
     /// The kind, for a custom resource.
     pub custom: Option<&'static dyn AnyKind>,
 }
@@ -68,6 +67,25 @@ impl ResourceType {
     /// Whether an object has this type's `apiVersion` and `kind`.
     pub(crate) fn matches(&self, object: &Value) -> bool {
         object["apiVersion"] == self.api_version.as_str() && object["kind"] == self.kind.as_str()
+    }
+
+    /// The table columns after the name.
+    #[must_use]
+    pub fn columns(&self) -> Vec<Column> {
+        let Some(kind) = self.custom else {
+            return self.built_in_columns.clone();
+        };
+        let versions = kind.crd().spec.versions.into_iter();
+        versions
+            .filter(|version| version.storage)
+            .flat_map(|version| version.additional_printer_columns.unwrap_or_default())
+            .map(|column| Column {
+                age: column.type_ == "date",
+                wide: column.priority.unwrap_or(0) > 0,
+                name: column.name,
+                path: column.json_path,
+            })
+            .collect()
     }
 
     /// The URL path of all its objects, or of those in one namespace.
@@ -189,7 +207,7 @@ fn built_in<K: k8s_openapi::Resource>(
         singular: K::KIND.to_ascii_lowercase(),
         short: short.iter().map(|name| (*name).to_owned()).collect(),
         writers,
-        columns: columns
+        built_in_columns: columns
             .iter()
             .chain([&age])
             .map(|c| column(c, false))
@@ -269,21 +287,8 @@ fn built_in_types() -> [ResourceType; 11] {
 
 fn custom(kind: &'static dyn AnyKind) -> ResourceType {
     let names = kind.names();
-    let columns = kind
-        .crd()
-        .spec
-        .versions
-        .into_iter()
-        .filter(|version| version.storage)
-        .flat_map(|version| version.additional_printer_columns.unwrap_or_default());
-    let columns = columns.map(|column| Column {
-        age: column.type_ == "date",
-        wide: column.priority.unwrap_or(0) > 0,
-        name: column.name,
-        path: column.json_path,
-    });
     ResourceType {
-        columns: columns.collect(),
+        built_in_columns: Vec::new(),
         api_version: names.api_version.clone(),
         kind: names.kind.clone(),
         plural: names.plural.clone(),

@@ -451,8 +451,9 @@ pub trait AnyDesired: Send + Sync {
 /// Adapts a [`Kind`] to [`AnyKind`].
 pub struct Erased<K> {
     kind: PhantomData<K>,
-    /// Cached, because computing them generates the whole schema and hosts need them often.
     names: OnceLock<Names>,
+    /// Generating a schema is slow, so a process does it once, and only for the kinds that it uses.
+    crd: OnceLock<CustomResourceDefinition>,
 }
 
 impl<K> Erased<K> {
@@ -461,6 +462,7 @@ impl<K> Erased<K> {
         Self {
             kind: PhantomData,
             names: OnceLock::new(),
+            crd: OnceLock::new(),
         }
     }
 }
@@ -485,22 +487,20 @@ where
     K::Status: DeserializeOwned,
 {
     fn names(&self) -> &Names {
-        self.names.get_or_init(|| {
-            let names = K::Resource::crd().spec.names;
-            Names {
-                kind: names.kind.clone(),
-                api_version: K::Resource::api_version(&()).into_owned(),
-                plural: names.plural,
-                singular: names
-                    .singular
-                    .unwrap_or_else(|| names.kind.to_ascii_lowercase()),
-                short: names.short_names.unwrap_or_default(),
-            }
+        self.names.get_or_init(|| Names {
+            kind: K::Resource::kind(&()).into_owned(),
+            api_version: K::Resource::api_version(&()).into_owned(),
+            plural: K::Resource::plural(&()).into_owned(),
+            singular: K::Resource::kind(&()).to_ascii_lowercase(),
+            short: K::Resource::shortnames()
+                .iter()
+                .map(|name| (*name).to_owned())
+                .collect(),
         })
     }
 
     fn crd(&self) -> CustomResourceDefinition {
-        K::Resource::crd()
+        self.crd.get_or_init(K::Resource::crd).clone()
     }
 
     fn serving_pools(&self) -> usize {
