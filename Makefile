@@ -4,16 +4,13 @@ SHELL := /bin/bash
 .PHONY: help up dist test e2e soak gen bench fmt
 
 prepare := . .ci/prepare
-# Each kind has an example, and a member binary of the same name.
-kinds := $(filter-out operator,$(basename $(notdir $(wildcard examples/*.yaml))))
 DIST_PROFILE ?= release
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "make %-6s %s\n", $$1, $$2 }' Makefile
 
-up: ## Build quorate and every kind, then run examples/raft-cluster.yaml on this machine
-	@$(prepare) && cargo build --profile fast --locked --workspace --bin quorate $(kinds:%=--bin quorate-%)
-	@$(prepare) && exec "$$CARGO_TARGET_DIR/fast/quorate" up -f examples/raft-cluster.yaml
+up: ## Build and run examples/raft-cluster.yaml on this machine; the other kinds build meanwhile
+	@.ci/up
 
 dist: ## Build the release tarball: optimised binaries, examples and charts
 	@$(prepare) && cargo xtask dist --profile $(DIST_PROFILE)

@@ -5,6 +5,12 @@ use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use crate::background_build::BackgroundBuild;
+use crate::env::DEFAULT_IMAGE;
+
+/// The default image of releases 0.1.0 to 0.3.0, whose binaries all report version 0.1.0.
+const RELEASED_DEFAULT_IMAGE: &str = "quorate:0.1.0";
+
 /// The table of `--image NAME=PATH`, and where to look without an entry.
 #[derive(Clone, Debug, Default)]
 pub struct Images {
@@ -23,6 +29,12 @@ pub enum ImageError {
         image: String,
         /// The path from `--image`.
         path: PathBuf,
+    },
+    /// The kind's default binary is not built yet.
+    #[error("`{binary}` is still being built; `make up` shows the progress")]
+    Building {
+        /// The kind's own binary.
+        binary: String,
     },
     /// The kind's default binary was not found.
     #[error(
@@ -60,6 +72,11 @@ impl Images {
         }
     }
 
+    /// The build that is still adding binaries beside `quorate`, if any.
+    pub(crate) fn background_build(&self) -> Option<BackgroundBuild> {
+        BackgroundBuild::running_in(self.own_folder.as_ref()?)
+    }
+
     /// Validates all `--image` entries up front.
     ///
     /// # Errors
@@ -75,7 +92,8 @@ impl Images {
     /// # Errors
     /// If no binary is found.
     pub fn resolve(&self, image: &str, binary: &str) -> Result<PathBuf, ImageError> {
-        if let Some(path) = self.table.get(image) {
+        let alias = (image == DEFAULT_IMAGE).then_some(RELEASED_DEFAULT_IMAGE);
+        if let Some(path) = self.table.get(image).or_else(|| self.table.get(alias?)) {
             return match is_program(path) {
                 true => Ok(path.clone()),
                 false => Err(ImageError::NotExecutable {
@@ -83,6 +101,13 @@ impl Images {
                     path: path.clone(),
                 }),
             };
+        }
+        // PATH is not searched meanwhile: it may hold another release.
+        let is_missing = |folder: &PathBuf| !is_program(&folder.join(binary));
+        if self.background_build().is_some() && self.own_folder.as_ref().is_some_and(is_missing) {
+            return Err(ImageError::Building {
+                binary: binary.to_owned(),
+            });
         }
         let search_dirs = self
             .own_folder
@@ -115,6 +140,33 @@ mod tests {
         fs::write(&path, "").unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         path
+    }
+
+    #[test]
+    fn the_released_name_of_the_default_image_still_maps_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let listed = program(temp.path().join("mine"));
+        let table = BTreeMap::from([("quorate:0.1.0".to_owned(), listed.clone())]);
+        let images = Images::new(table, None, OsString::new());
+        assert_eq!(images.resolve(DEFAULT_IMAGE, "a"), Ok(listed));
+        assert!(images.resolve("other:1", "a").is_err());
+    }
+
+    #[test]
+    fn a_binary_that_is_being_built_is_not_taken_from_path() {
+        let temp = tempfile::tempdir().unwrap();
+        let (own_folder, on_path) = (temp.path().to_owned(), temp.path().join("path"));
+        program(on_path.join("a"));
+        let images = Images::new(BTreeMap::new(), Some(own_folder.clone()), on_path.into());
+        let progress = own_folder.join(crate::background_build::PROGRESS_FILE);
+        let progress = fs::File::create(progress).unwrap();
+        progress.lock().unwrap();
+        assert_eq!(
+            images.resolve("a:1", "a"),
+            Err(ImageError::Building { binary: "a".into() })
+        );
+        let built = program(own_folder.join("a"));
+        assert_eq!(images.resolve("a:1", "a"), Ok(built));
     }
 
     #[test]

@@ -7,6 +7,7 @@
 
 mod admission;
 mod api;
+mod background_build;
 mod backoff;
 mod control;
 mod controllers;

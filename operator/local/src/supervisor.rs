@@ -11,9 +11,11 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::background_build::POLL_INTERVAL;
 use crate::backoff::Backoff;
 use crate::folder_identity::{is_same_dir, process_env_var};
 use crate::health::{Health, Prober};
+use crate::images::ImageError;
 use crate::launch::{EXIT_LOCKED, LaunchLocation, PodFiles, ProcessRecord, spawn};
 use crate::logs::termination_message;
 use crate::members::poll_member;
@@ -23,6 +25,9 @@ use crate::process::{Exit, Process};
 use crate::process_spec::{ProcessSpec, address, grace_period, prepare_process};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, now};
+
+/// The waiting reason of a pod whose binary is still being built.
+const BUILDING: &str = "Building";
 
 /// Why a pod's process must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,11 +104,13 @@ impl Supervisor {
             if let Some(order) = self.stop_reason() {
                 return self.finish(order);
             }
-            let delay = self.backoff.after(if ended.is_some() {
-                started_at.elapsed()
-            } else {
-                Duration::ZERO
-            });
+            let delay = match self.report.state {
+                _ if ended.is_some() => self.backoff.after(started_at.elapsed()),
+                ContainerState::Waiting {
+                    reason: BUILDING, ..
+                } => POLL_INTERVAL,
+                _ => self.backoff.after(Duration::ZERO),
+            };
             if let Some(exit) = ended {
                 self.record_exit(exit, delay);
             }
@@ -215,7 +222,10 @@ impl Supervisor {
         let program = self
             .node
             .program(&self.pod)
-            .map_err(|error| failed("ImageNotFound", &error))?;
+            .map_err(|error| match error.downcast_ref() {
+                Some(ImageError::Building { .. }) => failed(BUILDING, &error),
+                _ => failed("ImageNotFound", &error),
+            })?;
         let process_spec = prepare_process(
             &self.pod,
             program,

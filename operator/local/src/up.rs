@@ -114,6 +114,7 @@ impl Up {
         let operator = tokio::spawn(operate(Arc::clone(&node), running));
         let others = vec![
             tokio::spawn(serve(listener, Arc::clone(&node))),
+            tokio::spawn(report_build(Arc::clone(&node))),
             tokio::spawn(rotate_logs(Arc::clone(&node))),
         ];
         Ok((
@@ -190,6 +191,12 @@ impl Drop for Up {
     fn drop(&mut self) {
         self.operator.abort();
         self.others.iter().for_each(JoinHandle::abort);
+    }
+}
+
+async fn report_build(node: Arc<Node>) {
+    if let Some(build) = node.images.background_build() {
+        build.follow(|line| node.notify(line.to_owned())).await;
     }
 }
 
