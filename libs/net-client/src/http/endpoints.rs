@@ -1,0 +1,211 @@
+//! An HTTP/2 client that tries the members in turn, and repeats a request only where that is safe.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use bytes::Bytes;
+use http::{Request, Response, Uri};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use quorate_wire::Problem;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
+
+use super::message::text;
+
+/// Also the interval and the timeout of pings, which detect a paused member.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The pause before the next member is tried.
+pub const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// An error response.
+#[derive(Debug)]
+pub struct Refusal(pub Problem);
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0
+            .field
+            .iter()
+            .try_for_each(|field| write!(f, "{field}: "))?;
+        // A position would refer to the JSON that this command has built.
+        f.write_str(
+            self.0
+                .detail
+                .split(" at line 1 column ")
+                .next()
+                .unwrap_or_default(),
+        )
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// The HTTP status of an error, if a member sent it.
+pub fn status_of(error: &anyhow::Error) -> Option<u16> {
+    error
+        .downcast_ref::<Refusal>()
+        .map(|refusal| refusal.0.status)
+}
+
+/// The members of one resource.
+#[derive(Default)]
+pub struct Endpoints {
+    /// Base URLs.
+    pub urls: Vec<Uri>,
+    current: AtomicUsize,
+    authority: Option<Vec<u8>>,
+    server_name: Option<String>,
+}
+
+impl Endpoints {
+    /// The members at these base URLs.
+    pub fn at(urls: &[String]) -> Result<Self> {
+        ensure!(!urls.is_empty(), "no member serves clients yet");
+        let urls = urls
+            .iter()
+            .map(|url| url.parse().with_context(|| format!("{url} is not a URL")));
+        Ok(Self {
+            urls: urls.collect::<Result<_>>()?,
+            ..Self::default()
+        })
+    }
+
+    /// Uses TLS with these CAs in PEM, and verifies this server name.
+    pub fn with_trust_anchor(mut self, authority: Vec<u8>, server_name: String) -> Self {
+        self.authority = Some(authority);
+        self.server_name = Some(server_name);
+        self
+    }
+
+    /// Applies `--ca` and `--server-name`.
+    pub fn trusting(
+        mut self,
+        authority: Option<&Path>,
+        server_name: Option<String>,
+    ) -> Result<Self> {
+        if let Some(file) = authority {
+            self.authority = Some(
+                std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?,
+            );
+            self.server_name = server_name.or(self.server_name);
+        }
+        let scheme = if self.authority.is_some() {
+            "https"
+        } else {
+            "http"
+        };
+        ensure!(
+            self.urls.iter().all(|url| url.scheme_str() == Some(scheme)),
+            "URLs must begin with http://, or with https:// together with --ca"
+        );
+        Ok(self)
+    }
+
+    async fn connect(&self, url: &Uri) -> Result<SendRequest<Full<Bytes>>> {
+        let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+        let tcp = TcpStream::connect((
+            host,
+            url.port_u16()
+                .unwrap_or(if self.authority.is_some() { 443 } else { 80 }),
+        ))
+        .await?;
+        tcp.set_nodelay(true)?;
+        let Some(authority) = &self.authority else {
+            return handshake(tcp).await;
+        };
+        let mut config = quorate_certificates::anonymous_client(authority)?;
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        let name = self.server_name.as_deref().unwrap_or(host).to_owned();
+        handshake(
+            TlsConnector::from(Arc::new(config))
+                .connect(name.try_into()?, tcp)
+                .await?,
+        )
+        .await
+    }
+
+    /// Sends a request whose URI is a path, and returns the successful response before its body is
+    /// read. `if_unknown` replaces the last error if an attempt may have taken effect.
+    pub async fn send(
+        &self,
+        request: Request<Bytes>,
+        is_repeatable: bool,
+        if_unknown: Option<String>,
+    ) -> Result<Response<Incoming>> {
+        let (started, mut is_unknown) = (Instant::now(), false);
+        loop {
+            let url = &self.urls[self.current.load(Ordering::Relaxed) % self.urls.len()];
+            let mut attempt = request.clone().map(Full::new);
+            *attempt.uri_mut() =
+                format!("{}{}", url.to_string().trim_end_matches('/'), request.uri()).parse()?;
+            let error = match timeout(CONNECT_TIMEOUT, self.connect(url))
+                .await
+                .map_err(Into::into)
+                .flatten()
+            {
+                Err(error) => error.context(format!("cannot connect to {url}")),
+                Ok(sender) => match exchange(sender, attempt).await {
+                    Err(error) if status_of(&error) == Some(503) => error,
+                    Err(error)
+                        if is_repeatable && matches!(status_of(&error), None | Some(504)) =>
+                    {
+                        is_unknown = true;
+                        error
+                    }
+                    result => return result,
+                },
+            };
+            if started.elapsed() > RETRY_TIMEOUT {
+                return Err(if_unknown
+                    .filter(|_| is_unknown)
+                    .map_or(error, anyhow::Error::msg));
+            }
+            self.use_next().await;
+        }
+    }
+
+    /// Moves on to the next member, after a pause.
+    pub async fn use_next(&self) {
+        self.current.fetch_add(1, Ordering::Relaxed);
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn handshake(
+    stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
+) -> Result<SendRequest<Full<Bytes>>> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .timer(TokioTimer::new())
+        .keep_alive_interval(CONNECT_TIMEOUT)
+        .keep_alive_timeout(CONNECT_TIMEOUT)
+        .keep_alive_while_idle(true);
+    let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+async fn exchange(
+    mut sender: SendRequest<Full<Bytes>>,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>> {
+    let mut response = sender.send_request(request).await?;
+    let status = response.status();
+    if status.is_success() {
+        // Pings stop with the last sender.
+        response.extensions_mut().insert(sender);
+        return Ok(response);
+    }
+    Err(serde_json::from_str(&text(response).await?).map_or_else(
+        |_| anyhow!("the server responded with {status}"),
+        |problem| Refusal(problem).into(),
+    ))
+}
