@@ -6,14 +6,14 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use quorate_backup::{BackupStore, S3Credentials};
+use quorate_kind_clients::table::{age, lines};
 use quorate_local::{BACKUP, Control};
 use quorate_wire::{S3Bucket, is_suspect_backup};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
 use crate::cluster_resource::{ClusterResource, HostArgs};
-use crate::output::{lines, print};
-use crate::table::age;
+use crate::output::print;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {

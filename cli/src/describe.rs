@@ -1,10 +1,11 @@
 //! `quorate describe`: prints an object with its conditions, pods and events.
 
+use quorate_kind_clients::table::lines;
 use quorate_local::{Control, resource_types};
 use serde_json::{Value, json};
 
 use crate::args::ObjectArgs;
-use crate::output::{lines, print, rows, yaml};
+use crate::output::{print, rows, yaml};
 use crate::selection::named_target;
 
 pub(crate) async fn describe(control: &Control, args: ObjectArgs) -> anyhow::Result<()> {

@@ -1,10 +1,11 @@
 //! `quorate example`: prints the example resource of a kind. The examples are compiled in, so no checkout is needed.
 
 use anyhow::Context;
+use quorate_kind_clients::table::lines;
 use quorate_local::{ResourceType, resource_types};
 
 use crate::args::ExampleArgs;
-use crate::output::{lines, print};
+use crate::output::print;
 
 const EXAMPLES: [&str; 6] = [
     include_str!("../../examples/raft-cluster.yaml"),

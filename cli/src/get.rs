@@ -1,11 +1,12 @@
 //! `quorate get`: prints objects as tables, JSON, YAML, names or JSONPath.
 
 use anyhow::{bail, ensure};
+use quorate_kind_clients::table::lines;
 use quorate_local::{Control, ResourceType, resource_types};
 use serde_json::{Value, json};
 
 use crate::args::GetArgs;
-use crate::output::{lines, print, remove_managed_fields, rows};
+use crate::output::{print, remove_managed_fields, rows};
 use crate::selection::{Query, qualified_name, queries};
 use crate::serialize::serialize;
 use crate::watch::watch;

@@ -5,10 +5,10 @@ use std::ffi::OsStr;
 use std::io::{IsTerminal, Write, stdout};
 use std::time::{Duration, Instant};
 
+use quorate_kind_clients::table::{GAP, align, timed};
 use quorate_local::{MemberRow, ResourceRow};
 
 use crate::keyboard::HINT;
-use crate::table::{GAP, align};
 
 /// How many printed lines are kept for redrawing after a resize.
 const SCROLLBACK_LINES: usize = 200;
@@ -313,11 +313,6 @@ fn change_line(before: &[MemberRow], row: &MemberRow) -> Option<String> {
         row.restarts,
         row.address
     ))
-}
-
-/// Prefixes a line with the elapsed time.
-pub(crate) fn timed(elapsed: Duration, line: &str) -> String {
-    format!("{:>6.1} s  {line}", elapsed.as_secs_f64())
 }
 
 fn name(row: &MemberRow) -> String {

@@ -4,11 +4,11 @@ use std::io::Write;
 
 use anyhow::Context;
 use jiff::Timestamp;
+use quorate_kind_clients::table::age;
 use quorate_local::ResourceType;
 use serde_json::Value;
 
 use crate::jsonpath;
-use crate::table::{age, align};
 
 /// Removes `managedFields`, as kubectl does.
 pub(crate) fn remove_managed_fields(object: &mut Value) {
@@ -62,11 +62,6 @@ pub(crate) fn rows(
         table.push(fixed.chain(shown).collect());
     }
     table
-}
-
-/// A table as text.
-pub(crate) fn lines(rows: &[Vec<String>]) -> String {
-    align(rows).into_iter().map(|line| line + "\n").collect()
 }
 
 pub(crate) fn yaml(value: &Value) -> anyhow::Result<String> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use quorate_faults::{FaultFs, unmount_if_stale};
+use quorate_kind_clients::status::is_ready;
 use quorate_local::{
     Images, Node, Notice, Options, ResourceType, RunMode, StateDir, Up, member_rows, resource_rows,
 };
@@ -276,16 +277,6 @@ impl Startup {
     }
 }
 
-/// Whether the resource is Ready for its current generation.
-pub(crate) fn is_ready(resource: &Value) -> bool {
-    let conditions = resource["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|condition| {
-        let current = condition["observedGeneration"].is_null()
-            || condition["observedGeneration"] == resource["metadata"]["generation"];
-        condition["type"] == "Ready" && condition["status"] == "True" && current
-    })
-}
-
 /// The flag that selects this namespace.
 fn namespace_flag(namespace: &str) -> String {
     match namespace {
@@ -372,15 +363,6 @@ mod tests {
 
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn ready_counts_only_for_the_current_generation() {
-        let resource = |generation: i64, status: &str| json!({ "metadata": { "generation": 2 }, "status": { "conditions": [{ "type": "Ready", "status": status, "observedGeneration": generation }] } });
-        assert!(is_ready(&resource(2, "True")));
-        assert!(!is_ready(&resource(1, "True")));
-        assert!(!is_ready(&resource(2, "False")));
-        assert!(!is_ready(&json!({})));
-    }
 
     #[test]
     fn a_path_hint_is_printed_only_when_needed() {

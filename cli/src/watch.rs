@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write, stdout};
 
 use anyhow::{Context, Result, ensure};
+use quorate_kind_clients::table::Widths;
 use quorate_local::Control;
 use serde_json::Value;
 
@@ -11,7 +12,6 @@ use crate::args::{Format, GetArgs, Output};
 use crate::output::{remove_managed_fields, rows};
 use crate::selection::{POLL_INTERVAL, Query};
 use crate::serialize::serialize;
-use crate::table::Widths;
 
 /// Prints the objects, then each one again when it is created, changed or deleted.
 pub(crate) async fn watch(control: &Control, query: &Query<'_>, args: &GetArgs) -> Result<()> {

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use quorate_kind_clients::status::is_ready;
 use serde_json::Value;
-
-use crate::up::is_ready;
 
 /// A condition, and its status or its reason: `Ready=False`, `Degraded=NoLeader`.
 #[derive(Clone, Debug, PartialEq, Eq)]

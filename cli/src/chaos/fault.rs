@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use quorate_faults::{DiskFault, DiskFaultGuard, NetworkPartition, signal};
-use quorate_local::{PID_ANNOTATION, StateDir};
+use quorate_kind_clients::status::process;
+use quorate_local::StateDir;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -110,13 +111,6 @@ impl Drop for ActiveFault {
 
 fn uid(pod: &Value) -> Option<&str> {
     pod["metadata"]["uid"].as_str()
-}
-
-/// The PID of a pod's process.
-pub(crate) fn process(pod: &Value) -> anyhow::Result<i32> {
-    let process = pod["metadata"]["annotations"][PID_ANNOTATION].as_str();
-    let process = process.and_then(|process| process.parse().ok());
-    process.with_context(|| format!("{} is not running", pod["metadata"]["name"]))
 }
 
 /// The folder of the volume mounted at this path, relative to the volumes root.

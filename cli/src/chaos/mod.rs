@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use quorate_kind_clients::status::is_ready;
+use quorate_kind_clients::table::lines;
 use quorate_local::{Control, ControlError, ResourceType, fired_alerts, resource_types};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
@@ -17,14 +19,12 @@ use tokio::time::sleep;
 use crate::args::{ChaosArgs, ChaosCommand};
 use crate::manifest;
 use crate::observe;
-use crate::output::{lines, print};
+use crate::output::print;
 use crate::tally::{shorten, summary};
-use crate::up::is_ready;
 
 use expected::ConditionTracker;
 use experiment::{Experiment, FaultAction};
 use fault::ActiveFault;
-pub(crate) use fault::process;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the resource may take to become Ready, before and after the fault.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, assigned_partitions};
+use quorate_kind_clients::commit_log::client::{Client, Partition};
 
-use super::client::{Client, Partition};
 use super::show::row;
 
 /// One row per group.

@@ -1,25 +1,23 @@
 //! `quorate kafka`: topics and consumer groups from a terminal. It uses only the Kafka protocol, so it also works with Kafka.
 
 mod args;
-pub(crate) mod client;
-pub(crate) mod fetch;
 mod groups;
-pub(crate) mod produce;
-pub(crate) mod replay;
+mod produce;
+mod replay;
 mod show;
-mod tls;
 
 use std::io::{self, BufWriter, ErrorKind, stdout};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
+use quorate_kind_clients::commit_log::client::Client;
+use quorate_kind_clients::commit_log::endpoints;
+use quorate_kind_clients::commit_log::tls::TlsConfig;
+use quorate_kind_clients::table::lines;
 use quorate_local::{Control, resource_types};
-use serde_json::Value;
 
-use crate::output::{lines, print};
-use client::Client;
+use crate::output::print;
 use show::TailOptions;
-use tls::TlsConfig;
 
 pub(crate) use args::{KafkaArgs, KafkaCommand};
 
@@ -127,34 +125,4 @@ async fn discover_brokers(
     let authority = control.trust_anchor(resource_type, resource).await?;
     let trust = authority.map(|one| TlsConfig::new(&one.pem, Some(one.name)));
     Ok((endpoints(resource)?, trust.transpose()?))
-}
-
-pub(crate) fn endpoints(resource: &Value) -> Result<Vec<String>> {
-    let endpoints = resource["status"]["endpoints"]["client"].as_array();
-    let endpoints = endpoints.filter(|endpoints| !endpoints.is_empty());
-    let endpoints = endpoints.context("no broker serves clients yet")?;
-    let addresses = endpoints.iter().map(|endpoint| {
-        let address = endpoint.as_str().and_then(|one| one.split_once("://"));
-        let address = address.map(|(_, address)| address.to_owned());
-        address.with_context(|| format!("{endpoint} is not a valid address"))
-    });
-    addresses.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn broker_addresses_come_from_the_client_endpoints() {
-        let of = |urls: &[&str]| {
-            let resource = json!({ "status": { "endpoints": { "client": urls } } });
-            endpoints(&resource).map_err(|why| why.to_string())
-        };
-        assert_eq!(of(&["kafka://a:1", "kafka://b:2"]).unwrap(), ["a:1", "b:2"]);
-        assert_eq!(of(&["kafka+ssl://a:1"]).unwrap(), ["a:1"]);
-        assert!(of(&[]).is_err());
-    }
 }

@@ -1,17 +1,14 @@
 //! `quorate kafka replay`: rebuilds the table of a keyed topic, as of an offset or a time.
 
-use std::collections::BTreeMap;
 use std::io::Write;
 
 use anyhow::{Result, ensure};
+use quorate_kind_clients::commit_log::client::Client;
+use quorate_kind_clients::commit_log::fetch::{Cursor, start_cursors};
+use quorate_kind_clients::commit_log::replay::{Table, apply};
 
 use super::args::ReplayArgs;
-use super::client::Client;
-use super::fetch::{Cursor, fetch, start_cursors};
-use super::show::{for_each_record, is_compacted};
-
-/// The latest value of each key.
-pub type Table = BTreeMap<Vec<u8>, Vec<u8>>;
+use super::show::is_compacted;
 
 /// Prints the table, one key and value per line.
 pub fn replay(client: &mut Client, args: &ReplayArgs, out: &mut impl Write) -> Result<()> {
@@ -66,35 +63,4 @@ pub fn replay(client: &mut Client, args: &ReplayArgs, out: &mut impl Write) -> R
         out.write_all(&[&key[..], b"\t", &value, b"\n"].concat())?;
     }
     Ok(out.flush()?)
-}
-
-/// Applies the records up to each cursor's end whose timestamp is at most `until`.
-pub fn apply(
-    client: &mut Client,
-    cursors: &mut [Cursor],
-    until: i64,
-    table: &mut Table,
-) -> Result<()> {
-    for cursor in cursors {
-        while cursor.next < cursor.end {
-            fetch(
-                client,
-                std::slice::from_mut(cursor),
-                500,
-                |cursor, batch| {
-                    for_each_record(batch, |record| {
-                        let applies = (cursor.next..cursor.end).contains(&record.offset)
-                            && record.timestamp <= until;
-                        match (record.key.filter(|_| applies), record.value) {
-                            (Some(key), Some(value)) => table.insert(key.into(), value.into()),
-                            (Some(key), None) => table.remove(key),
-                            (None, _) => None,
-                        };
-                        Ok(())
-                    })
-                },
-            )?;
-        }
-    }
-    Ok(())
 }

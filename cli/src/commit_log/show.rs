@@ -2,12 +2,11 @@
 
 use std::io::Write;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
+use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
-use quorate_kafka::{Batch, ErrorCode, Record};
-
-use super::client::Client;
-use super::fetch::{Cursor, MAX_DECOMPRESSED_BYTES, fetch, start_cursors};
+use quorate_kind_clients::commit_log::client::Client;
+use quorate_kind_clients::commit_log::fetch::{Cursor, fetch, for_each_record, start_cursors};
 
 /// `max_wait_ms` of a fetch.
 const WAIT_MS: i32 = 500;
@@ -195,25 +194,6 @@ pub fn is_compacted(client: &mut Client, topic: &str) -> Result<bool> {
             .as_ref()
             .is_some_and(|value| value.contains("compact"))
     }))
-}
-
-/// Visits the records of a batch until `visit` fails.
-pub fn for_each_record(
-    batch: &Batch<'_>,
-    mut visit: impl FnMut(&Record<'_>) -> Result<()>,
-) -> Result<()> {
-    let mut visited = Ok(());
-    let is_readable = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
-        if visited.is_ok() {
-            visited = visit(record);
-        }
-    });
-    ensure!(
-        is_readable,
-        "cannot decompress the batch at offset {}",
-        batch.header.base_offset
-    );
-    visited
 }
 
 fn listed(brokers: &[i32]) -> String {

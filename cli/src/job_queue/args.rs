@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_kind_clients::job_queue::Target;
 
 #[derive(Debug, Args)]
 pub(crate) struct JobsArgs {
@@ -13,36 +14,6 @@ pub(crate) struct JobsArgs {
     /// The output format. csv applies to `usage` and `audit`.
     #[arg(short, long, global = true, value_enum, default_value_t)]
     pub(super) output: Format,
-}
-
-/// Which JobQueue to use, and as whom.
-#[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Connection")]
-pub(crate) struct Target {
-    /// The JobQueue of the running `up`, if it has several.
-    #[arg(long, global = true, value_name = "NAME")]
-    pub of: Option<String>,
-    /// Its namespace. [default: default]
-    #[arg(short, long, global = true)]
-    pub namespace: Option<String>,
-    /// The tenant whose token `up` supplies. [default: the first]
-    #[arg(long, global = true, env = "QUORATE_TENANT")]
-    pub tenant: Option<String>,
-    /// Use the administrator's token from `up`. It sees all tenants, or the one in --tenant.
-    #[arg(long, global = true)]
-    pub admin: bool,
-    /// The URLs of schedulers, instead of the running `up`. The token comes from QUORATE_TOKEN or --token-file.
-    #[arg(long, global = true, env = "QUORATE_JOBS_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace", "admin"])]
-    pub at: Vec<String>,
-    /// A file with the token.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "admin")]
-    pub token_file: Option<PathBuf>,
-    /// The CA certificate for https URLs.
-    #[arg(long, global = true, value_name = "FILE")]
-    pub ca: Option<PathBuf>,
-    /// The name to verify in the certificate, if it differs from the URL's host.
-    #[arg(long, global = true, value_name = "NAME", requires = "ca")]
-    pub server_name: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -7,12 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use http::Method;
 use http_body_util::BodyExt;
+use quorate_kind_clients::job_queue::client::{Client, is_workflow, path_of};
+use quorate_kind_clients::job_queue::show::{cell, list};
+use quorate_net_client::http::RETRY_DELAY;
 use serde_json::Value;
 use tokio::time::sleep;
-
-use super::client::{Client, is_workflow, path_of};
-use super::show::{cell, list};
-use crate::http_client::RETRY_DELAY;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const EXPLAIN_INTERVAL: Duration = Duration::from_secs(2);

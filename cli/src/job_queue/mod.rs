@@ -1,23 +1,20 @@
 //! `quorate jobs`: submits and inspects the jobs of a JobQueue through its HTTP API.
 
 mod args;
-pub(crate) mod client;
 mod follow;
-mod graph;
-pub(crate) mod show;
 mod submit;
 
 use anyhow::{Result, ensure};
 use http::Method;
+use quorate_kind_clients::job_queue::client::{Client, is_workflow, path_of};
+use quorate_kind_clients::job_queue::show::{self, Columns, list, table};
 use quorate_local::Control;
+use quorate_net_client::http::escape;
 use serde_json::{Value, json};
 
-use crate::http_client::escape;
 use crate::output::print;
+pub(crate) use args::JobsArgs;
 use args::{Format, Id, JobsCommand};
-pub(crate) use args::{JobsArgs, Target};
-use client::{Client, is_workflow, path_of};
-use show::{Columns, list, table};
 
 /// Runs a subcommand. After a job that did not succeed, the process exits with that job's code.
 pub(crate) async fn jobs(control: Result<Control>, args: JobsArgs) -> Result<()> {

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use http::Method;
+use quorate_kind_clients::job_queue::client::Client;
+use quorate_net_client::http::escape;
 use serde_json::{Value, json};
 
 use super::args::{JobFlags, SubmitArgs};
-use super::client::Client;
-use crate::http_client::escape;
 use crate::manifest::input;
 
 /// The schedulers' limit on a request.

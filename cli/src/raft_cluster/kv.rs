@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
 use http_body_util::BodyExt;
+use quorate_kind_clients::discovery::discover;
+use quorate_kind_clients::raft_cluster::{Client, decode};
 use quorate_local::Control;
+use quorate_net_client::http::{Endpoints, escape, text};
 use serde_json::Value;
-
-use super::client::{Client, decode};
-use crate::http_client::{Endpoints, escape, text};
 
 #[derive(Debug, Args)]
 pub(crate) struct KvArgs {
@@ -102,7 +102,7 @@ enum Format {
 pub(crate) async fn kv(control: Result<Control>, args: KvArgs) -> Result<()> {
     let endpoints = match args.at.is_empty() {
         true => {
-            Endpoints::discover(
+            discover(
                 &control?,
                 "raftclusters",
                 args.namespace.as_deref(),

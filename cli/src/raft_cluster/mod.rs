@@ -1,6 +1,5 @@
 //! The commands for a RaftCluster.
 
-pub(crate) mod client;
 mod kv;
 mod rebuild;
 

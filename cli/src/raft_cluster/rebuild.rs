@@ -3,12 +3,13 @@
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use jiff::Timestamp;
+use quorate_kind_clients::table::lines;
 use quorate_local::{Control, REBUILD_FROM};
 use serde_json::Value;
 
 use crate::cluster_resource::{ClusterResource, HostArgs};
 use crate::jsonpath::text;
-use crate::output::{lines, print, print_line};
+use crate::output::{print, print_line};
 
 #[derive(Debug, Args)]
 #[command(

@@ -1,6 +1,5 @@
 //! The list of `quorate demo` scenarios for Cache, the Redis-compatible cache.
 
-mod client;
 mod failover;
 mod hot_key;
 mod load;

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use quorate_faults::signal;
+use quorate_kind_clients::status::{is_ready, process};
+use quorate_kind_clients::table::timed;
 use quorate_local::{
     Control, Images, Notice, Options, ResourceType, RunMode, StateDir, Up, resource_rows,
     resource_types,
@@ -15,10 +17,6 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-
-use crate::chaos::process;
-use crate::live::timed;
-use crate::up::is_ready;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A demo fails if a wait takes longer than this.

@@ -1,12 +1,11 @@
-//! A minimal HTTP client for the demos: JSON documents, and one connection per request.
+//! JSON requests to one member, each on its own connection.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Context;
+use quorate_net_client::http::{self, Client, json_body};
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Longer than any response from a healthy member takes.
@@ -19,25 +18,9 @@ pub(super) async fn request(
     path: &str,
     document: &Value,
 ) -> anyhow::Result<Value> {
-    let address = member.strip_prefix("http://").context("a plain URL")?;
-    let document = match document {
-        Value::Null => String::new(),
-        _ => document.to_string(),
-    };
-    let length = document.len();
-    let request = format!("{method} {path} HTTP/1.0\r\ncontent-length: {length}\r\n\r\n{document}");
-    let exchange = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(request.as_bytes()).await?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await?;
-        anyhow::Ok(response)
-    };
-    let response = timeout(REQUEST_TIMEOUT, exchange).await??;
-    let document = response
-        .split_once("\r\n\r\n")
-        .map(|(_, document)| document);
-    serde_json::from_str(document.unwrap_or_default())
+    let request = http::request(method, &format!("{member}{path}"), &[], json_body(document))?;
+    let response = timeout(REQUEST_TIMEOUT, Client::new(None, 0)?.send(request)).await??;
+    serde_json::from_slice(response.body())
         .with_context(|| format!("invalid response: {response:?}"))
 }
 

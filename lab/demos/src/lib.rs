@@ -1,4 +1,6 @@
-//! `quorate demo`: runs a scenario on local processes and checks its assertions. Each kind has its own module.
+//! `quorate demo`: runs a scenario on local processes and checks its assertions.
+//! Each kind has its own module.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cache;
 mod commit_log;
@@ -10,12 +12,8 @@ mod raft_cluster;
 mod rate_limiter;
 
 use anyhow::{Context, anyhow, ensure};
-use quorate_local::resource_types;
+use quorate_local::{Images, resource_types};
 use tokio::signal::unix::{SignalKind, signal};
-
-use crate::args::DemoArgs;
-use crate::output::{lines, print};
-use crate::up::images;
 
 use cache::KIND as CACHES;
 use commit_log::KIND as LOGS;
@@ -33,15 +31,19 @@ const KINDS: [&Kind; 6] = [
     &RATE_LIMITERS,
 ];
 
-pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
-    let kinds = match &args.kind {
-        Some(name) => vec![kind(name)?],
-        None => KINDS.to_vec(),
-    };
-    let Some(name) = args.name else {
-        return print(&lines(&table(&kinds)));
-    };
-    let kind = kinds.first().context("a name follows its kind")?;
+/// A table of the demos of one kind, or of all. Its columns are kind, name and description, and its
+/// first row is the header.
+pub fn list(kind_name: Option<&str>) -> anyhow::Result<Vec<Vec<String>>> {
+    Ok(match kind_name {
+        Some(name) => table(&[kind(name)?]),
+        None => table(&KINDS),
+    })
+}
+
+/// Runs a demo, and fails unless all its assertions hold. The current executable must be `quorate`,
+/// because it also launches the members.
+pub async fn run(kind_name: &str, name: &str, images: Images, brief: bool) -> anyhow::Result<()> {
+    let kind = kind(kind_name)?;
     let mut all = kind.demos.iter();
     let demonstration = all.find(|one| one.name == name).with_context(|| {
         let names: Vec<_> = kind.demos.iter().map(|one| one.name).collect();
@@ -51,7 +53,7 @@ pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
             names.join(", ")
         )
     })?;
-    run(kind, demonstration, args.brief).await
+    run_demo(kind, demonstration, images, brief).await
 }
 
 fn kind(name: &str) -> anyhow::Result<&'static Kind> {
@@ -76,12 +78,17 @@ fn table(kinds: &[&Kind]) -> Vec<Vec<String>> {
     std::iter::once(head).chain(rows).collect()
 }
 
-async fn run(kind: &Kind, demonstration: &Demo, brief: bool) -> anyhow::Result<()> {
+async fn run_demo(
+    kind: &Kind,
+    demonstration: &Demo,
+    images: Images,
+    brief: bool,
+) -> anyhow::Result<()> {
     // Install the handlers first: the default action of a signal would leave the members running.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let harness = Harness::open((demonstration.resource)(), images(Vec::new())?, brief)?;
+    let harness = Harness::open((demonstration.resource)(), images, brief)?;
     harness.say(format!(
         "{} {}: {}",
         kind.name, demonstration.name, demonstration.about

@@ -4,12 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use quorate_kind_clients::raft_cluster::{Client, decode};
+use quorate_net_client::http::{Endpoints, text};
 use rustix::process::Signal;
 use serde_json::json;
 
 use super::harness::{Assertion, Demo, Harness, Kind, manifest};
-use crate::http_client::{Endpoints, text};
-use crate::raft_cluster::client::{Client, decode};
 
 pub(super) const KIND: Kind = Kind {
     name: "raftcluster",

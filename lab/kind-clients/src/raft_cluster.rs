@@ -6,13 +6,14 @@ use bytes::Bytes;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use quorate_net_client::http::{Endpoints, RETRY_DELAY, escape, status_of, text};
 use serde_json::Value;
 
-use crate::http_client::{Endpoints, RETRY_DELAY, escape, status_of, text};
-
-pub(crate) struct Client(pub Endpoints);
+/// A client of one RaftCluster.
+pub struct Client(pub Endpoints);
 
 impl Client {
+    /// Gets a path, and returns the successful response before its body is read.
     pub async fn read(&self, path: &str) -> Result<Response<Incoming>> {
         self.0
             .send(Request::get(path).body(Bytes::new())?, true, None)
@@ -30,7 +31,10 @@ impl Client {
             .0
             .send(Request::post("/sessions").body(Bytes::new())?, true, None)
             .await?;
-        let session = crate::jsonpath::text(&serde_json::from_str(&text(opened).await?)?, ".id");
+        let opened: Value = serde_json::from_str(&text(opened).await?)?;
+        let session = opened["id"]
+            .as_str()
+            .map_or_else(|| opened["id"].to_string(), str::to_owned);
         let method = if value.is_some() {
             Method::PUT
         } else {
@@ -133,6 +137,6 @@ fn revision(response: &Response<Incoming>) -> Result<u64> {
 }
 
 /// The bytes of a key or a value in a JSON response.
-pub(crate) fn decode(field: &Value) -> Result<Vec<u8>> {
+pub fn decode(field: &Value) -> Result<Vec<u8>> {
     Ok(base64::engine::general_purpose::STANDARD.decode(field.as_str().unwrap_or_default())?)
 }

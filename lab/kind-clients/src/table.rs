@@ -1,18 +1,20 @@
-//! Aligned text tables for the CLI's output.
+//! Aligned text tables, ages and elapsed times.
+
+use std::time::Duration;
 
 use jiff::Timestamp;
 
 /// The spaces between two columns.
-pub(crate) const GAP: usize = 3;
+pub const GAP: usize = 3;
 
 /// Lines of aligned columns; an empty cell is shown as `-`.
-pub(crate) fn align(rows: &[Vec<String>]) -> Vec<String> {
+pub fn align(rows: &[Vec<String>]) -> Vec<String> {
     Widths::default().align(rows)
 }
 
 /// Column widths of a table that is printed in batches. They only grow.
 #[derive(Debug, Default)]
-pub(crate) struct Widths(Vec<usize>);
+pub struct Widths(Vec<usize>);
 
 impl Widths {
     /// Whether no row was aligned yet.
@@ -39,8 +41,18 @@ impl Widths {
     }
 }
 
+/// A table as text.
+pub fn lines(rows: &[Vec<String>]) -> String {
+    align(rows).into_iter().map(|line| line + "\n").collect()
+}
+
+/// Prefixes a line with the elapsed time.
+pub fn timed(elapsed: Duration, line: &str) -> String {
+    format!("{:>6.1} s  {line}", elapsed.as_secs_f64())
+}
+
 /// The age of a timestamp, in kubectl's format.
-pub(crate) fn age(time: &str, now: Timestamp) -> String {
+pub fn age(time: &str, now: Timestamp) -> String {
     let Ok(then) = time.parse::<Timestamp>() else {
         return String::new();
     };

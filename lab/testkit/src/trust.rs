@@ -1,14 +1,9 @@
 //! TLS settings for test clients, which connect to members by IP address but verify a DNS name.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::HttpConnector;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use quorate_net_client::http::Client;
 
 /// The CAs that clients trust, and the server name that they verify.
 #[derive(Clone, Debug)]
@@ -41,28 +36,12 @@ impl Trust {
     }
 }
 
-/// A connector for HTTP and HTTPS. Without `trust`, no certificate is accepted.
-pub(crate) fn connector(
-    tcp: HttpConnector,
-    trust: Option<&Trust>,
-) -> Result<HttpsConnector<HttpConnector>> {
-    let mut roots = RootCertStore::empty();
-    if let Some(trust) = trust {
-        for authority in CertificateDer::pem_file_iter(&trust.authorities)? {
-            roots.add(authority?)?;
-        }
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let mut builder = HttpsConnectorBuilder::new()
-        .with_tls_config(config)
-        .https_or_http();
-    if let Some(trust) = trust {
-        let name = ServerName::try_from(trust.name.clone())?;
-        builder = builder.with_server_name_resolver(FixedServerNameResolver::new(name));
-    }
-    Ok(builder.enable_http1().wrap_connector(tcp))
+/// A client for HTTP and HTTPS. Without `trust`, no certificate is accepted.
+pub(crate) fn http_client(trust: Option<&Trust>, max_idle_per_host: usize) -> Result<Client> {
+    let Some(Trust { authorities, name }) = trust else {
+        return Client::new(None, max_idle_per_host);
+    };
+    let pem = std::fs::read(authorities)
+        .with_context(|| format!("cannot read {}", authorities.display()))?;
+    Client::new(Some((&pem, name)), max_idle_per_host)
 }

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::load::Load;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 /// The shard, the signal sent to its primary, and the narration.
 const FAULTS: [(u32, Signal, &str); 3] = [

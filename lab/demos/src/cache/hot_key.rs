@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use anyhow::Context;
+use quorate_net_client::redis::{Connection, Reply};
 use tokio::task::JoinSet;
 
-use super::client::{Connection, Reply};
 use super::load::members;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const CLIENTS: usize = 16;
 const KEYS: usize = 10_000;

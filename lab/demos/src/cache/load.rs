@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use quorate_net_client::redis::ClusterClient;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::client::Client;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const CLIENTS: usize = 8;
 /// Keys per client.
@@ -64,7 +64,7 @@ impl Load {
         let seen = Arc::<Mutex<History>>::default();
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
-            let client = Client::new(members.clone());
+            let client = ClusterClient::new(members.clone());
             clients.spawn(write(number, client, Arc::clone(&seen)));
         }
         let load = Self {
@@ -131,7 +131,7 @@ impl Load {
     /// Stops the clients, then reads and checks every key.
     pub async fn verify(mut self, harness: &Harness) -> anyhow::Result<[Assertion; 2]> {
         self.clients.shutdown().await;
-        let mut reader = Client::new(std::mem::take(&mut self.members));
+        let mut reader = ClusterClient::new(std::mem::take(&mut self.members));
         let mut seen = std::mem::take(&mut *self.seen());
         let names: Vec<String> = seen.keys.keys().cloned().collect();
         for name in &names {
@@ -163,7 +163,7 @@ fn lock(seen: &Mutex<History>) -> MutexGuard<'_, History> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn write(client_number: usize, mut client: Client, seen: Arc<Mutex<History>>) {
+async fn write(client_number: usize, mut client: ClusterClient, seen: Arc<Mutex<History>>) {
     for number in 1i64.. {
         // The hash tag pins a client to one shard, so an unavailable shard does not block writes to the others.
         let key = format!("{{client-{client_number}}}-{}", number as usize % KEYS);

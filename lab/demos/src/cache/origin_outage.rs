@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures::future::try_join_all;
+use quorate_net_client::redis::ClusterClient;
 use serde_json::{Value, json};
 
-use super::client::Client;
 use super::load::members;
 use super::origin::Origin;
-use crate::demo::harness::{Assertion, Harness, manifest};
+use crate::harness::{Assertion, Harness, manifest};
 
 const CLIENTS: usize = 20;
 const OUTAGE_READS: usize = 200;
@@ -22,7 +22,7 @@ pub(super) fn resource() -> Value {
     )
 }
 
-async fn read(harness: &Harness, client: &mut Client, key: &str) -> anyhow::Result<i64> {
+async fn read(harness: &Harness, client: &mut ClusterClient, key: &str) -> anyhow::Result<i64> {
     harness
         .wait("the key is served", async || {
             Ok(client.call(&["GET", key]).await?.integer())
@@ -41,7 +41,7 @@ async fn coalescing(harness: &Harness, origin: &Origin) -> anyhow::Result<Assert
     harness.say(format!("{CLIENTS} clients miss one new key after another, all at once, while a fourth shard is added"));
     let (addresses, is_scaled, mut keys) = (members(harness).await?, Cell::new(false), 0);
     let mut clients: Vec<_> = (0..CLIENTS)
-        .map(|_| Client::new(addresses.clone()))
+        .map(|_| ClusterClient::new(addresses.clone()))
         .collect();
     let scale = async {
         harness.scale(4).await?;
@@ -75,7 +75,7 @@ async fn coalescing(harness: &Harness, origin: &Origin) -> anyhow::Result<Assert
 }
 
 async fn outage(harness: &Harness, origin: &Origin) -> anyhow::Result<[Assertion; 3]> {
-    let mut client = Client::new(members(harness).await?);
+    let mut client = ClusterClient::new(members(harness).await?);
     let cached = read(harness, &mut client, "price:1").await?;
     harness.say("the origin fails, and a cached price becomes stale");
     origin.is_down.store(true, Relaxed);

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context;
+use quorate_net_client::redis::{Connection, Reply};
 
-use super::client::{Connection, Reply};
 use super::load::{Load, members};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const SLOTS: usize = 16384;
 /// Slots per character of a bar.

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use quorate_net_client::redis::{Connection, Reply};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::client::{Connection, Reply};
 use super::load::members;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const CLIENTS: usize = 100;
 /// The time to recompute the value, and its TTL, in milliseconds.

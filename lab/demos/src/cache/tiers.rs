@@ -1,11 +1,11 @@
 //! Cache demo: more data than memory. Evicted values move to the disk tier, and come back when they are read.
 
 use anyhow::Context;
+use quorate_net_client::redis::Connection;
 use serde_json::{Value, json};
 
-use super::client::Connection;
 use super::load::members;
-use crate::demo::harness::{Assertion, Harness, manifest};
+use crate::harness::{Assertion, Harness, manifest};
 
 const VALUE_BYTES: usize = 32 << 10;
 const MEMORY_BYTES: usize = 64 << 20;

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use quorate_kind_clients::commit_log::producer::Producer;
 use rustix::process::Signal;
 
 use super::topic::{
     ClientThread, Leader, REQUEST_TIMEOUT, Record, TOPIC, create, pod, read_all, wait,
     wait_in_sync, wait_next_leader,
 };
-use crate::commit_log::produce::Producer;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const KEYS: u32 = 1000;
 const BATCH: usize = 500;

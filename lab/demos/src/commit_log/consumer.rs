@@ -11,10 +11,10 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{
     CONSUMER_PROTOCOL_TYPE, ErrorCode, assigned_partitions, encode_assignment, encode_subscription,
 };
+use quorate_kind_clients::commit_log::client::Client;
+use quorate_kind_clients::commit_log::fetch::Cursor;
 
 use super::topic::{RecordPosition, TOPIC, beginnings, read_next};
-use crate::commit_log::client::Client;
-use crate::commit_log::fetch::Cursor;
 
 const GROUP: &str = "readers";
 /// The session timeout.

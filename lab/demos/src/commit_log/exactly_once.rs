@@ -8,14 +8,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_transactional_batch};
+use quorate_kind_clients::commit_log::client::Client;
 use rustix::process::Signal;
 
 use super::topic::{
     ClientThread, REQUEST_TIMEOUT, TOPIC, create, described, pod, read_all, wait, wait_in_sync,
     wait_next_leader,
 };
-use crate::commit_log::client::Client;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 /// The transactional id and the group id.
 const NAME: &str = "application";

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 
 use super::load::Load;
 use super::topic::{create, pod, read_all, wait, wait_in_sync, wait_next_leader};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const FAULTS: [(Signal, &str); 3] = [
     (Signal::KILL, "killed and restarted"),

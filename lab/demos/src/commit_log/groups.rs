@@ -10,7 +10,7 @@ use anyhow::Result;
 use super::consumer::{Consumer, Ledger, SESSION_MS, StopSignal};
 use super::load::Load;
 use super::topic::{ClientThread, create};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const PARTITIONS: i32 = 6;
 /// A join blocks until the sessions of dead members expire.

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use quorate_kind_clients::commit_log::producer::Producer;
 
 use super::topic::{ClientThread, REQUEST_TIMEOUT, Record, RecordPosition, TOPIC};
-use crate::commit_log::produce::Producer;
-use crate::demo::harness::Harness;
+use crate::harness::Harness;
 
 const BATCH: u64 = 20;
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);

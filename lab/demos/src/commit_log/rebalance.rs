@@ -1,11 +1,11 @@
 //! CommitLog demo: a broker is added while a producer writes, and partitions move to it.
 
 use anyhow::Result;
+use quorate_kind_clients::commit_log::client::Client;
 
 use super::load::Load;
 use super::topic::{create, described, read_all, wait};
-use crate::commit_log::client::Client;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const PARTITIONS: i32 = 12;
 

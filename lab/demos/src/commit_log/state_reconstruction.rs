@@ -1,14 +1,14 @@
 //! CommitLog demo: a service logs every change of its state. A snapshot and the rest of the log rebuild that state.
 
 use anyhow::Result;
+use quorate_kind_clients::commit_log::producer::Producer;
+use quorate_kind_clients::commit_log::replay::{Table, apply};
 use rustix::process::Signal;
 
 use super::topic::{
     ClientThread, REQUEST_TIMEOUT, TOPIC, beginnings, create, pod, wait, wait_in_sync,
 };
-use crate::commit_log::produce::Producer;
-use crate::commit_log::replay::{Table, apply};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 /// A service's state, and the offset of its next change.
 type Snapshot = (Table, i64);

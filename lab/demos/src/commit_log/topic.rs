@@ -6,12 +6,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
+use quorate_kind_clients::commit_log::client::Client;
+use quorate_kind_clients::commit_log::endpoints;
+use quorate_kind_clients::commit_log::fetch::{
+    Cursor, MAX_DECOMPRESSED_BYTES, fetch, start_cursors,
+};
 use tokio::sync::oneshot;
 
-use crate::commit_log::client::Client;
-use crate::commit_log::endpoints;
-use crate::commit_log::fetch::{Cursor, MAX_DECOMPRESSED_BYTES, fetch, start_cursors};
-use crate::demo::harness::Harness;
+use crate::harness::Harness;
 
 pub const TOPIC: &str = "shown";
 const BROKERS: usize = 3;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::regions::{Region, assert_value, regions, wait_converged};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 /// The kind of conflict that the log must show for each key.
 const LOGGED: [(&str, &str); 4] = [

@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::regions::{Region, assert_value, regions, wait_converged};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const PAUSED_POD: &str = "demo-geo-ap-0";
 const INCREMENTS_PER_BATCH: usize = 10;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::regions::{assert_value, regions, wait_converged};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 /// One key, named after its type. The result does not depend on the order in which the updates arrive.
 struct Example {

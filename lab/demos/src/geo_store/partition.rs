@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::regions::{assert_value, regions, wait_converged};
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const ROUNDS: u64 = 10;
 

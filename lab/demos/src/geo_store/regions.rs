@@ -7,8 +7,8 @@ use quorate_faults::NetworkPartition;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::demo::harness::{Assertion, Harness, manifest};
-use crate::demo::http::{address, request};
+use crate::harness::{Assertion, Harness, manifest};
+use crate::http::{address, request};
 
 /// Members measure the divergence several times in this interval.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,12 +1,12 @@
 //! What the JobQueue demos share: their resource, and a tenant that submits shell scripts.
 
 use anyhow::Result;
+use quorate_kind_clients::job_queue::Target;
+use quorate_kind_clients::job_queue::client::{Client, path_of};
+use quorate_kind_clients::job_queue::show::{self, Columns};
 use serde_json::{Value, json};
 
-use crate::demo::harness::{Harness, manifest};
-use crate::job_queue::Target;
-use crate::job_queue::client::{Client, path_of};
-use crate::job_queue::show::{self, Columns};
+use crate::harness::{Harness, manifest};
 
 /// Runs until it is stopped.
 pub(super) const FOREVER: &str = "exec sleep 3600";

@@ -8,10 +8,10 @@ use std::collections::{BTreeSet, VecDeque};
 use anyhow::Result;
 use fastrand::Rng;
 use quorate_job_queue_core::replay::Replay;
+use quorate_kind_clients::table::lines;
 use serde_json::{from_value, json};
 
-use crate::demo::harness::{Assertion, Harness};
-use crate::output::lines;
+use crate::harness::{Assertion, Harness};
 
 const WORKERS: usize = 20;
 const SLOTS: usize = 4;

@@ -1,13 +1,13 @@
 //! Demos of workflows, autoscaling and failover.
 
 use anyhow::Result;
+use quorate_kind_clients::job_queue::client::path_of;
+use quorate_kind_clients::job_queue::show::{JOBS, NODES, cell, details, list};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::cluster::{FOREVER, Tenant};
-use crate::demo::harness::{Assertion, Harness};
-use crate::job_queue::client::path_of;
-use crate::job_queue::show::{JOBS, NODES, cell, details, list};
+use crate::harness::{Assertion, Harness};
 
 pub(super) async fn workflow(harness: &Harness) -> Result<Vec<Assertion>> {
     let tenant = Tenant::new(harness, Some("default")).await?;

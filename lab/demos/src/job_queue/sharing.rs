@@ -1,13 +1,13 @@
 //! Demos of how jobs share a cluster: quotas, fair share, preemption and gangs.
 
 use anyhow::Result;
+use quorate_kind_clients::job_queue::client::path_of;
+use quorate_kind_clients::job_queue::show::{JOBS, QUEUES, USAGE, details, list};
+use quorate_net_client::http::status_of;
 use serde_json::json;
 
 use super::cluster::{FOREVER, Tenant};
-use crate::demo::harness::{Assertion, Harness};
-use crate::http_client::status_of;
-use crate::job_queue::client::path_of;
-use crate::job_queue::show::{JOBS, QUEUES, USAGE, details, list};
+use crate::harness::{Assertion, Harness};
 
 pub(super) async fn tenants(harness: &Harness) -> Result<Vec<Assertion>> {
     let (red, blue, admin) = (

@@ -3,7 +3,7 @@
 use anyhow::Context;
 use serde_json::{Value, json};
 
-use crate::demo::http::request;
+use crate::http::request;
 
 /// Posts a JSON document to a member, and returns the JSON response.
 pub(super) async fn post(member: &str, path: &str, document: &Value) -> anyhow::Result<Value> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::cluster;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const LIMIT: usize = 600;
 /// Requests that a member gets at once.

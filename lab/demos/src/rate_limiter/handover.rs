@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::cluster;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const LIMIT: usize = 40;
 const USERS: usize = 30;

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::client::{allowed, post};
 use super::spec::cluster;
-use crate::demo::harness::{Assertion, Harness};
-use crate::demo::http::address;
+use crate::harness::{Assertion, Harness};
+use crate::http::address;
 
 const LIMIT: usize = 30;
 const USERS: usize = 20;

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::client::post;
 use super::spec::standalone;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const RATE_PER_SECOND: u32 = 20;
 const BURST: u32 = 40;

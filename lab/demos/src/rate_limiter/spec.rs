@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::demo::harness::manifest;
+use crate::harness::manifest;
 
 /// One member with these rules.
 pub(super) fn standalone(rules: Value) -> Value {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::client::allowed;
 use super::spec::standalone;
-use crate::demo::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness};
 
 const TENANT_LIMIT: usize = 300;
 const USER_LIMIT: usize = 100;

@@ -55,6 +55,7 @@ struct Connection {
 }
 
 impl Client {
+    /// A client with these bootstrap addresses. It connects on demand.
     pub fn new(seeds: Vec<String>, trust: Option<TlsConfig>) -> Self {
         Self {
             bootstrap_servers: seeds,

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::apis::*;
-use quorate_kafka::{AbortedFilter, Batch, BatchError, ErrorCode, READ_COMMITTED};
+use quorate_kafka::{AbortedFilter, Batch, BatchError, ErrorCode, READ_COMMITTED, Record};
 
 use super::client::Client;
 
@@ -16,7 +16,9 @@ pub const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
 /// The read position in a partition.
 #[derive(Clone, Debug)]
 pub struct Cursor {
+    /// The topic's name.
     pub topic: String,
+    /// The partition index.
     pub index: i32,
     leader: i32,
     /// The log start offset.
@@ -127,6 +129,25 @@ fn visit_batches(
         cursor.next = batch.header.last_offset() + 1;
         rest = &rest[batch.bytes.len()..];
     }
+}
+
+/// Visits the records of a batch until `visit` fails.
+pub fn for_each_record(
+    batch: &Batch<'_>,
+    mut visit: impl FnMut(&Record<'_>) -> Result<()>,
+) -> Result<()> {
+    let mut visited = Ok(());
+    let is_readable = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+        if visited.is_ok() {
+            visited = visit(record);
+        }
+    });
+    ensure!(
+        is_readable,
+        "cannot decompress the batch at offset {}",
+        batch.header.base_offset
+    );
+    visited
 }
 
 #[cfg(test)]

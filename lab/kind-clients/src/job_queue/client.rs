@@ -5,13 +5,15 @@ use base64::Engine;
 use http::{Method, Request, Response, header};
 use hyper::body::Incoming;
 use quorate_local::{Control, resource_types};
+use quorate_net_client::http::{Endpoints, escape, json_body, status_of, text};
 use quorate_wire::job_queue::{ADMIN_TOKEN, TENANT_TOKEN_PREFIX};
 use serde_json::Value;
 
-use super::args::Target;
-use crate::http_client::{Endpoints, escape, status_of, text};
+use super::target::Target;
+use crate::discovery::discover;
 
-pub(crate) struct Client {
+/// A client of one JobQueue, with one token.
+pub struct Client {
     endpoints: Endpoints,
     token: String,
     tenant: Option<String>,
@@ -52,8 +54,7 @@ impl Client {
     async fn discover(control: &Control, target: &Target) -> Result<(Endpoints, String)> {
         let namespace = target.namespace.as_deref().unwrap_or("default");
         let (endpoints, resource) =
-            Endpoints::discover(control, "jobqueues", Some(namespace), target.of.as_deref())
-                .await?;
+            discover(control, "jobqueues", Some(namespace), target.of.as_deref()).await?;
         let secrets = resource_types()
             .named("secrets")
             .context("this build has no Secrets");
@@ -107,23 +108,20 @@ impl Client {
         let request = key.into_iter().fold(request, |request, key| {
             request.header("idempotency-key", key)
         });
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
         let if_unknown = key.map(|key| {
             format!("the submission may have been accepted; repeat it with --idempotency-key {key}")
         });
         self.endpoints
-            .send(request.body(body.into())?, is_repeatable, if_unknown)
+            .send(request.body(json_body(body))?, is_repeatable, if_unknown)
             .await
     }
 
+    /// The body at `/api/v1/PATH`.
     pub async fn text(&self, path: &str) -> Result<String> {
         text(self.send(Method::GET, path, &Value::Null, None).await?).await
     }
 
+    /// Like [`Client::send`], but parses the response.
     pub async fn json(
         &self,
         method: Method,
@@ -136,10 +134,12 @@ impl Client {
         )?)
     }
 
+    /// The document at `/api/v1/PATH`.
     pub async fn get(&self, path: &str) -> Result<Value> {
         self.json(Method::GET, path, &Value::Null, None).await
     }
 
+    /// Posts a document without an idempotency key.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
         self.json(Method::POST, path, body, None).await
     }
@@ -167,7 +167,7 @@ impl Client {
 }
 
 /// Whether a spec or a document is that of a workflow.
-pub(super) fn is_workflow(document: &Value) -> bool {
+pub fn is_workflow(document: &Value) -> bool {
     document.get("tasks").is_some()
 }
 
@@ -180,6 +180,6 @@ fn collection(document: &Value) -> &'static str {
 }
 
 /// The path of a job's or a workflow's document.
-pub(crate) fn path_of(document: &Value) -> String {
+pub fn path_of(document: &Value) -> String {
     format!("{}/{}", collection(document), document["id"])
 }

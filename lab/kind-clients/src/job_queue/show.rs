@@ -3,13 +3,13 @@
 use serde_json::Value;
 
 use super::graph;
-use crate::output::lines;
-use crate::table::age;
+use crate::table::{age, lines};
 
 /// The heading and the field of each column.
-pub(crate) type Columns = &'static [(&'static str, &'static str)];
+pub type Columns = &'static [(&'static str, &'static str)];
 
-pub(crate) const JOBS: Columns = &[
+/// The columns for jobs.
+pub const JOBS: Columns = &[
     ("ID", "id"),
     ("NAME", "name"),
     ("TENANT", "tenant"),
@@ -21,7 +21,8 @@ pub(crate) const JOBS: Columns = &[
     ("NODES", "nodes"),
     ("AGE", "submittedAt"),
 ];
-pub(super) const WORKFLOWS: Columns = &[
+/// The columns for workflows.
+pub const WORKFLOWS: Columns = &[
     ("ID", "id"),
     ("NAME", "name"),
     ("TENANT", "tenant"),
@@ -29,7 +30,8 @@ pub(super) const WORKFLOWS: Columns = &[
     ("JOBS", "jobCounts"),
     ("AGE", "submittedAt"),
 ];
-pub(super) const CRONS: Columns = &[
+/// The columns for cron schedules.
+pub const CRONS: Columns = &[
     ("NAME", "name"),
     ("TENANT", "tenant"),
     ("SCHEDULE", "spec/schedule"),
@@ -37,7 +39,8 @@ pub(super) const CRONS: Columns = &[
     ("LAST JOB", "lastJob"),
     ("MESSAGE", "message"),
 ];
-pub(super) const TENANTS: Columns = &[
+/// The columns for tenants.
+pub const TENANTS: Columns = &[
     ("TENANT", "name"),
     ("WEIGHT", "weight"),
     ("SHARE", "dominantShare"),
@@ -45,7 +48,8 @@ pub(super) const TENANTS: Columns = &[
     ("QUOTA", "quota"),
     ("LIMIT", "limit"),
 ];
-pub(crate) const QUEUES: Columns = &[
+/// The columns for queues.
+pub const QUEUES: Columns = &[
     ("TENANT", "tenant"),
     ("QUEUE", "name"),
     ("WEIGHT", "weight"),
@@ -56,19 +60,22 @@ pub(crate) const QUEUES: Columns = &[
     ("LIMIT", "limit"),
     ("DEMAND", "pendingDemand"),
 ];
-pub(crate) const NODES: Columns = &[
+/// The columns for nodes.
+pub const NODES: Columns = &[
     ("NODE", "name"),
     ("STATE", "state"),
     ("ALLOCATED", "allocated"),
     ("CAPACITY", "available"),
 ];
-pub(crate) const USAGE: Columns = &[
+/// The columns for usage totals.
+pub const USAGE: Columns = &[
     ("TENANT", "tenant"),
     ("QUEUE", "queue"),
     ("ATTEMPTS", "attempts"),
     ("RESOURCE-SECONDS", "resourceSeconds"),
 ];
-pub(super) const USAGE_RECORDS: Columns = &[
+/// The columns for the usage of each attempt.
+pub const USAGE_RECORDS: Columns = &[
     ("JOB", "job"),
     ("ATTEMPT", "attempt"),
     ("QUEUE", "queue"),
@@ -76,7 +83,8 @@ pub(super) const USAGE_RECORDS: Columns = &[
     ("FINISHED", "finishedAt"),
     ("RESOURCE-SECONDS", "resourceSeconds"),
 ];
-pub(super) const AUDIT: Columns = &[
+/// The columns for the audit log.
+pub const AUDIT: Columns = &[
     ("TIME", "time"),
     ("ACTOR", "actor"),
     ("ACTION", "action"),
@@ -122,12 +130,13 @@ const EXPLANATION: Columns = &[
 ];
 const MAX_LISTED: usize = 4;
 
-pub(crate) fn list(value: &Value) -> &[Value] {
+/// The items of an array, or none for another value.
+pub fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A value on one line, without control characters.
-pub(crate) fn cell(value: &Value) -> String {
+pub fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.replace(char::is_control, " "),
@@ -157,7 +166,8 @@ fn field(document: &Value, &(heading, path): &(&str, &str)) -> String {
     }
 }
 
-pub(crate) fn table(columns: Columns, items: &Value) -> String {
+/// An array of documents as a table with headings.
+pub fn table(columns: Columns, items: &Value) -> String {
     let headings = columns
         .iter()
         .map(|(heading, _)| heading.to_string())
@@ -175,12 +185,13 @@ fn fields(fields: Columns, document: &Value) -> String {
     lines(&rows.filter(|row| !row[1].is_empty()).collect::<Vec<_>>())
 }
 
-pub(crate) fn explanation(document: &Value) -> String {
+/// The reason that a job is pending.
+pub fn explanation(document: &Value) -> String {
     fields(EXPLANATION, document)
 }
 
 /// One line with the state of a job or a workflow.
-pub(super) fn status(document: &Value) -> String {
+pub fn status(document: &Value) -> String {
     let noun = if document.get("tasks").is_some() {
         "workflow"
     } else {
@@ -205,7 +216,7 @@ pub(super) fn status(document: &Value) -> String {
 }
 
 /// A job with its attempts, or a workflow as a graph.
-pub(crate) fn details(document: &Value) -> String {
+pub fn details(document: &Value) -> String {
     let Some(tasks) = document["tasks"].as_array() else {
         let attempts =
             Some(&document["pastAttempts"]).filter(|attempts| !list(attempts).is_empty());

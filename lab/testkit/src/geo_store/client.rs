@@ -3,16 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::{self, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
+use quorate_net_client::http::{Client as HttpClient, json_body};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Runtime;
 
-use crate::trust::{Trust, connector};
+use crate::trust::{Trust, http_client};
 
 const SESSION: &str = "quorate-session";
 /// Operations per batch. The server runs them one by one, and limits their total time.
@@ -30,17 +26,11 @@ pub(super) struct Response {
 
 /// The asynchronous client.
 #[derive(Clone)]
-pub(super) struct Http(legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+pub(super) struct Http(HttpClient);
 
 impl Http {
     pub fn new(trust: Option<&Trust>, max_idle_connections: usize) -> Result<Self> {
-        let mut tcp = HttpConnector::new();
-        tcp.set_connect_timeout(Some(Duration::from_secs(1)));
-        tcp.set_nodelay(true);
-        tcp.enforce_http(false);
-        let mut builder = legacy::Client::builder(TokioExecutor::new());
-        builder.pool_max_idle_per_host(max_idle_connections);
-        Ok(Self(builder.build(connector(tcp, trust)?)))
+        http_client(trust, max_idle_connections).map(Self)
     }
 
     /// Sends a request. A body of `null` is omitted.
@@ -55,28 +45,18 @@ impl Http {
         if let Some(token) = session {
             request = request.header(SESSION, token);
         }
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
         let (head, body) = self
             .0
-            .request(request.body(body.into())?)
+            .send(request.body(json_body(body))?)
             .await?
             .into_parts();
         let session = head.headers.get(SESSION).map(|token| token.to_str());
         Ok(Response {
             status: head.status,
             session: session.transpose()?.map(str::to_owned),
-            body: serde_json::from_slice(&body.collect().await?.to_bytes())?,
+            body: serde_json::from_slice(&body)?,
         })
     }
-}
-
-/// Whether a request failed before it was sent.
-pub(super) fn is_connect_error(error: &anyhow::Error) -> bool {
-    error.downcast_ref().is_some_and(legacy::Error::is_connect)
 }
 
 /// Whether problem details say that a key does not exist.

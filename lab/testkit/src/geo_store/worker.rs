@@ -7,9 +7,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use http::StatusCode;
 use quorate_check::geo_store::{Operation, Outcome};
+use quorate_net_client::http::is_connect_error;
 use serde_json::Value;
 
-use super::client::{Http, is_connect_error, is_not_found};
+use super::client::{Http, is_not_found};
 use super::keys::{self, Keys};
 use crate::Trust;
 use crate::progress::Progress;

@@ -1,15 +1,13 @@
 //! A blocking client of the JobQueue's HTTP API.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
+use quorate_net_client::http::{request, send_blocking};
 use serde_json::Value;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const READ_TIMEOUT: Duration = Duration::from_secs(6);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// A token, and the scheduler to send it to. Each request has its own connection.
 #[derive(Clone, Debug)]
@@ -34,31 +32,21 @@ impl Client {
         })
     }
 
-    fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> Result<String> {
-        let mut stream = TcpStream::connect_timeout(
-            &self.endpoint.trim_start_matches("http://").parse()?,
-            CONNECT_TIMEOUT,
-        )?;
-        stream.set_read_timeout(Some(READ_TIMEOUT))?;
-        let (token, length) = (&self.token, body.len());
-        stream.write_all(format!("{method} /api/v1/{path} HTTP/1.0\r\nauthorization: Bearer {token}\r\ncontent-length: {length}\r\n{headers}\r\n{body}").as_bytes())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        let (head, body) = response
-            .split_once("\r\n\r\n")
-            .context("the response is incomplete")?;
-        ensure!(
-            head.split(' ')
-                .nth(1)
-                .is_some_and(|status| status.starts_with('2')),
-            "{method} {path}: {body}"
-        );
+    fn send(&self, method: &str, path: &str, key: Option<&str>, body: &str) -> Result<String> {
+        let url = format!("{}/api/v1/{path}", self.endpoint);
+        let bearer = format!("Bearer {}", self.token);
+        let mut headers = vec![("authorization", bearer.as_str())];
+        headers.extend(key.map(|key| ("idempotency-key", key)));
+        let request = request(method, &url, &headers, body.to_owned())?;
+        let response = send_blocking(request, REQUEST_TIMEOUT)?;
+        let body = str::from_utf8(response.body())?;
+        ensure!(response.status().is_success(), "{method} {path}: {body}");
         Ok(body.into())
     }
 
     /// The body at `/api/v1/PATH`.
     pub fn text(&self, path: &str) -> Result<String> {
-        self.send("GET", path, "", "")
+        self.send("GET", path, None, "")
     }
 
     /// The document at `/api/v1/PATH`.
@@ -68,10 +56,9 @@ impl Client {
 
     /// Posts a document, with an idempotency key if one is given, and returns the ID in the response.
     pub fn post(&self, path: &str, document: &Value, key: Option<&str>) -> Result<u64> {
-        let header = key
-            .map(|key| format!("idempotency-key: {key}\r\n"))
-            .unwrap_or_default();
-        serde_json::from_str::<Value>(&self.send("POST", path, &header, &document.to_string())?)?["id"].as_u64().context("the response has no ID")
+        serde_json::from_str::<Value>(&self.send("POST", path, key, &document.to_string())?)?["id"]
+            .as_u64()
+            .context("the response has no ID")
     }
 
     /// The items of all pages. The parameter `cursor` takes this `field` of the last item.

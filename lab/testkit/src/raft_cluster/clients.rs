@@ -7,15 +7,11 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, Uri};
-use http_body_util::{BodyExt, Full};
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use quorate_history::{Action, Outcome, Recorder};
+use quorate_net_client::http::{Client, is_connect_error};
 use tokio::task::JoinHandle;
 
-use crate::trust::{Trust, connector};
+use crate::trust::{Trust, http_client};
 
 /// The workload's settings.
 #[derive(Clone, Debug)]
@@ -59,7 +55,7 @@ pub struct Clients {
 struct Worker {
     number: u64,
     options: ClientOptions,
-    http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    http: Client,
     recorder: Arc<Recorder>,
     endpoints: Arc<RwLock<Vec<String>>>,
     values: Arc<AtomicU64>,
@@ -76,12 +72,7 @@ impl Clients {
         let endpoints = Arc::new(RwLock::new(endpoints));
         let stop = Arc::new(AtomicBool::new(false));
         let values = Arc::new(AtomicU64::new(0));
-        let mut tcp = HttpConnector::new();
-        tcp.set_connect_timeout(Some(Duration::from_secs(1)));
-        tcp.set_nodelay(true);
-        tcp.enforce_http(false);
-        let connector = connector(tcp, options.trust.as_ref())?;
-        let http = Client::builder(TokioExecutor::new()).build(connector);
+        let http = http_client(options.trust.as_ref(), usize::MAX)?;
         let tasks = (0..options.clients)
             .map(|number| {
                 let mut worker = Worker {
@@ -161,7 +152,7 @@ impl Worker {
             return;
         };
         let member = uri.host().map(str::to_owned);
-        let mut request = Request::new(Full::new(Bytes::from(body)));
+        let mut request = Request::new(Bytes::from(body));
         *request.method_mut() = method;
         *request.uri_mut() = uri;
         let invoked = self.recorder.now();
@@ -174,19 +165,15 @@ impl Worker {
             .record(self.number, member, &key, action, invoked, outcome);
     }
 
-    async fn exchange(&self, request: Request<Full<Bytes>>) -> Outcome {
+    async fn exchange(&self, request: Request<Bytes>) -> Outcome {
         let reads = request.method() == Method::GET;
-        let response = match self.http.request(request).await {
+        let response = match self.http.send(request).await {
             Ok(response) => response,
-            Err(error) if error.is_connect() => return Outcome::Refused,
+            Err(error) if is_connect_error(&error) => return Outcome::Refused,
             Err(_) => return Outcome::Unknown,
         };
-        let status = response.status();
-        let Ok(body) = response.into_body().collect().await else {
-            return Outcome::Unknown;
-        };
-        match status {
-            StatusCode::OK if reads => match String::from_utf8(body.to_bytes().into()) {
+        match response.status() {
+            StatusCode::OK if reads => match String::from_utf8(response.into_body().into()) {
                 Ok(value) => Outcome::Done(Some(value)),
                 Err(_) => Outcome::Unknown,
             },

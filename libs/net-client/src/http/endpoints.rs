@@ -60,6 +60,8 @@ pub fn status_of(error: &anyhow::Error) -> Option<u16> {
 pub struct Endpoints {
     /// Base URLs.
     pub urls: Vec<Uri>,
+    /// The `Authorization` header of every request.
+    pub authorization: Option<http::HeaderValue>,
     current: AtomicUsize,
     authority: Option<Vec<u8>>,
     server_name: Option<String>,
@@ -144,6 +146,9 @@ impl Endpoints {
         loop {
             let url = &self.urls[self.current.load(Ordering::Relaxed) % self.urls.len()];
             let mut attempt = request.clone().map(Full::new);
+            if let Some(value) = &self.authorization {
+                attempt.headers_mut().insert("authorization", value.clone());
+            }
             *attempt.uri_mut() =
                 format!("{}{}", url.to_string().trim_end_matches('/'), request.uri()).parse()?;
             let error = match timeout(CONNECT_TIMEOUT, self.connect(url))

@@ -1,0 +1,8 @@
+//! A client of JobQueue's HTTP API, and its documents as text.
+
+pub mod client;
+mod graph;
+pub mod show;
+mod target;
+
+pub use target::Target;

@@ -1,0 +1,10 @@
+//! What the `quorate` command and the demos share: a client for each kind's API, discovery of the
+//! members under `quorate up`, and text tables.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod commit_log;
+pub mod discovery;
+pub mod job_queue;
+pub mod raft_cluster;
+pub mod status;
+pub mod table;
