@@ -1,4 +1,4 @@
-//! A minimal HTTP client for the RaftCluster tests, with one connection per request.
+//! Requests of the RaftCluster tests, each on its own connection, and assertions on responses.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use quorate_net_client::http::Connection;
 use quorate_server_base::conn;
 use quorate_server_base::tls::Tls;
 use quorate_wire::Problem;
@@ -94,7 +92,7 @@ pub async fn send_over(
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let request = request.body(Full::new(body.into())).unwrap();
+    let request = request.body(body.into()).unwrap();
     let exchange = async {
         let stream = TcpStream::connect(to).await?;
         let conn = conn::connect(
@@ -103,21 +101,13 @@ pub async fn send_over(
             tls.map_or("", |(_, name)| name),
         )
         .await?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(conn))
-            .await
-            .map_err(std::io::Error::other)?;
-        let connection = tokio::spawn(connection);
-        let (head, body) = sender
-            .send_request(request)
-            .await
-            .map_err(std::io::Error::other)?
-            .into_parts();
-        let body = body
-            .collect()
-            .await
-            .map_err(std::io::Error::other)?
-            .to_bytes();
-        connection.abort();
+        let response = async {
+            Connection::handshake(conn, false)
+                .await?
+                .send(request)
+                .await
+        };
+        let (head, body) = response.await.map_err(std::io::Error::other)?.into_parts();
         Ok(HttpResponse {
             status: head.status,
             headers: head.headers,

@@ -5,7 +5,7 @@ use http::Request;
 use http_body_util::Full;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use quorate_net_client::http::{Connection, request};
 use tokio::net::TcpStream;
 
 use crate::cluster::Cluster;
@@ -71,30 +71,22 @@ async fn clients_cannot_exhaust_file_descriptors() {
         .await;
     let mut served = Vec::new();
     let mut refused = 0;
+    let (address, host) = (member.at(7070).to_string(), [("host", "localhost")]);
     for _ in 0..300 {
-        let mut stream = TcpStream::connect(member.at(7070)).await.unwrap();
-        let request = b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n";
-        let mut answer = [0; 4096];
-        let read = match stream.write_all(request).await {
-            Ok(()) => stream.read(&mut answer).await.unwrap_or_default(),
-            Err(_) => 0,
-        };
-        let answer = String::from_utf8_lossy(&answer[..read]).into_owned();
-        if answer.starts_with("HTTP/1.1 404") {
-            served.push(stream);
-        } else {
-            assert!(
-                answer.is_empty() || answer.contains("too-many-connections"),
-                "{answer}"
-            );
-            refused += 1;
+        let mut connection = Connection::open(&address, false).await.unwrap();
+        let get = request("GET", "/kv/a", &host, "").unwrap();
+        match connection.send(get).await {
+            Ok(response) if response.status() == 404 => served.push(connection),
+            Ok(response) => {
+                let body = String::from_utf8_lossy(response.body());
+                assert!(body.contains("too-many-connections"), "{response:?}");
+                refused += 1;
+            }
+            Err(_) => refused += 1,
         }
     }
     assert!(served.len() > 20 && refused > 20, "{} served", served.len());
     assert!(member.status().await.is_some_and(|status| status.ready));
-    let put = b"PUT /kv/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\nv";
-    let mut answer = [0; 12];
-    served[0].write_all(put).await.unwrap();
-    served[0].read_exact(&mut answer).await.unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 201");
+    let put = request("PUT", "/kv/a", &host, "v").unwrap();
+    assert_eq!(served[0].send(put).await.unwrap().status(), 201);
 }
