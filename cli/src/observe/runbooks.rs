@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 use serde_json::Value;
 
 macro_rules! runbooks {
@@ -58,7 +59,8 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
 
 const STYLE: &str = ":root { color-scheme: light dark } \
     body { max-width: 55rem; margin: 1rem auto; padding: 0 1rem; font: 15px/1.5 system-ui, sans-serif } \
-    p { white-space: pre-line } pre { overflow-x: auto; padding: .6rem; background: #8882 }";
+    th, td { padding: .2rem .6rem; text-align: left } \
+    pre { overflow-x: auto; padding: .6rem; background: #8882 }";
 
 /// Writes `ALERT.html` for every runbook, and an index.
 pub(super) fn write(folder: &Path) -> io::Result<()> {
@@ -93,54 +95,30 @@ fn page(title: &str, body: &str) -> String {
     )
 }
 
-/// Renders headings, fenced code, links and inline code. Other Markdown stays as it is written.
+/// Renders Markdown. Raw HTML, such as the placeholder `<name>`, is shown as text.
 fn render(markdown: &str) -> String {
-    let escaped = markdown.replace('&', "&amp;").replace('<', "&lt;");
-    let mut html = String::new();
-    for (position, part) in escaped.split("```").enumerate() {
-        if position % 2 == 1 {
-            let code = part.split_once('\n').map_or(part, |(_language, code)| code);
-            html += &format!("<pre>{code}</pre>");
-            continue;
+    let mut manual_page = None;
+    let events = Parser::new_ext(markdown, Options::ENABLE_TABLES).filter_map(|mut event| {
+        match &mut event {
+            Event::Html(text) | Event::InlineHtml(text) => return Some(Event::Text(text.clone())),
+            Event::Start(Tag::Link { dest_url, .. }) if !dest_url.contains("://") => {
+                // Only runbooks are served, so other pages of the manual are named instead.
+                if let Some(page) = dest_url.strip_prefix("../") {
+                    manual_page = Some(format!(" (docs/{page})"));
+                    return None;
+                }
+                *dest_url = dest_url.replace(".md", ".html").into();
+            }
+            Event::End(TagEnd::Link) if manual_page.is_some() => {
+                return manual_page.take().map(|page| Event::Text(page.into()));
+            }
+            _ => {}
         }
-        for block in part.split("\n\n").map(str::trim) {
-            html += &match block.split_once(' ') {
-                None if block.is_empty() => continue,
-                Some(("#", title)) => format!("<h1>{title}</h1>"),
-                Some(("##", title)) => format!("<h2>{title}</h2>"),
-                _ => format!("<p>{}</p>", inline_code(&plain_links(block))),
-            };
-        }
-    }
-    html
-}
-
-/// Links to other runbooks. The rest of the manual is not served, so its pages are named instead.
-fn plain_links(mut text: &str) -> String {
-    let mut html = String::new();
-    while let Some((before, rest)) = text.split_once("](")
-        && let Some((before, label)) = before.rsplit_once('[')
-        && let Some((target, rest)) = rest.split_once(')')
-    {
-        html += &match target.strip_prefix("../") {
-            Some(page) => format!("{before}{label} (docs/{page})"),
-            None => format!(
-                "{before}<a href=\"{}\">{label}</a>",
-                target.replace(".md", ".html")
-            ),
-        };
-        text = rest;
-    }
-    html + text
-}
-
-fn inline_code(text: &str) -> String {
-    let parts = text.split('`').enumerate();
-    let parts = parts.map(|(position, part)| match position % 2 {
-        0 => part.to_owned(),
-        _ => format!("<code>{part}</code>"),
+        Some(event)
     });
-    parts.collect()
+    let mut body = String::new();
+    html::push_html(&mut body, events);
+    body
 }
 
 #[cfg(test)]
@@ -172,12 +150,35 @@ mod tests {
     }
 
     #[test]
-    fn markdown_is_escaped_and_code_is_kept() {
-        let html = render("## Diagnosis\n\nRun `a <b>`.\n\n```sh\n# c\n\nd && e\n```\n");
-        let expected =
-            "<h2>Diagnosis</h2><p>Run <code>a &lt;b></code>.</p><pre># c\n\nd &amp;&amp; e\n</pre>";
-        assert_eq!(html, expected);
-        let links = "<p><a href=\"A.html\">a</a> or b (docs/b.md#c)</p>";
-        assert_eq!(render("[a](A.md) or [b](../b.md#c)"), links);
+    fn html_stays_text() {
+        for markdown in [
+            "a <b>",
+            "<b>\n",
+            "`<b>`",
+            "```sh\n<b>\n```",
+            "[<b>](../a.md)",
+        ] {
+            let html = render(markdown);
+            assert!(
+                html.contains("&lt;b&gt;") && !html.contains("<b>"),
+                "{html}"
+            );
+        }
+    }
+
+    #[test]
+    fn lists_and_tables_are_rendered() {
+        let html = render("- a\n\n|b|\n|-|\n|c|\n");
+        assert!(
+            html.contains("<li>a</li>") && html.contains("<td>c</td>"),
+            "{html}"
+        );
+    }
+
+    #[test]
+    fn only_served_and_external_pages_are_linked() {
+        let links = "<p>b (docs/b.md#c) or <a href=\"A.html\">a</a></p>\n";
+        assert_eq!(render("[b](../b.md#c) or [a](A.md)"), links);
+        assert!(render("[a](https://example.com/a.md)").contains("/a.md\""));
     }
 }
