@@ -121,8 +121,20 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
             Err(error) => tally.record_error(format!("{}: {error}", label(document))),
         }
     }
-    for (resource, namespace, name) in targets {
-        match delete_one(control, resource, namespace, &name, !args.no_wait).await {
+    // Request every deletion before waiting for any: a claim outlives the pod that uses it, and
+    // that pod may be a later target.
+    let mut requests = Vec::new();
+    for (resource, namespace, name) in &targets {
+        requests.push(request_deletion(control, resource, namespace, name).await);
+    }
+    for ((resource, namespace, name), requested) in targets.into_iter().zip(requests) {
+        let outcome = match requested {
+            Ok(object) if !args.no_wait => {
+                wait_deleted(control, resource, namespace, &object).await
+            }
+            other => other.map(drop),
+        };
+        match outcome {
             Ok(()) => print_line(format!("{}/{name} deleted", resource.singular)),
             // It was deleted since it was listed, for example with its owner.
             Err(ControlError::Refused { code: 404, .. }) if args.selector.is_some() => {}
@@ -133,19 +145,16 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
     tally.finish("deleted")
 }
 
-async fn delete_one(
+/// Starts the deletion, and returns the object as it was before.
+async fn request_deletion(
     control: &Control,
     resource: &ResourceType,
     namespace: &str,
     name: &str,
-    wait: bool,
-) -> Result<(), ControlError> {
+) -> Result<Value, ControlError> {
     let before = control.get(resource, Some(namespace), Some(name)).await?;
     control.delete(resource, namespace, name).await?;
-    if wait {
-        wait_deleted(control, resource, namespace, &before).await?;
-    }
-    Ok(())
+    Ok(before)
 }
 
 /// Waits until the object with this UID no longer exists.

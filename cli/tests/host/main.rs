@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod commands;
+mod delete;
 mod failures;
 mod fixture;
 mod folders;
