@@ -15,6 +15,7 @@ use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
+use quorate_bench::usage;
 use quorate_testkit::condition;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
@@ -25,10 +26,6 @@ use crate::cluster::{Cluster, RunningCluster, lock_machine, skipped};
 use crate::install::install_crds;
 use crate::raft_fixture::curl;
 use crate::simulated::{CLASS, Kubelet, Provisioner, SCHEDULER};
-
-#[expect(dead_code, reason = "the benchmarks use the rest")]
-#[path = "../../xtask/src/bench/usage.rs"]
-mod usage;
 
 /// The numbers of resources, separated by commas. Each gets a new cluster.
 const COUNTS: (&str, &str) = ("QUORATE_MANY_COUNTS", "100,1000");

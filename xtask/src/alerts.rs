@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
+use quorate_devtools::slo_of;
 use quorate_manager::monitoring;
 use quorate_plan::slo::{Alert, BUDGETS_BURNING, BUDGETS_LEFT, Dashboard, Rule, Slo, overviews};
 use serde_json::{Value, json};
@@ -29,7 +30,7 @@ fn slos() -> BTreeMap<String, Slo> {
         let more = kind.example().golden.iter();
         let more = more.map(|(name, text)| (format!("{app}-{name}"), (*text).to_owned()));
         for (name, text) in more.chain([(app.to_owned(), example)]) {
-            objectives.insert(name, slo::of(*kind, &text).unwrap());
+            objectives.insert(name, slo_of(*kind, &text).unwrap());
         }
     }
     objectives.insert("operator".into(), monitoring::slo());

@@ -6,9 +6,10 @@ use anyhow::{Context, Result};
 use cargo_metadata::Metadata;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use quorate_cluster::archive::{File, append};
 use serde::Deserialize;
 
-use crate::image::{File, append, stripped};
+use crate::image::stripped;
 use crate::say::say;
 use crate::shipped::{self, Profile};
 

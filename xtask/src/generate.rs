@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use quorate_devtools::slo_of;
 use quorate_manager::monitoring;
 use quorate_plan::slo::overviews;
 use serde_json::Value;
@@ -100,7 +101,7 @@ fn generated(root: &Path) -> Result<Files> {
         let example = root.join(format!("examples/{name}.yaml"));
         let example = fs::read_to_string(&example)
             .with_context(|| format!("cannot read {}", example.display()))?;
-        let slo = slo::of(*kind, &example)?;
+        let slo = slo_of(*kind, &example)?;
         slos.push((name, slo.dashboard(GENERATED_HEADER), slo));
     }
     slos.push((

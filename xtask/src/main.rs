@@ -4,8 +4,6 @@
 #[cfg(test)]
 mod alerts;
 mod architecture;
-mod bench;
-mod cluster;
 mod dist;
 #[cfg(test)]
 mod documented;
@@ -16,16 +14,14 @@ mod generate;
 mod image;
 mod mutants;
 mod release;
-mod say;
-mod shipped;
 mod soak;
-mod tool;
 mod variants;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Parser, Subcommand};
+use quorate_devtools::{root, say, shipped, tool, workspace};
 
 /// Developer tasks.
 #[derive(Debug, Parser)]
@@ -60,7 +56,7 @@ enum Task {
     Mutants(mutants::Mutants),
     /// Runs a benchmark.
     #[command(subcommand)]
-    Bench(bench::Bench),
+    Bench(quorate_bench::Bench),
     /// Makes one image of every binary that users get, without Docker, and loads it into the running cluster.
     #[command(
         after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --profile fast\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
@@ -74,7 +70,7 @@ enum Task {
     Release(release::Record),
     /// A real Kubernetes of three nodes on this machine.
     #[command(subcommand)]
-    Cluster(cluster::Cluster),
+    Cluster(quorate_cluster::Cluster),
 }
 
 fn main() -> Result<()> {
@@ -90,21 +86,6 @@ fn main() -> Result<()> {
         Task::Release(task) => task.run(&root()?),
         Task::Cluster(task) => task.run(root),
     }
-}
-
-/// The workspace root, looked up at run time because clones that share a target folder share this binary.
-fn root() -> Result<PathBuf> {
-    Ok(workspace()?.workspace_root.into())
-}
-
-/// Cargo's target folder.
-fn target_folder() -> Result<PathBuf> {
-    Ok(workspace()?.target_directory.into())
-}
-
-/// Builds the shipped binaries as users get them, and returns their folder.
-fn build_release() -> Result<PathBuf> {
-    shipped::Profile::Release.build(&workspace()?)
 }
 
 /// The cargo arguments that build a fully optimised simulator for long runs.
@@ -124,11 +105,4 @@ fn simulator() -> Result<PathBuf> {
         .target_directory
         .join("soak/quorate-sim")
         .into())
-}
-
-fn workspace() -> Result<cargo_metadata::Metadata> {
-    cargo_metadata::MetadataCommand::new()
-        .no_deps()
-        .exec()
-        .context("cargo metadata failed: start this inside the repository")
 }

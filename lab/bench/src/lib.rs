@@ -1,5 +1,6 @@
 //! `cargo xtask bench KIND`: benchmarks on this machine. Each kind has a module; the load generator, reports and disk probe are
 //! shared. Benchmarks assert no speed.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cache;
 mod commit_log;
@@ -12,7 +13,8 @@ mod process;
 mod raft_cluster;
 mod rate_limiter;
 mod rules;
-mod usage;
+mod statistics;
+pub mod usage;
 
 use std::path::Path;
 
@@ -21,6 +23,10 @@ use clap::Subcommand;
 
 /// What to measure.
 #[derive(Debug, Subcommand)]
+#[expect(
+    missing_docs,
+    reason = "a comment here would replace the help text of the variant's options"
+)]
 pub enum Bench {
     Cache(cache::Bench),
     CommitLog(commit_log::Bench),
@@ -44,11 +50,4 @@ impl Bench {
             Self::Rules(bench) => bench.run(root),
         }
     }
-}
-
-/// The median.
-fn median(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures: Vec<f64> = figures.collect();
-    figures.sort_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or_default()
 }

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-
-use crate::say::say;
+use quorate_devtools::say::say;
 
 /// The report so far.
 #[derive(Debug, Default)]

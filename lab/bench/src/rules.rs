@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use quorate_devtools::shipped::Profile;
+use quorate_devtools::{slo_of, workspace};
 use quorate_plan::slo::BUDGETS;
 use quorate_plan::{AnyKind, kinds};
 use quorate_testkit::{Up, query_prometheus};
@@ -16,7 +18,6 @@ use serde_json::{Value, json};
 
 use super::output::Output;
 use super::usage;
-use crate::generate::slo;
 
 const NAME: &str = "demo";
 const ADDRESS: &str = "127.0.0.1:19097";
@@ -73,7 +74,7 @@ impl Bench {
 /// The metrics of a real resource's members after some requests.
 fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     // Prometheus is measured, not the members, so the fast profile is enough.
-    let built = crate::shipped::Profile::Fast.build(&crate::workspace()?)?;
+    let built = Profile::Fast.build(&workspace()?)?;
     let folder = tempfile::Builder::new()
         .prefix("bench-")
         .tempdir_in(&built)?;
@@ -160,7 +161,7 @@ fn configure(
     for number in 0..resources {
         let name = format!("{NAME}-{number}");
         let resource = example.replacen(&format!("name: {NAME}\n"), &format!("name: {name}\n"), 1);
-        groups.extend(slo::of(kind, &resource)?.rules().groups);
+        groups.extend(slo_of(kind, &resource)?.rules().groups);
         let set = kind
             .set_names(&name)
             .into_iter()

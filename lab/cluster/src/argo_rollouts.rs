@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use quorate_devtools::say::say;
 
 use super::build::{Binaries, sources};
+use super::kubectl::Kubectl;
 use super::paths::ClusterPaths;
-use super::{Kubectl, process};
-use crate::say::say;
+use super::process;
 
 const NAME: &str = "argo-rollouts";
 const MODULE: &str = "github.com/argoproj/argo-rollouts";

@@ -9,11 +9,11 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use quorate_devtools::tool;
 use sha2::{Digest, Sha256};
 
 use super::conda;
 use super::paths::ClusterPaths;
-use crate::tool;
 
 /// The version that xtask/modules/kubernetes pins.
 const KUBERNETES: &str = "v1.34.4";

@@ -4,15 +4,16 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use quorate_devtools::say::say;
+use quorate_devtools::tool;
 
 use super::addresses::Node;
+use super::archive::{File, Image};
 use super::build::{Binaries, sources};
+use super::kubectl::Kubectl;
 use super::node::{self, PAUSE};
 use super::paths::{ClusterPaths, write};
-use super::{Kubectl, process};
-use crate::image::{File, Image};
-use crate::say::say;
-use crate::tool;
+use super::process;
 
 const MODULE: &str = "github.com/chaos-mesh/chaos-mesh";
 const CONTROLLER: &str = "chaos-controller-manager";

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-
-use crate::tool;
+use quorate_devtools::tool;
 
 const MICROMAMBA: &str = "micromamba";
 
+/// Whether micromamba is installed.
 pub fn is_available() -> bool {
     tool::run(MICROMAMBA, &["--version"]).is_ok()
 }

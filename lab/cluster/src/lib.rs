@@ -1,36 +1,39 @@
 //! `cargo xtask cluster`: a real Kubernetes test cluster of three nodes in three zones on this machine, without Docker or a
 //! virtual machine.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod addresses;
+pub mod archive;
 mod argo_rollouts;
-pub mod build;
+mod build;
 mod certificates;
 mod cgroups;
 mod chaos_mesh;
 pub mod conda;
 mod control_plane;
+mod kubectl;
 mod network;
 mod node;
 mod paths;
-pub mod process;
+mod process;
 mod status;
 mod volumes;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
+use quorate_devtools::say::say;
 
 use addresses::Node;
 use build::Binaries;
 use control_plane::Options;
+use kubectl::Kubectl;
 use paths::ClusterPaths;
 
-use crate::say::say;
-use crate::tool;
+pub use build::binary;
+pub use process::{kill_all, with_folder_in_env};
 
 /// What to do with the cluster.
 #[derive(Debug, Subcommand)]
@@ -304,54 +307,4 @@ fn require_tools() -> Result<()> {
         "please install: apt-get install --no-install-recommends {list}"
     );
     Ok(())
-}
-
-/// kubectl as the cluster's administrator.
-struct Kubectl {
-    program: PathBuf,
-    kubeconfig: String,
-}
-
-impl Kubectl {
-    fn new(paths: &ClusterPaths, binaries: &Binaries) -> Result<Self> {
-        let kubeconfig = paths.kubeconfig("admin").display().to_string();
-        Ok(Self {
-            program: binaries.path("kubectl")?,
-            kubeconfig,
-        })
-    }
-
-    fn run(&self, arguments: &[&str]) -> Result<String> {
-        tool::run(
-            &self.program,
-            &[&["--kubeconfig", &self.kubeconfig], arguments].concat(),
-        )
-    }
-
-    fn apply(&self, objects: &serde_json::Value) -> Result<()> {
-        let mut child = Command::new(&self.program)
-            .args(["--kubeconfig", &self.kubeconfig, "create", "-f", "-"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .spawn()?;
-        child
-            .stdin
-            .take()
-            .context("no stdin pipe")?
-            .write_all(objects.to_string().as_bytes())?;
-        ensure!(
-            child.wait()?.success(),
-            "cannot create the cluster's initial Kubernetes objects"
-        );
-        Ok(())
-    }
-
-    fn ready_nodes(&self) -> Result<usize> {
-        let path = r#"{.items[*].status.conditions[?(@.type=="Ready")].status}"#;
-        let text = self.run(&["get", "nodes", "-o", &format!("jsonpath={path}")])?;
-        Ok(text
-            .split_whitespace()
-            .filter(|status| *status == "True")
-            .count())
-    }
 }

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use quorate_devtools::tool::run;
 
 use super::addresses::{BRIDGE, HOST, Node, RANGE};
-use crate::tool::run;
 
 const NAMESPACES: &str = "/run/netns";
 

@@ -4,18 +4,18 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use quorate_devtools::tool;
 use rustix::process::Pid;
 use serde_json::{Value, json};
 
 use super::addresses::{HOST, Node};
+use super::archive::{File, Image};
 use super::build::Binaries;
 use super::cgroups;
 use super::control_plane::Options;
 use super::network;
 use super::paths::{ClusterPaths, write};
 use super::process;
-use crate::image::{File, Image};
-use crate::tool;
 
 /// The directory of Debian's containernetworking-plugins.
 const PLUGINS: &str = "/usr/lib/cni";

@@ -9,10 +9,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use quorate_devtools::tool;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::paths::ClusterPaths;
-use crate::tool;
 
 const CLUSTER: &str = "QUORATE_CLUSTER";
 const PART: &str = "QUORATE_CLUSTER_PART";

@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use anyhow::Result;
+use quorate_devtools::say::say;
 
 use super::addresses::Node;
 use super::build::Binaries;
+use super::kubectl::Kubectl;
+use super::network;
 use super::paths::ClusterPaths;
 use super::process::{self, Process};
-use super::{Kubectl, network};
-use crate::say::say;
 
 const HOST: [&str; 6] = [
     "etcd",

@@ -5,10 +5,14 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::{Metadata, Package};
 
+use crate::metadata::workspace;
 use crate::tool;
 
 /// The package that holds every shipped binary.
 pub const PACKAGE: &str = "quorate-cli";
+
+/// The image name that the examples use.
+pub const IMAGE: &str = "quorate.local/quorate:dev";
 
 /// A cargo profile of the workspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -53,6 +57,11 @@ impl Profile {
     }
 }
 
+/// Builds the shipped binaries as users get them, and returns their folder.
+pub fn build_release() -> Result<PathBuf> {
+    Profile::Release.build(&workspace()?)
+}
+
 /// The metadata of [`PACKAGE`].
 pub fn package(workspace: &Metadata) -> Result<&Package> {
     let mut packages = workspace.packages.iter();
@@ -80,6 +89,6 @@ mod tests {
         let others = ["quorate", "quorate-operator"].map(str::to_owned);
         let mut expected: Vec<_> = members.chain(others).collect();
         expected.sort();
-        assert_eq!(binaries(&crate::workspace().unwrap()).unwrap(), expected);
+        assert_eq!(binaries(&workspace().unwrap()).unwrap(), expected);
     }
 }

@@ -2,23 +2,7 @@
 
 use anyhow::Result;
 use quorate_plan::slo::{Dashboard, Slo};
-use quorate_plan::{AnyKind, Env};
 use serde::Serialize;
-use serde_json::{Value, json};
-
-/// Reads a resource of a kind, as YAML.
-pub fn of(kind: &dyn AnyKind, resource: &str) -> Result<Slo> {
-    let mut resource: Value = serde_saphyr::from_str(resource)?;
-    // Each host supplies its own value, and no rule contains it.
-    resource["metadata"]["uid"] = json!("none");
-    let env = Env {
-        cluster_domain: "cluster.local".into(),
-        default_image: crate::image::NAME.into(),
-        operator_namespace: None,
-        platform: quorate_plan::Platform::Kubernetes,
-    };
-    Ok(kind.validate(&resource, &env)?.slo())
-}
 
 /// The files of its rules and of their tests, whose names begin with `name`.
 pub fn files(slo: &Slo, name: &str, notice: &str) -> Result<[(String, String); 2]> {

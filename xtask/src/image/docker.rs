@@ -1,9 +1,8 @@
 //! Checks that the Dockerfile and kind-config.yaml agree with the sources whose values they repeat.
 
+use quorate_cluster::archive::PROGRAMS;
 use quorate_plan::USER;
 use serde_json::Value;
-
-use super::archive::PROGRAMS;
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(crate::root().unwrap().join(path)).unwrap()

@@ -1,6 +1,5 @@
 //! `cargo xtask image`: builds one small container image with every shipped binary, without Docker.
 
-mod archive;
 #[cfg(test)]
 mod docker;
 mod program;
@@ -14,17 +13,16 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use cargo_metadata::Metadata;
+use quorate_cluster::archive::{self, File, Image};
 use quorate_plan::USER;
 
-pub use archive::{File, Image, append};
 pub use program::stripped;
 
-use crate::cluster;
 use crate::say::say;
 use crate::shipped::{self, Profile};
 
 /// The image name that the examples use.
-pub const NAME: &str = "quorate.local/quorate:dev";
+pub const NAME: &str = shipped::IMAGE;
 
 /// Options of `cargo xtask image`.
 #[derive(Debug, clap::Args)]
@@ -70,9 +68,12 @@ impl BuildImage {
     pub fn run(&self, workspace: &Metadata) -> Result<()> {
         let load = !self.no_load && self.directory.is_none();
         // Before the build, which may take minutes.
-        let cluster = load.then(cluster::Running::find).transpose().context(
-            "the image is loaded into the running cluster; use --no-load to only build it",
-        )?;
+        let cluster = load
+            .then(quorate_cluster::Running::find)
+            .transpose()
+            .context(
+                "the image is loaded into the running cluster; use --no-load to only build it",
+            )?;
         if !self.no_build {
             self.profile.build(workspace)?;
         }

@@ -72,7 +72,7 @@ impl Mutants {
         );
         mutants.truncate(self.sample);
         say(format!("the sample of `--seed {seed}`"))?;
-        let tree = crate::target_folder()?.join("mutants/tree");
+        let tree = quorate_devtools::target_folder()?.join("mutants/tree");
         workspace::write(root, &tree, &mutants)?;
         let results = self.try_all(&Checks::prepare(&tree, self.seeds)?, &mutants)?;
 

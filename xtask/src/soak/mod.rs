@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::builder::PossibleValuesParser;
+use quorate_cluster::Cluster;
 
-use crate::cluster::Cluster;
 use crate::say::say;
 use crate::tool;
 use parts::{PARTS, Part, Step};

@@ -4,8 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-
-use crate::cluster::process;
+use quorate_cluster::{kill_all, with_folder_in_env};
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +31,7 @@ pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Terminati
             return Ok(Termination::Exited);
         }
         if is_over() {
-            process::kill_all(|| process::with_folder_in_env(&path))?;
+            kill_all(|| with_folder_in_env(&path))?;
             child.wait()?;
             return Ok(Termination::Killed);
         }
@@ -55,11 +54,7 @@ mod tests {
             run(command, || !read_output().is_empty()).unwrap(),
             Termination::Killed
         );
-        assert!(
-            process::with_folder_in_env(read_output().trim())
-                .unwrap()
-                .is_empty()
-        );
+        assert!(with_folder_in_env(read_output().trim()).unwrap().is_empty());
         let never = || false;
         assert_eq!(
             run(Command::new("true"), never).unwrap(),

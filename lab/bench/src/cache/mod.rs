@@ -9,11 +9,13 @@ use std::process::Stdio;
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::Message;
 use clap::Args;
+use quorate_devtools::shipped::build_release;
+use quorate_devtools::tool;
 use serde::Deserialize;
 
 use super::output::Output;
-use super::{median, usage};
-use crate::tool;
+use super::statistics::median;
+use super::usage;
 use system::System;
 
 /// Compares a Cache member with Valkey and memcached. Servers run on the first CPU, clients on the second.
@@ -174,7 +176,7 @@ impl Bench {
     pub fn run(&self, root: &Path) -> Result<()> {
         let (release, clients) = match &self.bin_dir {
             Some(folder) => (folder.clone(), folder.join(CLIENTS)),
-            None => (crate::build_release()?, clients(root)?),
+            None => (build_release()?, clients(root)?),
         };
         let mut out = Output::default();
         out.line(&format!(

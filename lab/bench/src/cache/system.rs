@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::bench::process::{Process, pinned};
+use crate::process::{Process, pinned};
 
 /// A server that runs.
 pub struct System {

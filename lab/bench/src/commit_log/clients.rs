@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
+use quorate_devtools::tool;
 use serde::Deserialize;
 
 use super::scenarios::Scenario;
-use crate::tool;
 
 /// The load generator's binary.
 pub struct Clients(PathBuf);

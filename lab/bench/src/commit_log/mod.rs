@@ -9,10 +9,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
+use quorate_devtools::shipped::build_release;
 use quorate_testkit::commit_log::Kafka;
 
 use super::output::Output;
-use super::{median, probe, usage};
+use super::statistics::median;
+use super::{probe, usage};
 use clients::{Clients, Measurement};
 use scenarios::{SUITES, Scenario};
 use system::System;
@@ -53,7 +55,7 @@ impl Bench {
     pub fn run(&self) -> Result<()> {
         let release = match &self.bin_dir {
             Some(folder) => folder.canonicalize()?,
-            None => crate::build_release()?,
+            None => build_release()?,
         };
         let (kafka, clients) = (Kafka::get()?, Clients::build(&release)?);
         let mut out = Output::default();

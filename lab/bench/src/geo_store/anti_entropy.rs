@@ -9,8 +9,9 @@ use super::client::Connection;
 use super::cluster::{Member, Setup, poll};
 use super::proxy::Link;
 use super::workload::{BackgroundWrites, Operation, VALUE_BYTES, positive};
-use crate::bench::output::Output;
-use crate::bench::{median, usage};
+use crate::output::Output;
+use crate::statistics::median;
+use crate::usage;
 
 const READ_INTERVAL: Duration = Duration::from_millis(10);
 /// The roles of the regions in [`Repair`].

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::proxy::Link;
-use crate::bench::process::{Process, pinned};
+use crate::process::{Process, pinned};
 
 /// The regions' names. A cluster uses the first few.
 pub const REGIONS: [&str; 3] = ["eu", "us", "ap"];

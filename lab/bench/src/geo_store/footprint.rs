@@ -11,8 +11,8 @@ use super::cluster::{METRICS_INTERVAL, Member, Setup};
 use super::proxy::Link;
 use super::throughput::{header, measure, row};
 use super::workload::{Operation, VALUE_BYTES, key, load, positive, value};
-use crate::bench::output::Output;
-use crate::bench::usage;
+use crate::output::Output;
+use crate::usage;
 
 /// One data type of the mix.
 struct Part {

@@ -13,6 +13,8 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, CommandFactory, Parser};
+use quorate_devtools::shipped::build_release;
+use quorate_devtools::target_folder;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::output::Output;
@@ -51,7 +53,7 @@ impl Bench {
     pub fn run(&self) -> Result<()> {
         let binary = match &self.member {
             Some(binary) => binary.clone(),
-            None => crate::build_release()?.join("quorate-geo-store"),
+            None => build_release()?.join("quorate-geo-store"),
         };
         // The usual soft limit of 1,024 is too low for 1,000 clients.
         let mut open_files = getrlimit(Resource::Nofile);
@@ -61,7 +63,7 @@ impl Bench {
         let selected = self.scenario.clone();
         for scenario in selected.map_or_else(Scenario::all, |one| vec![one]) {
             // The target folder is on a real disk; the system's temporary folder may be a tmpfs.
-            let folder = tempfile::tempdir_in(crate::target_folder()?)?;
+            let folder = tempfile::tempdir_in(target_folder()?)?;
             let setup = Setup {
                 binary: &binary,
                 folder: folder.path(),

@@ -14,8 +14,8 @@ use super::client::Connection;
 use super::cluster::{REGIONS, Setup, poll};
 use super::proxy::Link;
 use super::workload::{BackgroundWrites, positive};
-use crate::bench::load::{Client, Load, Pace, Report};
-use crate::bench::output::Output;
+use crate::load::{Client, Load, Pace, Report};
+use crate::output::Output;
 
 /// The interval between a region's timed writes.
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
+use quorate_cluster::conda;
+use quorate_devtools::target_folder;
 
 use super::cluster::Setup;
 use super::workload::{CLIENTS, Operation, PIPELINE, VALUE_BYTES, positive};
-use crate::bench::load::{Load, Pace, Report};
-use crate::bench::output::Output;
-use crate::bench::process::{Process, pinned};
-use crate::bench::{median, probe};
-use crate::cluster::conda;
+use crate::load::{Load, Pace, Report};
+use crate::output::Output;
+use crate::probe;
+use crate::process::{Process, pinned};
+use crate::statistics::median;
 
 const VALKEY_VERSION: &str = "9.1.0";
 const VALKEY_HOST: &str = "127.0.79.20";
@@ -107,7 +109,7 @@ pub fn row(operation: Operation, server: &str, reports: &[Report]) -> String {
 
 /// Installs Valkey in the target folder unless it is there, and starts it on the first CPU.
 fn start_valkey(folder: &Path, address: &str) -> Result<Process> {
-    let prefix = crate::target_folder()?.join(format!("valkey-{VALKEY_VERSION}"));
+    let prefix = target_folder()?.join(format!("valkey-{VALKEY_VERSION}"));
     let binary = prefix.join("bin/valkey-server");
     if !binary.exists() {
         conda::create(&[&format!("valkey-server={VALKEY_VERSION}")], &prefix)?;

@@ -11,7 +11,7 @@ use fastrand::Rng;
 use tokio::task::JoinSet;
 
 use super::client::Connection;
-use crate::bench::load::Client;
+use crate::load::Client;
 
 /// The length of the string values.
 pub const VALUE_BYTES: usize = 64;

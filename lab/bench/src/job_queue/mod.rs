@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
+use quorate_devtools::say::say;
+use quorate_devtools::shipped::build_release;
+use quorate_devtools::{root, target_folder, tool};
 use quorate_testkit::Up;
 use quorate_testkit::job_queue::Client;
 use serde_json::json;
 
 use super::usage;
-use crate::say::say;
-use crate::tool;
 
 const HYPERQUEUE: &str = "hyperqueue==0.27.0";
 const WORKERS: usize = 2;
@@ -37,13 +38,10 @@ pub struct Bench {
 impl Bench {
     /// Runs all scenarios.
     pub fn run(&self) -> Result<()> {
-        let binaries = self
-            .binaries
-            .clone()
-            .map_or_else(crate::build_release, Ok)?;
+        let binaries = self.binaries.clone().map_or_else(build_release, Ok)?;
         for _ in 0..2 {
             // The target folder is on a real disk; the system's temporary folder may be a tmpfs.
-            let folder = tempfile::tempdir_in(crate::target_folder()?)?;
+            let folder = tempfile::tempdir_in(target_folder()?)?;
             self.ours(&binaries, folder.path())?;
             self.hyperqueue(folder.path())?;
         }
@@ -56,10 +54,7 @@ impl Bench {
             "job-queue-bench",
         ];
         ensure!(
-            tool::cargo(&crate::root()?)
-                .args(arguments)
-                .status()?
-                .success(),
+            tool::cargo(&root()?).args(arguments).status()?.success(),
             "the scheduler's benchmark failed"
         );
         say(format!("load average {}", usage::load_average()?))
@@ -138,7 +133,7 @@ impl Bench {
     }
 
     fn hyperqueue(&self, folder: &Path) -> Result<()> {
-        let packages = crate::target_folder()?.join(HYPERQUEUE.replace("==", "-"));
+        let packages = target_folder()?.join(HYPERQUEUE.replace("==", "-"));
         if !packages.is_dir() {
             tool::run(
                 "python3",

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use http::{Method, StatusCode};
 use quorate_testkit::HttpConnection;
 
-use crate::bench::load::Client;
+use crate::load::Client;
 
 /// The usual number of keys.
 pub const KEYS: u64 = 10_000;

@@ -11,8 +11,8 @@ use prost::Message;
 use quorate_testkit::HttpConnection;
 
 use super::client::{KEYS, random_key};
-use crate::bench::load::Client;
-use crate::bench::process::Process;
+use crate::load::Client;
+use crate::process::Process;
 
 const HOSTS: [&str; 3] = ["127.0.77.1", "127.0.77.2", "127.0.77.3"];
 

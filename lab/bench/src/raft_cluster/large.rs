@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 
 use super::client::KvClient;
 use super::cluster::{self, NAME};
-use crate::bench::usage;
+use crate::usage;
 
 /// The default of `limits.maxBatchOperations`.
 const BATCH: u64 = 128;

@@ -12,6 +12,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
+use quorate_devtools::shipped::Profile;
+use quorate_devtools::{target_folder, workspace};
 use quorate_testkit::raft_cluster::{ClientOptions, Clients, KIND, leader};
 use quorate_testkit::{Up, signal};
 use rustix::process::Signal;
@@ -20,7 +22,6 @@ use tokio::runtime::Runtime;
 use super::load::{Load, Pace, Report};
 use super::output::Output;
 use super::probe;
-use crate::shipped::Profile;
 use client::{KEYS, KvClient};
 use cluster::{DEADLINE, NAME};
 
@@ -92,12 +93,12 @@ impl Bench {
         // Beside the binaries: the same disk as a user's, and not a tmpfs.
         let folder = tempfile::Builder::new()
             .prefix("bench-")
-            .tempdir_in(crate::target_folder()?)?;
+            .tempdir_in(target_folder()?)?;
         // Before the first probe of the disk, which a build would disturb.
         let build = || {
             self.bin_dir
                 .clone()
-                .map_or_else(|| self.profile.build(&crate::workspace()?), Ok)
+                .map_or_else(|| self.profile.build(&workspace()?), Ok)
         };
         let built = self.endpoints.is_empty().then(build).transpose()?;
         let mut out = Output::default();
@@ -113,7 +114,7 @@ impl Bench {
                 let start = || cluster::start(&built, own.path(), &serde_json::json!({}));
                 match scenario {
                     Scenario::Etcd => self.compare(
-                        &crate::cluster::build::binary(root, "etcd")?,
+                        &quorate_cluster::binary(root, "etcd")?,
                         own.path(),
                         &start()?,
                         &runtime,

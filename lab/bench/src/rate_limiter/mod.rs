@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use quorate_devtools::shipped::build_release;
+use quorate_devtools::tool;
 use quorate_testkit::{Member, Up};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::output::Output;
-use super::{median, usage};
-use crate::tool;
+use super::statistics::median;
+use super::usage;
 use system::{Programs, System, rules};
 
 /// Measures in-process decisions with 1, 10, 100 and 1,000 rules. Then compares members with Limitador's library,
@@ -90,7 +92,7 @@ impl Bench {
             let ended = cargo.status().context("cannot run cargo")?;
             ensure!(ended.success(), "the bench failed: see above");
         }
-        let release = crate::build_release()?;
+        let release = build_release()?;
         let folder = tempfile::Builder::new()
             .prefix("bench-")
             .tempdir_in(&release)?;

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use quorate_devtools::tool;
 use serde_json::json;
 
 use super::super::process::{Process, pinned};
 use super::super::usage;
-use crate::tool;
 
 /// The Go package of envoyproxy/ratelimit.
 const SERVICE: &str =
@@ -35,7 +35,7 @@ impl Programs {
         let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
         let cache = Path::new(&cache).join("quorate");
         let target = cache.join("bench/rate-limiter");
-        let mut cargo = tool::cargo(&root.join("xtask/src/bench/rate_limiter/peers"));
+        let mut cargo = tool::cargo(&root.join("lab/bench/src/rate_limiter/peers"));
         cargo.args(["build", "--release", "--locked", "--quiet"]);
         let built = cargo.env("CARGO_TARGET_DIR", &target).status()?;
         ensure!(

@@ -1,0 +1,11 @@
+//! Helpers that xtask, the benchmarks and the test cluster share. No shipped binary links them.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod manifest;
+mod metadata;
+pub mod say;
+pub mod shipped;
+pub mod tool;
+
+pub use manifest::slo_of;
+pub use metadata::{root, target_folder, workspace};
