@@ -6,7 +6,8 @@ use anyhow::{Context, Result};
 use quorate_plan::{AnyKind, Names};
 
 /// The folders with shared code, excluding each kind's own subfolders.
-const SHARED: [&str; 5] = [
+const SHARED: [&str; 6] = [
+    "libs",
     "operator",
     "workloads/common",
     "cli/src",

@@ -22,7 +22,15 @@ fn sources(folder: &Path) -> String {
 #[test]
 fn every_test_filter_names_a_test_or_a_module() {
     let root = crate::root().unwrap();
-    let folders = ["cli", "lab", "operator", "workloads", "xtask"];
+    let folders = [
+        "cli",
+        "lab",
+        "libs",
+        "operator",
+        "tests",
+        "workloads",
+        "xtask",
+    ];
     let sources = folders.map(|folder| sources(&root.join(folder))).concat();
     let arguments = |step: &Step| match step {
         Step::Cargo(["test", ..], rest) => *rest,
