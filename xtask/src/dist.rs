@@ -26,6 +26,9 @@ const COPIED: [&str; 9] = [
     "slo",
 ];
 
+/// The Grafana dashboards. The tarball also holds each as `slo/NAME.dashboard.json`.
+pub const DASHBOARDS: &str = "charts/quorate/dashboards";
+
 /// Options of `cargo xtask dist`.
 #[derive(Debug, clap::Args)]
 pub struct Dist {
@@ -72,6 +75,11 @@ fn static_files(root: &Path) -> Result<Vec<File>> {
     let mut files = Vec::new();
     for path in COPIED {
         files.extend(read_tree(root, &root.join(path))?);
+    }
+    let dashboards = root.join(DASHBOARDS);
+    for file in read_tree(&dashboards, &dashboards)? {
+        let path = Path::new("slo").join(file.path.with_extension("dashboard.json"));
+        files.push(File { path, ..file });
     }
     for chart in entries(&root.join("charts"))? {
         files.push(package_chart(&chart)?);
@@ -148,6 +156,9 @@ mod tests {
             cmp LICENSE "$2/LICENSE"
             diff -r examples "$2/examples"
             diff -r --exclude='*.tgz' charts "$2/charts"
+            for file in charts/quorate/dashboards/*; do
+                cmp "$file" "slo/$(basename "$file" .json).dashboard.json"
+            done
             rm -r charts/*/
             for chart in charts/*.tgz; do tar -xzf "$chart" -C charts; rm "$chart"; done
             diff -r charts "$2/charts""#;

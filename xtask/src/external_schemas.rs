@@ -39,10 +39,10 @@ fn dashboards_match_the_grafana_schema() {
     let install = "npm install --ignore-scripts --no-audit --no-fund";
     stdout_of(folder, &format!("{install} {}", PACKAGES.join(" ")));
     let mut files = String::new();
-    for entry in fs::read_dir(crate::root().unwrap().join("slo")).unwrap() {
+    for entry in fs::read_dir(crate::root().unwrap().join(crate::dist::DASHBOARDS)).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        if let Some(name) = name.strip_suffix(".dashboard.json") {
+        if let Some(name) = name.strip_suffix(".json") {
             let text = fs::read_to_string(&path).unwrap();
             // TypeScript accepts no string literal for an enum. The template type proves that the member has this value.
             let text = text.replace("\"absolute\"", "ThresholdsMode.Absolute");

@@ -117,9 +117,7 @@ fn generated(root: &Path) -> Result<Files> {
         dashboards.push((name, dashboard));
     }
     for (name, dashboard) in dashboards {
-        let text = slo::dashboard(&dashboard)?;
-        files.insert(format!("slo/{name}.dashboard.json").into(), text.clone());
-        files.insert(charts::dashboard(name), text);
+        files.insert(charts::dashboard(name), slo::dashboard(&dashboard)?);
     }
     let kinds = quorate_plan::kinds();
     let operator = quorate_manager::manifests::manifests(crate::image::NAME, kinds)?;
@@ -227,9 +225,9 @@ mod tests {
             let from = crate::root().unwrap().join(&example);
             fs::copy(from, folder.path().join(example)).unwrap();
         }
-        let per_kind_files = 7 * quorate_plan::kinds().len();
+        let per_kind_files = 6 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let shared_files = 17;
+        let shared_files = 14;
         assert_eq!(
             files.len(),
             per_kind_files + shared_files,
