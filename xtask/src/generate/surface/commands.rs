@@ -19,6 +19,25 @@ pub fn entries(workspace: &Metadata) -> Result<Vec<String>> {
     for binary in shipped::binaries(workspace)? {
         entries.extend(of_command(&folder.join(&binary), &[&binary])?);
     }
+    let output = run(&folder.join("quorate"), &["demo"])?;
+    ensure!(output.status.success(), "`quorate demo` failed: {output:?}");
+    entries.extend(demos(str::from_utf8(&output.stdout)?)?);
+    Ok(entries)
+}
+
+/// One entry for each row of the table that `quorate demo` prints. `-h` does not list the demos.
+fn demos(table: &str) -> Result<Vec<String>> {
+    let mut rows = table
+        .lines()
+        .map(|row| Vec::from_iter(row.split_whitespace().take(2)).join(" "));
+    let header = rows.next();
+    let entries: Vec<_> = rows
+        .map(|demo| format!("command quorate demo {demo}"))
+        .collect();
+    ensure!(
+        header.as_deref() == Some("KIND NAME") && !entries.is_empty(),
+        "cannot parse the output of `quorate demo`:\n{table}"
+    );
     Ok(entries)
 }
 
@@ -214,6 +233,20 @@ mod tests {
         ] {
             assert!(entries.contains(&entry.to_owned()), "{entry}: {entries:#?}");
         }
+    }
+
+    #[test]
+    fn demos_are_listed_by_kind_and_name() {
+        let (header, row) = (
+            "KIND    NAME   DESCRIPTION\n",
+            "cache   ring   shards are added\n",
+        );
+        assert_eq!(
+            demos(&[header, row].concat()).unwrap(),
+            ["command quorate demo cache ring"]
+        );
+        assert!(demos(header).is_err());
+        assert!(demos(&row.repeat(2)).is_err());
     }
 
     #[test]
