@@ -7,6 +7,7 @@ mod commit_log;
 mod geo_store;
 mod job_queue;
 mod load;
+mod metrics;
 mod output;
 mod probe;
 mod process;

@@ -15,7 +15,9 @@ use quorate_plan::slo::BUDGETS;
 use quorate_plan::{AnyKind, kinds};
 use quorate_testkit::{Up, query_prometheus};
 use serde_json::{Value, json};
+use tokio::runtime::Runtime;
 
+use super::metrics::scrape;
 use super::output::Output;
 use super::usage;
 
@@ -90,7 +92,8 @@ fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
         }
     }
     let members = up.members()?.into_iter();
-    let members = members.map(|it| sh(&format!("curl -sSf http://{}:7073/metrics", it.address)));
+    let runtime = Runtime::new()?;
+    let members = members.map(|it| runtime.block_on(scrape(&it.address.to_string())));
     members.collect()
 }
 

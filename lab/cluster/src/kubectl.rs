@@ -13,7 +13,7 @@ use super::paths::ClusterPaths;
 /// kubectl as the cluster's administrator.
 pub struct Kubectl {
     program: PathBuf,
-    kubeconfig: String,
+    pub kubeconfig: String,
 }
 
 impl Kubectl {

@@ -9,7 +9,6 @@ pub mod commit_log;
 mod crash_fs;
 mod fixture_case;
 pub mod geo_store;
-mod http_connection;
 pub mod job_queue;
 mod load;
 mod nameserver;
@@ -25,7 +24,6 @@ mod workload;
 
 pub use authority::{Authority, certificates};
 pub use crash_fs::{Crash, CrashFs, Fault};
-pub use http_connection::HttpConnection;
 pub use load::{Expect, Load, is_soak};
 pub use prometheus::{Prometheus, query_prometheus};
 pub use quorate_faults::{NetworkPartition, signal};

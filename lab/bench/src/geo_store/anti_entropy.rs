@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use quorate_net_client::redis::Connection;
 
-use super::client::Connection;
 use super::cluster::{Member, Setup, poll};
 use super::proxy::Link;
 use super::workload::{BackgroundWrites, Operation, VALUE_BYTES, positive};

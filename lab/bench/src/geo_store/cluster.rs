@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use super::proxy::Link;
+use crate::metrics::scrape;
 use crate::process::{Process, pinned};
 
 /// The regions' names. A cluster uses the first few.
@@ -104,11 +103,7 @@ impl Setup<'_> {
 impl Member {
     /// The value of the unlabelled metric `quorate_geo_store_{name}`.
     pub async fn metric(&self, name: &str) -> Result<u64> {
-        let mut stream = TcpStream::connect((&*self.host, 7073)).await?;
-        let request = format!("GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", self.host);
-        stream.write_all(request.as_bytes()).await?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await?;
+        let response = scrape(&self.host).await?;
         let prefix = format!("quorate_geo_store_{name} ");
         let value = response.lines().find_map(|line| line.strip_prefix(&prefix));
         let value = value.with_context(|| format!("the member has no metric {prefix}"))?;

@@ -5,8 +5,8 @@ use std::time::Instant;
 use anyhow::Result;
 use clap::Args;
 use fastrand::Rng;
+use quorate_net_client::redis::Connection;
 
-use super::client::Connection;
 use super::cluster::{METRICS_INTERVAL, Member, Setup};
 use super::proxy::Link;
 use super::throughput::{header, measure, row};

@@ -1,7 +1,6 @@
 //! Benchmarks GeoStore members, with one scenario per performance target. Clients use the Redis protocol.
 
 mod anti_entropy;
-mod client;
 mod cluster;
 mod footprint;
 mod proxy;

@@ -8,9 +8,9 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use fastrand::Rng;
 use hdrhistogram::Histogram;
+use quorate_net_client::redis::Connection;
 use tokio::time::{interval, sleep, timeout};
 
-use super::client::Connection;
 use super::cluster::{REGIONS, Setup, poll};
 use super::proxy::Link;
 use super::workload::{BackgroundWrites, positive};

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use clap::builder::RangedU64ValueParser;
 use fastrand::Rng;
+use quorate_net_client::redis::Connection;
 use tokio::task::JoinSet;
 
-use super::client::Connection;
 use crate::load::Client;
 
 /// The length of the string values.

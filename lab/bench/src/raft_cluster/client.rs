@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use fastrand::Rng;
 use http::{Method, StatusCode};
-use quorate_testkit::HttpConnection;
+use quorate_net_client::http::{Connection, request};
 
 use crate::load::Client;
 
@@ -18,7 +18,7 @@ pub fn random_key(rng: &mut Rng, keys: u64) -> String {
 /// Reads keys, or writes values to them.
 pub struct KvClient {
     host: String,
-    connection: HttpConnection,
+    connection: Connection,
     /// The value to write; `None` to read.
     value: Option<Bytes>,
     keys: u64,
@@ -31,7 +31,7 @@ impl KvClient {
             .strip_prefix("http://")
             .context("the benchmark needs plain HTTP")?
             .to_owned();
-        let connection = HttpConnection::open(&host, false).await?;
+        let connection = Connection::open(&host, false).await?;
         Ok(Self {
             host,
             connection,
@@ -58,11 +58,8 @@ impl KvClient {
     }
 
     pub async fn send(&mut self, method: Method, path: String, body: Bytes) -> Result<StatusCode> {
-        let (status, _) = self
-            .connection
-            .send(method, &path, &[("host", &self.host)], body)
-            .await?;
-        Ok(status)
+        let request = request(method.as_str(), &path, &[("host", &self.host)], body)?;
+        Ok(self.connection.send(request).await?.status())
     }
 }
 

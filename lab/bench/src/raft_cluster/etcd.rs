@@ -6,9 +6,8 @@ use std::process::{Command, Stdio};
 use anyhow::Result;
 use bytes::Bytes;
 use fastrand::Rng;
-use http::Method;
 use prost::Message;
-use quorate_testkit::HttpConnection;
+use quorate_net_client::http::{Connection, request};
 
 use super::client::{KEYS, random_key};
 use crate::load::Client;
@@ -40,7 +39,7 @@ pub fn start(binary: &Path, folder: &Path) -> Result<Vec<Process>> {
 pub async fn clients(count: usize, value: &Bytes) -> Result<Vec<PutClient>> {
     let mut clients = Vec::new();
     for host in HOSTS {
-        let sender = HttpConnection::open(&format!("{host}:2379"), true).await?;
+        let sender = Connection::open(&format!("{host}:2379"), true).await?;
         let mut client = PutClient {
             sender,
             value: value.clone(),
@@ -66,7 +65,7 @@ pub async fn clients(count: usize, value: &Bytes) -> Result<Vec<PutClient>> {
 }
 
 pub struct PutClient {
-    sender: HttpConnection,
+    sender: Connection,
     value: Bytes,
 }
 
@@ -92,18 +91,9 @@ impl Client for PutClient {
         ]
         .concat();
         let headers = [("content-type", "application/grpc"), ("te", "trailers")];
-        let (_, trailers) = self
-            .sender
-            .send(
-                Method::POST,
-                "http://etcd/etcdserverpb.KV/Put",
-                &headers,
-                body.into(),
-            )
-            .await?;
-        Ok(trailers
-            .unwrap_or_default()
-            .get("grpc-status")
-            .is_some_and(|status| status == "0"))
+        let request = request("POST", "http://etcd/etcdserverpb.KV/Put", &headers, body)?;
+        let response = self.sender.send(request).await?;
+        let status = response.headers().get("grpc-status");
+        Ok(status.is_some_and(|status| status == "0"))
     }
 }

@@ -6,10 +6,9 @@ mod etcd;
 mod large;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use clap::Args;
 use quorate_devtools::shipped::Profile;
@@ -20,6 +19,7 @@ use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
 use super::load::{Load, Pace, Report};
+use super::metrics::scrape;
 use super::output::Output;
 use super::probe;
 use client::{KEYS, KvClient};
@@ -279,13 +279,10 @@ impl Bench {
 /// The leader's own mean latency from append to commit, over the whole run.
 fn commits(up: &Up) -> Result<String> {
     let leader = leader(up, NAME, DEADLINE)?;
-    let url = format!("http://{}:7073/metrics", leader.address);
-    let output = Command::new("curl").args(["-sSf", &url]).output()?;
-    ensure!(output.status.success(), "cannot read {url}");
-    let text = String::from_utf8(output.stdout)?;
+    let text = Runtime::new()?.block_on(scrape(&leader.address.to_string()))?;
     let value = |name: &str| -> Result<f64> {
         let line = text.lines().find_map(|line| line.strip_prefix(name));
-        let value = line.with_context(|| format!("{url} has no {name}"))?;
+        let value = line.with_context(|| format!("the leader has no metric {name}"))?;
         Ok(value.trim().parse()?)
     };
     let sum = value("quorate_group_commit_seconds_sum")?;

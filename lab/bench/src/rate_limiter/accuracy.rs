@@ -2,14 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use bytes::Bytes;
-use http::{Request, StatusCode, header};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
+use http::StatusCode;
+use quorate_net_client::http::{Connection, request};
 use serde_json::json;
-use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 
 /// Each user's burst. One token is refilled per second.
@@ -73,19 +70,10 @@ async fn all(members: &[String]) -> Result<Agreement> {
     Ok(all)
 }
 
-async fn connect(member: &str) -> Result<SendRequest<Full<Bytes>>> {
-    let stream = TcpStream::connect(member).await;
-    let stream = stream.with_context(|| format!("cannot connect to {member}"))?;
-    stream.set_nodelay(true)?;
-    let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
 async fn run_user(user: u32, members: Vec<String>, start: Instant) -> Result<Agreement> {
     let mut connections = Vec::new();
     for member in &members {
-        connections.push(connect(member).await?);
+        connections.push(Connection::open(member, false).await?);
     }
     let body = json!({ "descriptor": { "path": "/steady", "user": user.to_string() } });
     let (body, mut all) = (Bytes::from(body.to_string()), Agreement::default());
@@ -100,15 +88,13 @@ async fn run_user(user: u32, members: Vec<String>, start: Instant) -> Result<Agr
         tokio::time::sleep_until(due.into()).await;
         due += STEP;
         let at = (user + all.requests) as usize % members.len();
-        let request = Request::post("/api/v1/check")
-            .header(header::HOST, &members[at])
-            .body(Full::new(body.clone()))?;
+        let headers = [("host", members[at].as_str())];
+        let request = request("POST", "/api/v1/check", &headers, body.clone())?;
         let left = Instant::now();
         let expected = reference.admits(left);
-        let response = connections[at].send_request(request).await?;
+        let response = connections[at].send(request).await?;
         all.slowest = all.slowest.max(left.elapsed());
         let status = response.status();
-        response.into_body().collect().await?;
         let is_allowed = status == StatusCode::OK;
         ensure!(
             is_allowed || status == StatusCode::TOO_MANY_REQUESTS,
