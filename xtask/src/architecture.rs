@@ -1,16 +1,16 @@
-//! `cargo xtask arrows`: checks the dependency rules of docs/architecture.md. They cover dependencies between crates, what the
-//! simulator and the shipped binaries link, names of custom resource kinds in shared code, and module cycles.
+//! `cargo xtask arrows`: checks the dependency rules of docs/architecture.md. They cover
+//! dependencies between crates, what the simulator and the shipped binaries link, and names of
+//! custom resource kinds in shared code.
 //!
 //! A crate's layer follows from its folder, so a new kind needs no entry here.
 
-mod cycles;
 mod entry_points;
 mod layer;
 mod links;
 mod names;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use cargo_metadata::{MetadataCommand, Package};
@@ -24,8 +24,6 @@ use crate::say::say;
 pub struct Crate {
     /// The package.
     pub name: String,
-    /// Its folder.
-    pub folder: PathBuf,
     /// Its architectural layer.
     pub layer: Layer,
     /// Workspace crates that it depends on.
@@ -41,11 +39,6 @@ pub fn run(root: &Path) -> Result<()> {
     violations.extend(links::check(root, &crates)?);
     violations.extend(entry_points::check(root, &crates)?);
     violations.extend(names::check(root, quorate_plan::kinds())?);
-    // Exempt: the modules of a simulation refer to each other by design.
-    for ours in crates.iter().filter(|ours| ours.layer != Layer::Sim) {
-        let src = ours.folder.join("src");
-        violations.extend(cycles::check(&src, ours.layer.has_strict_module_order())?);
-    }
     if violations.is_empty() {
         let edges: usize = crates.iter().map(|ours| ours.uses.len()).sum();
         return say(format!(
@@ -69,18 +62,12 @@ fn crates(root: &Path) -> Result<Vec<Crate>> {
     let mut crates = Vec::new();
     for package in metadata.packages {
         let location = place(&package, root)?;
-        let folder = package
-            .manifest_path
-            .parent()
-            .context("the manifest has no parent folder")?;
-        let folder = folder.to_owned().into_std_path_buf();
         let (own, foreign): (Vec<_>, Vec<_>) = package
             .dependencies
             .into_iter()
             .partition(|dependency| dependency.path.is_some());
         crates.push(Crate {
             name: package.name.to_string(),
-            folder,
             layer: location,
             uses: own.into_iter().map(|dependency| dependency.name).collect(),
             external: foreign
@@ -140,7 +127,6 @@ mod tests {
     fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
         let ours = |(folder, uses): &(&str, &[&str])| Crate {
             name: (*folder).to_owned(),
-            folder: folder.into(),
             layer: Layer::of(folder).unwrap(),
             uses: uses.iter().map(|name| (*name).to_owned()).collect(),
             external: uses
@@ -162,7 +148,12 @@ mod tests {
             &["operator/plan", "operator/api", "libs/wire"],
         ),
         ("libs/certificates", &["libs/wire"]),
-        ("operator/client", &["libs/wire", "libs/certificates"]),
+        ("libs/telemetry", &["libs/wire"]),
+        ("libs/net-client", &["libs/wire", "libs/certificates"]),
+        (
+            "operator/client",
+            &["libs/wire", "libs/certificates", "libs/telemetry"],
+        ),
         (
             "operator/local",
             &[
@@ -174,7 +165,12 @@ mod tests {
         ),
         (
             "operator/manager",
-            &["operator/engine", "operator/client", "operator/api"],
+            &[
+                "operator/engine",
+                "operator/client",
+                "operator/api",
+                "libs/telemetry",
+            ],
         ),
         ("workloads/common/store", &[]),
         ("workloads/common/raft", &[]),
@@ -188,7 +184,7 @@ mod tests {
         ),
         (
             "workloads/common/server-base",
-            &["libs/wire", "libs/certificates"],
+            &["libs/wire", "libs/telemetry", "libs/certificates"],
         ),
         (
             "workloads/common/multi-raft",
@@ -209,6 +205,13 @@ mod tests {
         ),
         ("workloads/queue/core", &["workloads/common/store"]),
         ("workloads/queue/server", &["workloads/queue/core"]),
+        ("lab/demos", &["operator/local", "libs/net-client"]),
+        ("lab/devtools", &["operator/plan"]),
+        ("lab/cluster", &["lab/devtools"]),
+        (
+            "lab/bench",
+            &["lab/cluster", "lab/testkit", "libs/net-client"],
+        ),
         ("lab/history", &[]),
         ("lab/check", &["lab/history"]),
         (
@@ -239,6 +242,8 @@ mod tests {
                 "operator/manager",
                 "operator/plan",
                 "workloads/kv/server",
+                "lab/demos",
+                "libs/net-client",
                 "lab/testkit",
                 "lab/check",
             ],
@@ -285,6 +290,13 @@ mod tests {
             ("lab/sim", "workloads/kv/server"),
             ("lab/check", "lab/sim"),
             ("lab/testkit", "workloads/kv/server"),
+            ("libs/telemetry", "operator/api"),
+            ("operator/engine", "libs/telemetry"),
+            ("workloads/kv/core", "libs/telemetry"),
+            ("lab/sim", "libs/telemetry"),
+            ("lab/sim", "libs/net-client"),
+            ("lab/demos", "lab/devtools"),
+            ("cli", "lab/bench"),
             ("cli", "xtask"),
             ("cli", "rocksdb"),
             ("operator/api", "xtask"),

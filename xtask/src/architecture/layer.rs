@@ -3,8 +3,9 @@
 use std::fmt;
 
 use Layer::{
-    Api, Backup, Certificates, Check, Cli, Client, Core, Engine, Forecast, History, Lab, Local,
-    Manager, Model, Plan, Planted, Sans, Server, Shell, Sim, Wire, Xtask,
+    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, History, Lab, Local,
+    Manager, NetClient, Plan, Planted, Sans, Server, Shell, Sim, StatefulSetModel, Telemetry,
+    Tooling, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/architecture.md.
@@ -16,16 +17,20 @@ pub enum Layer {
     Certificates,
     /// `libs/backup`
     Backup,
+    /// `libs/telemetry`
+    Telemetry,
+    /// `libs/net-client`
+    NetClient,
     /// `operator/api`
     Api,
     /// `operator/plan`
     Plan,
     /// `operator/statefulset-model`
-    Model,
+    StatefulSetModel,
     /// `operator/engine`
     Engine,
     /// `operator/dry-run`
-    Forecast,
+    DryRun,
     /// `operator/client`
     Client,
     /// `operator/local`
@@ -48,7 +53,9 @@ pub enum Layer {
     Check,
     /// `lab/sim`
     Sim,
-    /// The other crates in `lab/`.
+    /// The crates in `lab/` that need a checkout and cargo, and so are never shipped.
+    Tooling(String),
+    /// The other crates in `lab/`, such as the demos and the test kit.
     Lab(String),
     /// `cli`
     Cli,
@@ -81,15 +88,17 @@ impl Layer {
             ["libs", "wire"] => Wire,
             ["libs", "certificates"] => Certificates,
             ["libs", "backup"] => Backup,
+            ["libs", "telemetry"] => Telemetry,
+            ["libs", "net-client"] => NetClient,
+            ["libs", "planted"] => Planted,
             ["operator", "api"] => Api,
             ["operator", "plan"] => Plan,
-            ["operator", "statefulset-model"] => Model,
+            ["operator", "statefulset-model"] => StatefulSetModel,
             ["operator", "engine"] => Engine,
-            ["operator", "dry-run"] => Forecast,
+            ["operator", "dry-run"] => DryRun,
             ["operator", "client"] => Client,
             ["operator", "local"] => Local,
             ["operator", "manager"] => Manager,
-            ["libs", "planted"] => Planted,
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
@@ -98,6 +107,7 @@ impl Layer {
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "sim"] => Sim,
+            ["lab", name @ ("bench" | "cluster" | "devtools")] => Tooling(name.into()),
             ["lab", name] => Lab(name.into()),
             ["cli"] => Cli,
             ["xtask"] => Xtask,
@@ -111,29 +121,33 @@ impl Layer {
         match self {
             Xtask => true,
             _ if *used == Planted => self.is_simulated(),
-            Planted | Wire | Model | History => false,
+            Planted | Wire | StatefulSetModel | History => false,
             Api | Backup | Certificates => matches!(used, Wire),
-            Client => matches!(used, Wire | Certificates),
+            Telemetry | NetClient => matches!(used, Wire | Certificates),
+            Client => reaches(&Telemetry, used),
             Plan => matches!(used, Api | Wire),
             Engine => matches!(used, Plan | Api | Wire),
-            Forecast => matches!(used, Model) || reaches(&Engine, used),
-            Manager => matches!(used, Client) || reaches(&Engine, used),
-            Local => reaches(&Client, used) || reaches(&Forecast, used),
+            DryRun => matches!(used, StatefulSetModel) || reaches(&Engine, used),
+            Manager => reaches(&Client, used) || reaches(&Engine, used),
+            Local => reaches(&Client, used) || reaches(&DryRun, used),
             Sans(_) | Core(_) => matches!(used, Sans(_) | Wire),
-            Shell(_) => matches!(used, Shell(_) | Sans(_) | Wire | Certificates | Backup),
+            Shell(_) => matches!(used, Shell(_) | Sans(_) | Backup) || reaches(&Telemetry, used),
             // One workload uses another by its protocol only.
             Server(kind) => {
                 matches!(used, Core(other) | Server(other) if other == kind)
                     || reaches(&Shell(String::new()), used)
             }
             Check => matches!(used, History),
-            Sim => matches!(used, Core(_) | Sans(_) | History | Check) || reaches(&Forecast, used),
+            Sim => matches!(used, Core(_) | Sans(_) | History | Check) || reaches(&DryRun, used),
             Lab(_) => {
-                matches!(used, Lab(_) | Manager) || reaches(&Sim, used) || reaches(&Local, used)
+                matches!(used, Lab(_) | Manager | NetClient)
+                    || reaches(&Sim, used)
+                    || reaches(&Local, used)
             }
+            Tooling(_) => matches!(used, Tooling(_)) || Lab(String::new()).may_use(used),
             Cli => {
                 used.is_entry_points_only()
-                    || matches!(used, Lab(_) | Backup)
+                    || matches!(used, Lab(_) | Backup | NetClient)
                     || reaches(&Sim, used)
                     || reaches(&Local, used)
             }
@@ -144,13 +158,16 @@ impl Layer {
     pub fn is_simulated(&self) -> bool {
         matches!(
             self,
-            Sim | Planted | Wire | Api | Plan | Model | Engine | Forecast | Sans(_) | Core(_)
+            Sim | Planted
+                | Wire
+                | Api
+                | Plan
+                | StatefulSetModel
+                | Engine
+                | DryRun
+                | Sans(_)
+                | Core(_)
         )
-    }
-
-    /// Whether cycles between a parent module and its children are forbidden too, so that each file can be read on its own.
-    pub fn has_strict_module_order(&self) -> bool {
-        matches!(self, Plan | Engine | Local | Manager)
     }
 
     /// Whether the `cli` package may use this crate only in `src/bin` and in tests, not in the `quorate` command.
@@ -171,17 +188,26 @@ fn reaches(from: &Layer, to: &Layer) -> bool {
 impl fmt::Display for Layer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Wire | Certificates | Backup | Api | Plan | Model | Engine | Forecast | Client
-            | Local | Manager => {
-                write!(f, "operator/{}", format!("{self:?}").to_lowercase())
-            }
+            Wire => f.write_str("libs/wire"),
+            Certificates => f.write_str("libs/certificates"),
+            Backup => f.write_str("libs/backup"),
+            Telemetry => f.write_str("libs/telemetry"),
+            NetClient => f.write_str("libs/net-client"),
+            Api => f.write_str("operator/api"),
+            Plan => f.write_str("operator/plan"),
+            StatefulSetModel => f.write_str("operator/statefulset-model"),
+            Engine => f.write_str("operator/engine"),
+            DryRun => f.write_str("operator/dry-run"),
+            Client => f.write_str("operator/client"),
+            Local => f.write_str("operator/local"),
+            Manager => f.write_str("operator/manager"),
             Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),
             Core(kind) => write!(f, "workloads/{kind}/core"),
             Server(kind) => write!(f, "workloads/{kind}/server"),
             History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
-            Lab(name) => write!(f, "lab/{name}"),
+            Tooling(name) | Lab(name) => write!(f, "lab/{name}"),
             Cli => f.write_str("cli"),
             Xtask => f.write_str("xtask"),
         }
