@@ -18,10 +18,10 @@ const SHARED: [&str; 6] = [
 /// The files that register the kinds, and may name them.
 const REGISTRIES: [&str; 8] = [
     "lab/bench/src/lib.rs",
+    "lab/demos/src/lib.rs",
     "lab/sim/src/main.rs",
     "lab/testkit/src/release/cases.rs",
     "operator/api/src/lib.rs",
-    "cli/src/demo/mod.rs",
     "operator/plan/src/registry.rs",
     "xtask/src/mutants/targets.rs",
     "xtask/src/soak/parts.rs",
