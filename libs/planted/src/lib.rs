@@ -1,5 +1,9 @@
-//! Planted bugs: deliberately injected bugs that can be switched on to prove that a simulator finds them. They are compiled out
-//! unless the crate is built with its `planted-bugs` feature, which no release enables.
+//! Planted bugs: test-only bugs that can be switched on to prove that a simulator finds them. They
+//! are compiled out unless a crate is built with its `planted-bugs` feature, which no release
+//! enables.
+//!
+//! Give each switch its own statement or match arm, and keep it out of real conditions. The code
+//! that ships is then what remains when the reader skips every `if planted!(..)` branch.
 
 /// Declares a crate's bugs. Invoke it in the crate's `planted` module, from which other modules import [`planted!`].
 #[macro_export]

@@ -7,7 +7,7 @@ use quorate_wire::{Bootstrap, GroupRequest, MemberRequest, MemberState};
 use super::founder::Founder;
 use super::predicates::may_bootstrap;
 use super::{Group, marks};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::pool::claims::{get, patch_claim};
 use crate::pool::repair::{is_stuck_at_old_revision, restart};
 use crate::pool::rollout::revoke_restart;

@@ -4,7 +4,7 @@
 use quorate_wire::{GroupRequest, RaiseLevel};
 
 use super::{Group, LeaderView};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::pool::{Reason, Step};
 
 impl Group<'_> {

@@ -6,7 +6,7 @@ use quorate_wire::MemberState;
 use super::founder::Founder;
 use super::{Group, LeaderView, marks};
 use crate::Refusal;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::pool::claims::get;
 use crate::pool::{Member, RefusalMessage, refuse};
 

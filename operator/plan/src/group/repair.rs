@@ -6,7 +6,7 @@ use quorate_wire::{ChangeMember, GroupRequest, MemberState, Quarantine};
 use super::predicates::{may_remove, may_replace_disk, may_wipe};
 use super::{Group, LeaderView, marks};
 use crate::Action;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::pool::claims::{annotate, get};
 use crate::pool::repair::{one_by_one, replace_if_stuck, restart, wipe};
 use crate::pool::{Member, MemberSet, Reason, Step};

@@ -6,7 +6,7 @@ use quorate_wire::Suffrage;
 use super::Group;
 use super::predicates::{may_change, may_remove};
 use crate::Refusal;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::pool::{
     Disruption, MemberSet, Reason, Step, error_budget_allows, is_idle, may_create_pods,
 };

@@ -9,7 +9,7 @@ use super::observed_members::Member;
 use super::rollout_plan::RolloutPlan;
 use super::view::View;
 use crate::AnalysisRun;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::slo::{Count, Objective, Series};
 
 /// With fewer requests, an analysis is inconclusive.

@@ -9,7 +9,7 @@ use super::rollout;
 use super::step::{Reason, Step};
 use super::volumes;
 use crate::Refusal;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The result of all phases in one reconcile.
 #[derive(Clone, Debug)]

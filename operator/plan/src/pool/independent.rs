@@ -16,7 +16,7 @@ use super::rollout;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step, refuse};
 use super::view::View;
 use super::volumes;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Action, Refusal};
 
 /// A pool of members without a group.

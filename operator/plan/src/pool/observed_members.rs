@@ -16,7 +16,7 @@ use crate::common::claim_owner::owner_of;
 use crate::common::names::ordinal;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::IMAGE;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// An older member status is ignored.
 const MAX_STATUS_AGE: Duration = Duration::from_secs(5);

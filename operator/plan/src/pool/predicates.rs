@@ -12,7 +12,7 @@ use super::spec::IGNORE_BLOCKERS;
 use super::step::{RefusalMessage, refuse};
 use super::view::View;
 use crate::Refusal;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// How long a serving pod of an abandoned revision may finish its work.
 const REVERT_GRACE_PERIOD: Duration = Duration::from_secs(60);

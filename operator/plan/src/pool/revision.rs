@@ -3,7 +3,7 @@
 use quorate_api::Status;
 
 use super::{Pool, build};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Env, template_digest};
 
 /// The joined template digests of all pools, as specified.

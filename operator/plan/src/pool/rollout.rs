@@ -11,7 +11,7 @@ use super::step::{Reason, RefusalMessage, Step};
 use super::stuck;
 use super::view::View;
 use crate::Refusal;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// How long a new pod may take before the operator says that it does not start.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use quorate_api::{Progress, Release, RolloutPhase, RolloutSpec, RolloutStep, Sta
 use serde_json::Value;
 use strum::{EnumString, IntoStaticStr};
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::slo::Objective;
 
 /// Annotation of a resource: the user's rollout command, such as `promote TIME`. TIME is `status.rollout.progress.since`,

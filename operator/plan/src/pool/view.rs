@@ -16,7 +16,7 @@ use super::rollout_plan::RolloutPlan;
 use super::spec::Pool;
 use super::step::Reason;
 use crate::common::pods::has_anti_affinity;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{
     Argo, Env, ErrorBudget, Observed, Platform, PoolStage, TEMPLATE_DIGEST, Template,
     template_digest,

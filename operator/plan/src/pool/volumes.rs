@@ -15,7 +15,7 @@ use super::step::{Reason, ReasonMessage, Step};
 use super::stuck::has_elapsed;
 use super::view::View;
 use crate::Action;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// How long an expansion may run without an error or a result before it is reported.
 const EXPANSION_TIMEOUT: Duration = Duration::from_mins(10);

@@ -12,7 +12,7 @@ use crate::keys::{self, Space};
 use crate::machine::{StateMachine, Txn, undecodable};
 use crate::meta::{Meta, damaged};
 use crate::overlay::Overlay;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::sessions::{Sessions, Verdict};
 use crate::types::GroupId;
 use crate::types::Outcome;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_raft::{MemberId, Now};
 
 use crate::config::Config;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// A member is slow when its write latency is this many times that of its peers.
 const SLOW_FACTOR: u32 = 10;

@@ -11,7 +11,7 @@ use quorate_store::{Batch, BatchWrite, FileSystem, Read, StateError, StateStore}
 use crate::keys::{self, Space};
 use crate::meta::{Installing, Meta, damaged};
 use crate::paths;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::snapshot_file::{self, SPACES, SnapshotError};
 use crate::types::GroupId;
 use crate::types::SnapshotFile;

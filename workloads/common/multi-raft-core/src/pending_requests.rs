@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use quorate_raft::{CorrelationId, Entry, Index, MemberId, Now, Refusal, Term, TransferOutcome};
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::request::{Refused, Reply};
 use crate::step_context::Shared;
 

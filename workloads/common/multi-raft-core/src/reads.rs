@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use quorate_raft::{CorrelationId, Index, Now};
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::step_context::Shared;
 
 /// Limit on confirmed rounds that wait for their index to be applied. Dropping one without readers only loosens the bound.

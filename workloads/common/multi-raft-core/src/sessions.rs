@@ -9,7 +9,7 @@ use crate::command::SessionWrite;
 use crate::keys::{self, Space};
 use crate::meta::{Meta, damaged};
 use crate::overlay::Overlay;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::proto::{self, CodecError};
 use crate::types::GroupId;
 use crate::types::Outcome;

@@ -19,7 +19,7 @@ use quorate_store::{File, FileSystem, Read, StateError};
 use crate::keys::{self, Space};
 use crate::meta::{Installing, Meta};
 use crate::paths;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::types::GroupId;
 use crate::types::SnapshotFile;
 

@@ -1,7 +1,7 @@
 //! Tracks the current Raft membership configuration and the earlier ones that log truncation can restore.
 
 use crate::log::Log;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::types::*;
 
 /// The last committed configuration and all later ones; the latest is current. A configuration takes effect as soon as it

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use crate::io::{LogStart, Write};
 use crate::log::Log;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::types::*;
 
 pub(crate) struct Disk {

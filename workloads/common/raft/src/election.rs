@@ -1,7 +1,7 @@
 //! Raft leader election: pre-vote, voting, the leader lease against disruptive servers, and check quorum (Raft paper, sections
 //! 5.2 and 5.4.1; Ongaro's thesis, sections 4.2.3, 6.2 and 9.6).
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::quorum::VoteResult;
 use crate::state::{Leader, Raft, RoleState, SendBarrier, Votes};
 use crate::status::{Ignored, Role};

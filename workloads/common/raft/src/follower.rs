@@ -1,7 +1,7 @@
 //! Raft log replication on the follower: appends, acknowledgements and snapshot installation (Raft paper, section 5.3).
 
 use crate::io::{Effect, LogStart};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::state::{Ack, MAX_INDEX_OR_TERM, Raft, RoleState, SendBarrier};
 use crate::status::Ignored;
 use crate::types::*;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::types::{Configuration, MemberId};
 
 /// The state of an election.

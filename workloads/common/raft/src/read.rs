@@ -3,7 +3,7 @@
 //! index from the leader and serve the read themselves.
 
 use crate::io::{Effect, Refusal};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::readers::{ForwardedBatch, LeaderReads, Reader};
 use crate::state::{Raft, RoleState, SendBarrier};
 use crate::status::Ignored;

@@ -3,7 +3,7 @@
 
 use crate::io::Effect;
 use crate::log::Log;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::progress::{Progress, State, Window};
 use crate::state::{Raft, RoleState, SendBarrier};
 use crate::status::Ignored;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::log_buffer::{LogBuffer, MAX_LOG_BYTES_PER_SYNC};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::proto::{Assignment, Cause, Exit, Launch, ProcessId, Report, SyncRequest, SyncResponse};
 
 /// How often new log output is sent.

@@ -9,7 +9,7 @@ use quorate_multi_raft_core::metadata::{Get, Machine};
 use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::proto::command::Kind;
 use crate::proto::write::Operation;
 use crate::proto::{Batch, Command, Part, Version};

@@ -16,7 +16,7 @@ mod withheld_tests;
 use hashbrown::HashTable;
 use serde::Serialize;
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::ring::is_replicated_key;
 use crate::state::{SlidingLogCapacity, State};
 use crate::{Micros, Quota};

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::ring::{ProcessId, Ring};
 use crate::{
     Action, CounterOp, Decision, DecisionMode, Micros, OnPartition, OpResult, Source, Usage,

@@ -14,7 +14,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use crate::counters::MAX_LEASES;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{
     Action, CounterOp, DecisionMode, LEASE_DURATION, LeaseGrant, Micros, OpResult, Source, Usage,
 };

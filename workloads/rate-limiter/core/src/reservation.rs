@@ -4,7 +4,7 @@
 //! A reservation that is neither committed nor released, after a crash or a lost message, expires after
 //! [`crate::RESERVATION_TTL`]. A later commit is decided again, so a request may be refused early but never exceeds a limit.
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{CounterOp, Decision, DecisionMode, OpResult};
 
 /// Collects a request's results from the owners. It runs two rounds for [`DecisionMode::Reserve`], and one otherwise.

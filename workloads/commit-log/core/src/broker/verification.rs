@@ -10,7 +10,7 @@ use super::Broker;
 use crate::clients::{RequestContext, RequestId};
 use crate::cluster::{Message, TransactionVerified, VerifyTransaction};
 use crate::internal_topics::transaction_partition;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica_manager::Verdict;
 use crate::{Millis, offsets_topic};
 

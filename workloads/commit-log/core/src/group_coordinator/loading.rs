@@ -13,7 +13,7 @@ use crate::internal_topics::decode;
 use crate::Millis;
 use crate::offsets_topic::{self, partition_for};
 use crate::partition::Partition;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica_manager::ReplicaManager;
 
 impl GroupCoordinator {

@@ -11,7 +11,7 @@ use super::records::{CommittedOffset, Offsets, append_as, await_commit, offset_r
 use crate::Millis;
 use crate::clients::{Clients, RequestContext, RequestId};
 use crate::dedup::dedup_by_key;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica_manager::ReplicaManager;
 
 /// `offset.metadata.max.bytes`.

@@ -19,7 +19,7 @@ use quorate_kafka::apis::*;
 
 use crate::Millis;
 use crate::clients::RequestContext;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use member::{Member, OVERHEAD};
 
 pub use describe::EMPTY;

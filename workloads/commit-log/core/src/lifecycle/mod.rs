@@ -13,7 +13,7 @@ use crate::cluster::{
     BrokerHeartbeat, BrokerRegistration, BrokerSession, ClusterMetadata, Command, PartitionLogEnd,
     Register,
 };
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::settings::Settings;
 use crate::{Millis, standalone_metadata};
 use identity::Identity;

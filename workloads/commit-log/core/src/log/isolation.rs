@@ -5,7 +5,7 @@ use quorate_kafka::apis::{AbortedTransaction, ActiveProducer};
 use super::Log;
 use super::producers::Producer;
 use crate::Offset;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 impl Log {
     /// The last stable offset at this high watermark: every transaction below it is decided.

@@ -10,7 +10,7 @@ use quorate_store::{File, LogError};
 use super::index::INDEX_INTERVAL_BYTES;
 use super::segment::{self, Segment};
 use super::{Log, LogReader, MAX_DECOMPRESSED_BYTES, corrupt};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Millis, Offset};
 
 /// The result of a timestamp lookup.

@@ -12,7 +12,7 @@ use quorate_store::{Disk, LogError};
 
 use super::epochs::LeaderEpochCache;
 use super::{Log, segment};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Millis, Offset};
 
 /// Bytes per scrub step, rounded up to a whole batch.

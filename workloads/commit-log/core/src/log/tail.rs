@@ -13,7 +13,7 @@ use super::index::Index;
 use super::producers::{Producer, ProducerStates};
 use super::segment::Segment;
 use super::transactions::{AbortedTxn, Transactions};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Millis, Offset, document};
 
 quorate_kafka::message! {

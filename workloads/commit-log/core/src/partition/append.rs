@@ -4,7 +4,7 @@ use quorate_kafka::{Batch, BatchError, ErrorCode};
 
 use super::{Acks, Partition};
 use crate::log::MAX_DECOMPRESSED_BYTES;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Millis, Offset};
 
 impl Partition {

@@ -5,7 +5,7 @@ use quorate_store::LogError;
 use crate::Millis;
 use crate::cluster::{DivergingEpoch, ReplicaAction, ReplicaPosition};
 use crate::log::Log;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The truncation that a follower needs before it fetches more. `None` if its log is a prefix of the leader's.
 pub fn find_divergence(log: &Log, follower: &ReplicaPosition) -> Option<ReplicaAction> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{PartitionState, ReplicaPosition};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Millis, Offset};
 
 /// A follower's progress in this leader epoch.

@@ -21,7 +21,7 @@ use quorate_store::LogError;
 use crate::clients::RequestId;
 use crate::cluster::{PartitionData, PartitionState, ReplicaAction, ReplicaPosition};
 use crate::log::{CleanJob, Compaction, Flush, Log, Retention, TimestampAndOffset};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
 use leader::LeaderState;

@@ -15,7 +15,7 @@ use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, Partition
 use crate::log::{Log, is_full};
 use crate::log_dirs::{TOPICS_DIR, log_dir, topic_dir};
 use crate::partition::Partition;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, document, standalone_metadata};
 

@@ -12,7 +12,7 @@ use std::ops::Range;
 use quorate_kafka::{DecodeError, ErrorCode, Reader, Value, Version, Writer};
 
 use crate::Millis;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The state of a transaction, by Kafka's names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::metadata::{ProducerEpoch, ProducerIds, State, TransactionMetadata};
 use crate::clients::{Frame, RequestId};
 use crate::cluster::{Message, PartitionId};
 use crate::internal_topics::{TRANSACTION_STATE, decode, encode};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica_manager::ReplicaManager;
 use crate::{Millis, Offset};
 

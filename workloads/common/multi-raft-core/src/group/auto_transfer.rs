@@ -9,7 +9,7 @@ use quorate_raft::{CorrelationId, Input as CoreInput, MemberId, Role, TransferOu
 use super::Group;
 use crate::health::Degradation;
 use crate::io::Effect;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::step_context::StepContext;
 
 /// A group's automatic transfer state.

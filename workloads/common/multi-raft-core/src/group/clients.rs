@@ -8,7 +8,7 @@ use crate::command::{Body, Command};
 use crate::machine::check_command;
 use crate::message::PeerBody;
 use crate::pending_requests::{ForwardCopy, Kind, Origin};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::request::{Refused, Reply, Request};
 use crate::step_context::StepContext;
 

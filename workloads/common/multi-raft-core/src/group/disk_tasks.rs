@@ -5,7 +5,7 @@ use quorate_raft::{Entry, Index, Input as CoreInput, MemberId, SnapshotMeta, Ter
 use super::{FIRST_LEVEL, Group, send_config};
 use crate::apply::removed_members;
 use crate::message::PeerBody;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::request::{Refused, Reply};
 use crate::step_context::StepContext;
 use crate::types::Outcome;

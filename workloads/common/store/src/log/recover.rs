@@ -9,7 +9,7 @@ use super::{
     recovery_point,
 };
 use crate::fs::{Disk, File};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 pub(super) fn open(
     disk: Disk,

@@ -9,7 +9,7 @@ use super::pending::{Accepted, QuorumWrite};
 use super::state::{Node, reported};
 use crate::api::{Error, ReadLevel, Request, Response, WriteLevel};
 use crate::causal::{Dependencies, Dot, Partition, is_running};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica::ReplicaError;
 
 impl<S: Read> Node<S> {

@@ -12,7 +12,7 @@ use super::peer::Peer;
 use super::placement::{Placement, topology_digest};
 use super::state::{Node, reported};
 use crate::causal::{Partition, VersionVector};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// A member that the topology does not list and that has been silent for this long is forgotten.
 const LEAVING_TIMEOUT: Duration = Duration::from_secs(30);

@@ -45,7 +45,7 @@ use quorate_store::{Read, StateError};
 use quorate_wire::geo_store::Topology;
 
 use crate::causal::Partition;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica::{Replica, ReplicaError};
 pub use io::*;
 use message::Message;

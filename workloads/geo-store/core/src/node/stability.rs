@@ -14,7 +14,7 @@ use super::peer::Peer;
 use super::placement::PartitionSet;
 use super::state::{Node, reported};
 use crate::causal::{Actor, Partition};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::replica::Maintenance;
 
 /// Rows that maintenance may visit per report round, over all partitions.

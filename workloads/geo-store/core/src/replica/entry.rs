@@ -8,7 +8,7 @@ use strum::VariantArray;
 
 use crate::api::DataType;
 use crate::causal::{Actor, Dot};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// What an entry stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

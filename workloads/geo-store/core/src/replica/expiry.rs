@@ -14,7 +14,7 @@ use super::entry::{Entry, Kind};
 use super::row::{NEVER, Row};
 use super::transaction::Transaction;
 use crate::causal::{Actor, Dot, VersionVector};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The actor of the listed dot that holds [`Entry::since_ms`]. Release 3 decodes only dots there.
 const SINCE: Actor = 0;

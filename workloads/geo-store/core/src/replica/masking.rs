@@ -13,7 +13,7 @@ use super::mask::Mask;
 use super::row::Row;
 use super::transaction::Transaction;
 use crate::causal::VersionVector;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// Bounds the head row of a key that expires again and again while a replica is absent. The oldest
 /// masks stay, because they hide the contents that the absent replica knows.

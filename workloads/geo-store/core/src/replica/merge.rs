@@ -14,7 +14,7 @@ use super::row::Row;
 use super::table::Record;
 use super::{Conflict, Delta, Replica, ReplicaError, keys};
 use crate::causal::{Partition, VersionVector};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The most conflicts that wait for [`Replica::take_conflicts`]. Further ones are not logged.
 const MAX_CONFLICTS: usize = 4096;

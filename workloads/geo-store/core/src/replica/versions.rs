@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::causal::{Actor, Dot, VersionVector, actor_in_generation};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The most runs that are remembered. Anti-entropy makes up for a forgotten one.
 const MAX_RUNS: usize = 256;

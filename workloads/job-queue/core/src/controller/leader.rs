@@ -10,7 +10,7 @@ use super::messages::{Call, Output, Reply};
 use super::sessions::{Replies, Sessions};
 use crate::error::Error;
 use crate::machine::{FORMAT, parts};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::proto::Version;
 use crate::state::State;
 

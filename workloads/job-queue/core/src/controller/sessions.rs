@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::messages::Reply;
 use crate::error::{Error, Result};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::proto::{ProcessId, SyncRequest};
 use crate::state::{State, worker_name};
 

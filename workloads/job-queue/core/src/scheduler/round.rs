@@ -15,7 +15,7 @@ use super::preemption::Preemption;
 use super::reservation::{Release, Reservations};
 use super::scoring::Scorer;
 use super::snapshot::Snapshot;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// Bounds the duration of a round. The next round continues.
 const MAX_PLACED_RANKS: usize = 1000;

@@ -2,7 +2,7 @@
 
 use super::State;
 use crate::job::{Job, JobState, Lease, Outcome, PastAttempt, Rank};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::proto::{Cause, Exit, ProcessId, Report};
 use crate::scheduler::{Decision, JobId, Millis, Slot, schedule};
 use crate::spec::MAX_OUTPUT_BYTES;

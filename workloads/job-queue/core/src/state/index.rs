@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::State;
 use super::rows::{RowKey, Workflow};
 use crate::job::{Job, JobState, Rank, WorkflowId};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::scheduler::{Backend, Class, JobId, Millis, Running, Slot, Snapshot};
 
 /// A number of jobs and the bytes of their specs.

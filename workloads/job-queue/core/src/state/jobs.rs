@@ -8,7 +8,7 @@ use super::index::Size;
 use crate::api::Verb;
 use crate::error::{Error, Result, require};
 use crate::job::{Idempotency, Job, JobState, Outcome};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::scheduler::{JobId, check_feasible};
 use crate::spec::JobSpec;
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::{Counters, Entry, Usage};
 use crate::Micros;
 use crate::codec::{Malformed, Reader, put_quota};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::ring::{RingChange, is_gossip_key, is_replicated_key};
 use crate::state::State;
 

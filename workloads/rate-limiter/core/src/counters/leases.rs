@@ -15,7 +15,7 @@ use hashbrown::HashMap;
 
 use super::{Counters, Usage};
 use crate::Micros;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// How long the holder may spend a lease, from the time it requested it.
 pub const LEASE_DURATION: Micros = 800_000;

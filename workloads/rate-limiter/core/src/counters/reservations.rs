@@ -7,7 +7,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use super::{CounterOp, Counters};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Action, Micros, OpResult};
 
 /// How long a reservation lasts. By then the coordinator has all responses or has timed out.

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{ProcessId, Ring, RingChange, SLOTS, TAKEOVER_DELAY, is_gossip_key, slot};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::rules::LONG_WINDOW;
 use crate::{CounterOp, Decision, Micros, OnPartition, Quota, Source};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ProcessId, Ring};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// How long a member may decide after it starts a read of the ring.
 pub const OWNERSHIP_LEASE: Duration = Duration::from_millis(1500);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{ActiveEpoch, Controller, Effect, LastHeartbeat, send_response};
 use crate::cluster::bus::{ControllerResponse, Position};
 use crate::cluster::map::{ClusterMap, Command, ProcessId, Shard, ordinal};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// Lease and failover state in the current controller epoch.
 #[derive(Debug, Default)]

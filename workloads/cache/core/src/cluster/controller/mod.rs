@@ -21,7 +21,7 @@ use self::failover::Failover;
 use super::bus::{ControllerRequest, ControllerResponse, Message, Position};
 use super::map::{ClusterMap, Command, Layout, MapStateMachine, Member, Name, ProcessId, Role};
 use super::settings::Settings;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// A node that the layout does not need is forgotten after this many replication timeouts without a request.
 const FORGET_AFTER_TIMEOUTS: u32 = 4;

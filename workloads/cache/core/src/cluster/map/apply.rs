@@ -7,7 +7,7 @@ use super::{
     ActiveController, ClusterMap, Endpoint, Layout, Member, Name, ProcessId, Shard, SlotMigration,
 };
 use crate::cluster::wire::wire;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::slot::Slots;
 
 /// A change of the map.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{ClusterMap, Name, ProcessId, Shard};
 use crate::cluster::wire::wire;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::slot::SLOTS;
 
 /// The layout that the operator wants.

@@ -16,7 +16,7 @@ pub(super) use layout::ordinal;
 pub use machine::MapStateMachine;
 
 use super::wire::wire;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::slot::Slots;
 
 /// A pod's name.

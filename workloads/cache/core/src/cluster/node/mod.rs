@@ -38,7 +38,7 @@ use self::shutdown::Handover;
 use super::bus::{ControllerRequest, ControllerResponse, Message, ReplicationMessage};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// An input to the node.
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ use super::{Effect, EngineHandle};
 use crate::cluster::bus::Position;
 use crate::cluster::map::{ClusterMap, Name, ProcessId, Shard};
 use crate::cluster::settings::{Acknowledge, Settings};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The state of a node while it is a primary.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use super::migrating::Step;
 use super::replica_link::SendContext;
 use super::{Effect, EngineHandle, Node};
 use crate::cluster::bus::ControllerRequest;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 impl Node {
     /// Sends to replicas and the importing primary, and requests in-sync updates and migration commits.

@@ -9,7 +9,7 @@ use crate::CorruptFrame;
 use crate::cluster::bus::{Message, Payload, Position, ReplicationMessage};
 use crate::cluster::map::Name;
 use crate::cluster::settings::Settings;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The state of the stream from the primary.
 #[derive(Debug, Default)]

@@ -17,7 +17,7 @@ use crate::Snapshot;
 use crate::change;
 use crate::cluster::bus::{Message, Payload, Position, ReplicationMessage};
 use crate::cluster::map::ProcessId;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::slot::Slots;
 
 /// The maximum number of unacknowledged messages per replica.

@@ -12,7 +12,7 @@ use super::{
     PRODUCER_ID_BLOCK_SIZE, PartitionState, TargetSize, Topic,
 };
 use crate::cluster::wire::choice;
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::topic_configs::UNFLUSHED;
 
 choice! {

@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 
 /// The number of unverified replicas that an election compares, if that many exist.
 const MIN_LOGS_COMPARED: usize = 2;

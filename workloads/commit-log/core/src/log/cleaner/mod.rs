@@ -26,7 +26,7 @@ use super::roll::Seal;
 use super::segment::{self, Segment};
 use super::tail::{self, Summary};
 use super::{Log, corrupt, io_error, recover};
-use crate::planted::planted; // test-only bugs that the simulator must find
+use crate::planted::planted;
 use crate::{Millis, Offset};
 use segment_writer::SegmentWriter;
 use transactions::CleanedTransactions;
