@@ -28,7 +28,7 @@ mod group;
 mod guarantees;
 mod nemesis;
 mod network;
-mod node;
+mod process;
 mod shape;
 #[cfg(test)]
 mod tests;

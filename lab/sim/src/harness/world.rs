@@ -8,7 +8,7 @@ use super::clock::Clock;
 use super::group::{Group, GroupConfig, MemberEvent};
 use super::nemesis::Nemesis;
 use super::network::{FaultRates, Network};
-use super::node::Node;
+use super::process::Node;
 use super::work::Work;
 use super::{DataShape, Kind};
 use crate::counters::Counters;

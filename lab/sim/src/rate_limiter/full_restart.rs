@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_rate_limiter_core::{Checkpoint, CounterOp, DecisionMode, Sharing};
 
-use super::simulation::{Event, World};
+use super::kind::{Event, World};
 use crate::queue::ms;
 
 #[derive(Default)]

@@ -4,7 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `parameters` | the random configuration of a run |
-//! | `simulation` | the connection to the harness, the clients and the liveness check |
+//! | `kind` | the connection to the harness, the clients and the liveness check |
 //! | `process` | a member's state |
 //! | `member` | request handling and peer messages |
 //! | `membership` | the membership controller's outputs, ring updates and graceful shutdown |
@@ -24,9 +24,9 @@ mod oracle;
 mod parameters;
 mod process;
 mod reservations;
-mod simulation;
+mod kind;
 #[cfg(test)]
 mod tests;
 mod two_phase;
 
-pub use simulation::RateLimiter;
+pub use kind::RateLimiter;
