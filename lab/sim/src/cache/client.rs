@@ -1,58 +1,18 @@
 //! Simulated Redis Cluster clients for the Cache simulation. Each has one request in flight, caches routes and follows redirects.
 
-use std::collections::BTreeMap;
-
 use quorate_cache_core::cluster::Role;
 use quorate_cache_core::cluster::member::{AdmitError, Route};
 
-use super::World;
 use super::commands::HOT_KEY;
-use super::kind::Event;
+use super::op::{Kind, Op, Reply};
 use super::process::{Owner, PendingReply, Process};
+use super::state::{Event, World};
 use super::store::{KEYS, slot_of};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 /// How long after the first fault all keys are still written.
 const COLD_AFTER: Time = ms(300);
-
-/// A request.
-#[derive(Clone, Copy, Debug)]
-pub struct Op {
-    pub number: u64,
-    pub key: u8,
-    pub kind: Kind,
-    /// The key's latest acknowledged write when the request started.
-    pub floor: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Write {
-        appends: bool,
-    },
-    Read,
-    /// A READONLY read from a replica.
-    StaleRead,
-}
-
-/// The reply that a client receives.
-#[derive(Clone, Copy, Debug)]
-pub enum Reply {
-    Done,
-    /// A redirect to this host.
-    Moved(usize),
-    /// Any other error.
-    Failed,
-}
-
-/// A client's request in flight and its cached route per key.
-#[derive(Debug, Default)]
-pub struct Client {
-    busy: Option<u64>,
-    number: u64,
-    routes: BTreeMap<u8, usize>,
-}
 
 impl World {
     pub(super) fn start_request(&mut self, client: usize) {

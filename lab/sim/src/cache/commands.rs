@@ -5,8 +5,6 @@
 
 use fastrand::Rng;
 
-use super::store::key;
-
 /// The key that gets most requests in a skewed seed, and whose slot is huge in a large one.
 pub const HOT_KEY: u8 = 1;
 const HUGE_SLOT_KEYS: usize = 4000;
@@ -179,4 +177,9 @@ fn with_keys(template: &str, number: u8, swaps: bool) -> String {
         _ => word.to_owned(),
     });
     words.collect::<Vec<_>>().join(" ")
+}
+
+/// The name of a key.
+pub fn key(number: u8) -> String {
+    format!("key-{number}")
 }

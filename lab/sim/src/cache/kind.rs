@@ -4,74 +4,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_cache_core::cluster::control::{self, Controller};
+use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{
-    ClusterMap, ControllerResponse, Envelope, Layout, MapStateMachine, Message, Name,
+    ClusterMap, ControllerResponse, Envelope, MapStateMachine, Message, Name, control,
 };
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
 
-use super::World;
-use super::client::{Client, Op, Reply};
 use super::commands::Dataset;
 use super::oracle::Oracle;
 use super::parameters::{MAX_DRIFT, Parameters};
 use super::process::Process;
+use super::state::{
+    Cache, Client, Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC, World,
+};
 use crate::harness::{
     Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MetadataKind, Phase,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
-
-pub(super) const RESYNC: &str = "faults aimed at a resync";
-pub(super) const MIGRATION: &str = "faults aimed at a slot migration";
-pub(super) const MIGRATION_COMMIT: &str = "faults aimed at the commit of a slot migration";
-pub(super) const FAILOVER: &str = "faults aimed at a failover";
-pub(super) const IN_SYNC_CHANGE: &str = "faults aimed at a change of an in-sync set";
-
-/// The cache cluster's [`crate::Simulation`].
-pub struct Cache {
-    pub(super) parameters: Parameters,
-    /// The desired numbers of shards and replicas.
-    pub(super) layout: Layout,
-    /// The committed map.
-    pub(super) map: Arc<ClusterMap>,
-    pub(super) clients: Vec<Client>,
-    pub(super) oracle: Oracle,
-    /// The next lease grant is the last message between its controller and its primary.
-    pub(super) isolates_after_grant: bool,
-}
-
-/// An event of the cache simulation.
-pub enum Event {
-    /// A node learns that it cannot reach another.
-    Disconnected { at: usize, name: Name },
-    /// A process's shutdown grace period ends.
-    Kill { at: usize, generation: u64 },
-    /// A controller's delayed proposal reaches its Raft member.
-    Propose {
-        at: usize,
-        id: u64,
-        request: Request,
-    },
-    /// A client starts a request.
-    Client { client: usize },
-    /// A request arrives at a node.
-    Request { client: usize, op: Op, at: usize },
-    /// A reply arrives at a client.
-    Reply { client: usize, op: Op, reply: Reply },
-    /// A client's request times out.
-    ClientTimeout { client: usize, number: u64 },
-    /// The desired layout changes.
-    Scale,
-    /// The operator reconciles.
-    Reconcile,
-    /// The operator receives a map.
-    Observed { map: Arc<ClusterMap> },
-    /// The operator's layout arrives at a controller.
-    SetLayout { at: usize, layout: Layout },
-}
 
 impl Kind for Cache {
     const NAME: &str = "cache";

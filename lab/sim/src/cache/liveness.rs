@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::World;
+use super::state::World;
 use super::store::{KEYS, expires, slot_of};
 
 impl World {

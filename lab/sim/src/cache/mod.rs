@@ -4,24 +4,30 @@
 //! | module | contents |
 //! |---|---|
 //! | `parameters` | the random configuration of a run |
+//! | `config` | the harness's configuration and the weighted faults |
+//! | `state` | the state of a run, and its events |
 //! | `kind` | the connection to the harness |
 //! | `process`, `store` | a node's I/O; its storage engine |
 //! | `client`, `operator` | requests; scaling |
+//! | `op` | a client's operation and its reply |
 //! | `commands` | random commands of every data type, and bulk data |
-//! | `oracle`, `liveness` | safety checks; recovery checks after the faults end |
+//! | `oracle`, `invariants` | the written values; safety checks |
+//! | `liveness` | recovery checks after the faults end |
 
 mod client;
 mod commands;
+mod config;
+mod invariants;
 mod kind;
 mod liveness;
+mod op;
 mod operator;
 mod oracle;
 mod parameters;
 mod process;
+mod state;
 mod store;
 #[cfg(test)]
 mod tests;
 
-pub use kind::Cache;
-
-type World = crate::harness::World<Cache>;
+pub use state::Cache;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use quorate_cache_core::cluster::ClusterMap;
 
-use super::World;
-use super::kind::Event;
+use super::state::{Event, World};
 use crate::queue::ms;
 
 impl World {

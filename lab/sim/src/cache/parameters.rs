@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_cache_core::cluster::{Acknowledge, Layout, MapStateMachine, Settings};
+use quorate_cache_core::cluster::{Acknowledge, Layout, Settings};
 
 use super::commands::Dataset;
-use super::store::{MEMORY, WALL_SKEW};
-use super::{Cache, World};
-use crate::harness::{Config, DataShape, FaultRates, GroupConfig, Nemesis};
+use super::store::MEMORY;
+use crate::harness::{DataShape, FaultRates};
 use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in percent.
@@ -146,7 +145,7 @@ impl Parameters {
     }
 
     /// The maximum number of nodes.
-    fn nodes(&self) -> usize {
+    pub(super) fn nodes(&self) -> usize {
         let nodes = |replicas| self.shards(replicas).1 * (1 + replicas);
         let max = (self.replicas.0..=self.replicas.1).map(nodes).max();
         max.unwrap_or(0) as usize
@@ -157,48 +156,5 @@ impl Parameters {
         let voters = self.settings.group.len() as u32;
         let min = voters.div_ceil(1 + replicas);
         (min, self.max_shards.max(min))
-    }
-
-    /// The parameters of the simulation harness.
-    pub(super) fn config(&self) -> Config<Cache> {
-        let mut nemesis = Nemesis {
-            faults: vec![
-                (2, self.crashes, World::crash),
-                (2, self.partitions, World::partition),
-                (2, self.partitions, |world, _| {
-                    world.kind.isolates_after_grant = true
-                }),
-                (1, self.one_way, World::cut_one_way),
-                (2, self.one_way, World::delay_one_way),
-                (2, self.pauses, World::pause),
-                (1, self.leader_changes, World::transfer_leadership),
-                (2, self.leader_changes, World::stall_group_leader),
-                (1, self.restarts, World::restart),
-                (1, self.restarts, World::step_down),
-                (1, self.outages, World::outage),
-                (1, self.slow_disks, World::slow_disk),
-                (1, self.slow_disks, World::stall_disk),
-            ],
-            duration: self.fault_duration,
-            interval: self.fault_interval,
-            ..Nemesis::default()
-        };
-        if self.one_crash {
-            nemesis.faults = vec![(1, true, World::crash)];
-        }
-        Config {
-            nodes: self.nodes(),
-            network: self.network,
-            max_drift: if self.skew { MAX_DRIFT } else { 0 },
-            max_wall_offset: ms(WALL_SKEW),
-            nemesis,
-            group: Some(GroupConfig {
-                feature_level: quorate_cache_core::cluster::FEATURE_LEVEL,
-                network: self.network,
-                ..GroupConfig::new(self.settings.group.len(), MapStateMachine)
-            }),
-            recovery_timeout: ms(4000),
-            description: format!("{self:?}"),
-        }
     }
 }

@@ -9,9 +9,8 @@ use quorate_cache_core::cluster::{
 };
 use quorate_multi_raft_core::metadata::Driver;
 
-use super::World;
-use super::client::Op;
-use super::kind::{Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC};
+use super::op::Op;
+use super::state::{Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC, World};
 use super::store::{Store, Value};
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};

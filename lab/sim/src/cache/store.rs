@@ -8,7 +8,7 @@ use quorate_cache_core::cluster::member::EngineHandle;
 use quorate_cache_core::{Engine, Millis, Outcome, Session, Settings, slot};
 use quorate_resp::Request;
 
-use super::commands::Dataset;
+use super::commands::{Dataset, key};
 use crate::queue::Time;
 use crate::trace::fingerprint;
 
@@ -42,11 +42,6 @@ pub struct Store {
     rng: Rng,
     /// Its wall clock's reading at simulation time 0.
     wall_origin: Millis,
-}
-
-/// The name of a key.
-pub fn key(number: u8) -> String {
-    format!("key-{number}")
 }
 
 /// The slot of a key.

@@ -1,10 +1,10 @@
-//! Command line options and output shared by all `quorate-sim` subcommands.
+//! Runs a `quorate-sim` subcommand and prints its results.
 
+mod arguments;
 mod planted;
 mod recorded;
 
 use std::num::NonZero;
-use std::path::PathBuf;
 use std::sync::Mutex;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
@@ -12,48 +12,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use quorate_sim::{Failure, Simulation, run_seed, run_seeds};
 
+pub use arguments::Arguments;
 use planted::find_planted_bug;
 
 /// A run with at least this many seeds must reach every coverage counter.
 const MIN_SEEDS_FOR_COVERAGE: u64 = 1000;
-
-/// Options of a simulation run.
-#[derive(Debug, clap::Args)]
-pub struct Arguments {
-    /// Number of seeds to run.
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
-    seeds: u64,
-    /// First seed to run.
-    #[arg(long, default_value_t = 0)]
-    first: u64,
-    /// Start no further seeds after this many seconds.
-    #[arg(long)]
-    seconds: Option<u64>,
-    /// Run only this seed.
-    #[arg(long, conflicts_with_all = ["seeds", "first"])]
-    seed: Option<u64>,
-    /// Print every event (with --seed).
-    #[arg(long, requires = "seed")]
-    trace: bool,
-    /// Number of threads; all cores by default.
-    #[arg(long)]
-    threads: Option<usize>,
-    /// Plant a known bug and search for it: its name, `all`, or `recorded` for those in the --recorded file (needs a build with
-    /// --features planted-bugs).
-    #[arg(long)]
-    plant: Option<String>,
-    /// Try the seed that this file records for each bug before searching other seeds (with --plant).
-    #[arg(long, value_name = "FILE", requires = "plant")]
-    recorded: Option<PathBuf>,
-    /// Record in this file which seed found each bug (with --plant).
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "plant",
-        conflicts_with = "recorded"
-    )]
-    record: Option<PathBuf>,
-}
 
 /// Runs the simulation. Fails if a property is violated.
 pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {

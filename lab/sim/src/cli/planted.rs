@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use quorate_sim::{Bug, Failure, Simulation, for_each_seed, run_seed};
 
-use super::Arguments;
+use super::arguments::Arguments;
 use super::recorded::Recorded;
 
 /// Searches `seeds` for the named bug, or for all bugs. A recorded seed is tried first.

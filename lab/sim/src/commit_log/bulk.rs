@@ -1,36 +1,24 @@
 //! A client with a topic of its own, which produces with `acks=1` and deletes records. It stays with a broker for as long as that
 //! believes it leads, so a deposed leader's log diverges far.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
 
-use super::client::{encode, read, value_of};
+use super::client::keys::value_of;
+use super::codec::{encode, read};
 use super::files::{durable_end, log_dir};
-use super::{Event, RECORD_DELETION, World};
+use super::state::{Event, RECORD_DELETION, World};
 use crate::harness::Phase;
-use crate::queue::{Time, ms};
+use crate::queue::ms;
 
 /// The client's connection on every broker.
-pub const CONNECTION: usize = super::transactions::FIRST_CONNECTION - 1;
+pub const CONNECTION: usize = super::transactions::state::FIRST_CONNECTION - 1;
 const TOPIC: &str = "bulk";
 const TIMEOUT_MS: i32 = 200;
 /// Correlation ids, which identify the type of a response.
 const PRODUCE: i32 = 1;
 const DELETE_RECORDS: i32 = 2;
-
-#[derive(Default)]
-pub struct BulkClient {
-    broker: usize,
-    /// When the request in flight times out.
-    busy_until: Time,
-    /// The highest acknowledged low watermark, and the leader epoch at that time.
-    deleted: (i64, i32),
-    /// The value at each offset that any replica has held as committed.
-    committed: BTreeMap<i64, u64>,
-}
 
 impl World {
     pub(super) fn step_bulk_client(&mut self) {

@@ -3,19 +3,12 @@
 
 use quorate_commit_log_core::cluster::{Command, Envelope, Message};
 
-use super::{Event, World};
+use super::state::{BlockedReplication, Event, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 /// How long a delayed ISR expansion gets to commit before its leader crashes.
 const COMMIT_TIME: Time = ms(20);
-
-/// A leader whose fetch responses do not reach a follower.
-pub struct BlockedReplication {
-    leader: usize,
-    follower: usize,
-    until: Time,
-}
 
 impl World {
     /// Fault: an outage after which the victim returns last, so the others elect a leader without it. Their disks stall before

@@ -6,38 +6,14 @@ use std::path::PathBuf;
 use quorate_commit_log_core::cluster::{Command, ControllerRequest, Envelope, Message, Reassign};
 use quorate_store::FileSystem;
 
-use super::failover::BlockedReplication;
 use super::files::{active_segments, content, log_dir};
-use super::{Event, World};
+use super::state::{Damaged, Event, World};
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
 const SETTLE_TIME: Time = ms(1500);
 /// Long enough for the scrubber to start another pass over every log.
 const SCRUB_DURATION: Time = ms(250);
-
-/// A file with a corrupted tail, and its contents after the corruption.
-pub struct Damaged {
-    at: usize,
-    file: PathBuf,
-    byte: u64,
-    content: Option<Vec<u8>>,
-}
-
-/// What decides which faults may be injected next.
-#[derive(Default)]
-pub struct FaultState {
-    /// When a process last exited.
-    pub last_exit_at: Time,
-    /// The broker whose new disk is not registered yet, and the old incarnation.
-    replaced: Option<(i32, i64)>,
-    /// No new fault is injected before this time.
-    pub repaired_at: Time,
-    /// Whether a volume has lost even its reserve.
-    pub has_lost_reserve: bool,
-    /// Set while an ISR expansion is delayed.
-    pub blocked_replication: Option<BlockedReplication>,
-}
 
 impl World {
     pub(super) fn inject_fault(&mut self, at: usize) {

@@ -6,12 +6,13 @@ use quorate_commit_log_core::coordinator_partition;
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::client::{TOPIC, encode, read};
-use super::{Event, REBALANCE, World, bulk};
+use super::bulk;
+use super::client::state::TOPIC;
+use super::codec::{encode, read};
+use super::state::{CONSUMERS, Event, REBALANCE, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
-const CONSUMERS: usize = 3;
 /// The consumers' connections are numbered from here. The administrator's follows them.
 pub const FIRST_CONNECTION: usize = bulk::CONNECTION - CONSUMERS - 1;
 /// The consumer that subscribes to a pattern, and the static member.
@@ -21,23 +22,6 @@ const GROUP: &str = "consumers";
 /// The administrator's topic and group.
 const EPHEMERAL: &str = "ephemeral";
 const REQUEST_TIMEOUT: Time = ms(200);
-
-pub type Consumers = [Consumer; CONSUMERS];
-
-#[derive(Default)]
-pub struct Consumer {
-    /// 0 to join, -1 to leave, and -2 to leave for a restart.
-    epoch: i32,
-    /// Each restart of the static member has a new member id.
-    restarts: u32,
-    /// The partitions that wait for the static member's return.
-    reserved: Vec<TopicIdPartitions>,
-    owned: Vec<TopicIdPartitions>,
-    correlation_id: i32,
-    busy_until: Time,
-    /// The heartbeats since the last successful one.
-    attempts: u32,
-}
 
 /// The offset that the administrator commits. It tells topics of the same name apart.
 fn offset_for(topic: u128) -> i64 {

@@ -1,7 +1,7 @@
 //! The CommitLog simulation's liveness check, after the faults end: every partition accepts writes, every replica rejoins the
 //! ISR, the preferred leaders return, and consumers read everything again.
 
-use super::{Event, World};
+use super::state::{Event, World};
 use crate::harness::Phase;
 
 impl World {

@@ -7,9 +7,9 @@ use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{ClusterMetadata, Message, MetadataMachine, PartitionState};
 use quorate_multi_raft_core::metadata::Driver;
 
-use super::oracle::check_leader_epochs;
+use super::invariants::check_leader_epochs;
 use super::process::Process;
-use super::{CommitLog, World};
+use super::state::{CommitLog, World};
 use crate::harness::{Applied, MetadataKind};
 
 impl MetadataKind for CommitLog {

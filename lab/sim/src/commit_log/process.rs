@@ -14,7 +14,8 @@ use quorate_commit_log_core::{
 use quorate_kafka::Batch;
 use quorate_multi_raft_core::metadata::Driver;
 
-use super::{Event, ISR_CHANGE, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World, bulk};
+use super::bulk;
+use super::state::{Event, ISR_CHANGE, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World};
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
 

@@ -6,10 +6,10 @@ use quorate_geo_store_core::api::{
 };
 use quorate_geo_store_core::node::{Input, RequestId};
 
-use super::World;
-use super::keys::{self, Key};
+use super::keys;
+use super::keys::Key;
 use super::kind::WRITE;
-use super::state::{Event, Pending};
+use super::state::{Event, Pending, World};
 use crate::harness::Phase;
 
 impl World {

@@ -6,7 +6,7 @@
 
 use quorate_geo_store_core::causal::{Dot, Partition};
 
-use super::World;
+use super::state::World;
 
 impl World {
     /// Notes the partitions that a process recovers without another replica. Runs at every tick.

@@ -2,10 +2,9 @@
 
 use quorate_geo_store_core::node::Input;
 
-use super::World;
 use super::machine::{CrashPoint, Disk};
 use super::parameters::Parameters;
-use super::state::{Event, GeoStore};
+use super::state::{Event, GeoStore, World};
 use crate::harness::Nemesis;
 use crate::queue::ms;
 

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_geo_store_core::node::{Input, describe_message};
 
+use super::faults;
 use super::parameters::Parameters;
-use super::state::{Event, GeoStore, Process};
-use super::{World, faults};
+use super::state::{Event, GeoStore, Process, World};
 use crate::harness::{Config, DataShape, Guarantee, Kind, Phase};
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};

@@ -7,11 +7,10 @@ use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::replica::Replica;
 use quorate_store::MapStore;
 
-use super::World;
 use super::expiry::has_first;
 use super::keys::UNTYPED_KEYS;
 use super::oracle::read;
-use super::state::Ring;
+use super::state::{Ring, World};
 use crate::harness::{MAX_COPIES, Phase};
 use crate::queue::ms;
 

@@ -28,5 +28,3 @@ mod state;
 mod tests;
 
 pub use state::GeoStore;
-
-type World = crate::harness::World<GeoStore>;

@@ -3,10 +3,9 @@
 use quorate_geo_store_core::node::Input;
 use quorate_wire::geo_store::{self as wire, Topology};
 
-use super::World;
 use super::machine::Disk;
 use super::parameters::REGIONS;
-use super::state::{Event, GeoStore, Ring};
+use super::state::{Event, GeoStore, Ring, World};
 use crate::queue::ms;
 
 impl GeoStore {

@@ -8,9 +8,8 @@ use quorate_geo_store_core::node::TICK_INTERVAL;
 use quorate_geo_store_core::replica::Replica;
 use quorate_store::MapStore;
 
-use super::World;
 use super::keys;
-use super::state::Ring;
+use super::state::{Ring, World};
 
 impl World {
     /// The ID of a region's set of replicas, unless its ring is changing.

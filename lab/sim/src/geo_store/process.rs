@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use quorate_geo_store_core::node::{Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL};
 
-use super::World;
 use super::kind::{HANDOFF, RECOVERY};
 use super::machine::CrashPoint;
-use super::state::{Event, Process};
+use super::state::{Event, Process, World};
 use crate::harness::metered;
 use crate::queue::ms;
 

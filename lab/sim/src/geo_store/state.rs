@@ -16,6 +16,8 @@ use super::keys::Key;
 use super::machine::Machine;
 use super::parameters::Parameters;
 
+pub(super) type World = crate::harness::World<GeoStore>;
+
 /// The GeoStore's [`crate::Simulation`].
 pub struct GeoStore {
     pub(super) parameters: Parameters,

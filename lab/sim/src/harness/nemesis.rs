@@ -3,45 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::Kind;
-use super::world::{Event, World};
+use super::world::{Event, Kind, World};
 use crate::queue::{Time, ms};
-
-/// Injects a fault. The argument is the victim, which a fault may ignore.
-pub(crate) type Fault<K> = fn(&mut World<K>, usize);
-
-/// Which faults a seed has, and when.
-pub(crate) struct Nemesis<K: Kind> {
-    /// Each fault's weight, and whether this seed enables it. Disabling a random subset keeps faults from masking each
-    /// other (Groce and others, "Swarm testing", 2012). Drawing a disabled fault does nothing.
-    pub faults: Vec<(u32, bool, Fault<K>)>,
-    /// When faults begin. The cluster forms before, so that there is data to lose.
-    pub start: Time,
-    /// How long faults are injected.
-    pub duration: Time,
-    /// The mean time between two faults.
-    pub interval: Time,
-    /// The longest that a crashed process stays down.
-    pub max_downtime: Time,
-    /// The longest that links stay cut.
-    pub max_partition: Time,
-    /// The longest that a process is paused, or that a disk is slow or stalled.
-    pub max_pause: Time,
-}
-
-impl<K: Kind> Default for Nemesis<K> {
-    fn default() -> Self {
-        Nemesis {
-            faults: Vec::new(),
-            start: ms(600),
-            duration: ms(2000),
-            interval: ms(200),
-            max_downtime: ms(1000),
-            max_partition: ms(1500),
-            max_pause: ms(900),
-        }
-    }
-}
 
 impl<K: Kind> World<K> {
     pub(super) fn next_fault(&mut self) {
@@ -54,7 +17,7 @@ impl<K: Kind> World<K> {
         K::fault(self, victim);
     }
 
-    /// Draws one of [`Nemesis::faults`] and injects it if it is enabled. An aimed fault is always an enabled one.
+    /// Draws one of `Nemesis::faults` and injects it if it is enabled. An aimed fault is always an enabled one.
     pub fn random_fault(&mut self, victim: usize) {
         let faults = self
             .nemesis

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Kind;
-use super::world::{ProcessEvent, World};
-use crate::queue::{Time, ms};
+use crate::queue::Time;
 
 /// Message fault rates, per thousand messages.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,23 +43,23 @@ pub(super) enum Channel {
 
 /// The link from one node to another.
 #[derive(Clone, Copy, Default)]
-struct Link {
-    is_cut: bool,
+pub(super) struct Link {
+    pub(super) is_cut: bool,
     /// Messages wait until this time.
-    delayed_until: Time,
+    pub(super) delayed_until: Time,
     /// Per channel: the latest arrival time.
-    latest: [Time; 3],
+    pub(super) latest: [Time; 3],
     /// The same for messages that are in order.
-    latest_ordered: [Time; 3],
+    pub(super) latest_ordered: [Time; 3],
 }
 
 /// The links between all nodes.
 pub struct Network {
     /// Whether the fault rates apply.
     pub has_message_faults: bool,
-    links: Vec<Vec<Link>>,
+    pub(super) links: Vec<Vec<Link>>,
     /// Per channel.
-    rates: [FaultRates; 3],
+    pub(super) rates: [FaultRates; 3],
 }
 
 impl Network {
@@ -104,82 +102,5 @@ impl Network {
         for link in self.links.iter_mut().flatten() {
             link.is_cut = false;
         }
-    }
-}
-
-impl<K: Kind> World<K> {
-    /// Sends a message, subject to [`super::Config::network`]. Returns false if it is lost or the receiver is down.
-    pub fn send(&mut self, from: usize, to: usize, message: K::Message) -> bool {
-        let event = |message| ProcessEvent::Message { from, message };
-        self.transmit(Channel::Lossy, from, to, message, event)
-    }
-
-    /// Like [`Self::send`], but the message arrives once and in order unless the link is cut.
-    pub fn send_reliable(&mut self, from: usize, to: usize, message: K::Message) -> bool {
-        let event = |message| ProcessEvent::Message { from, message };
-        self.transmit(Channel::Reliable, from, to, message, event)
-    }
-
-    /// Delivers a message after exactly `delay`, whatever the state of the network.
-    pub fn deliver_after(&mut self, delay: Time, from: usize, to: usize, message: K::Message) {
-        let event = ProcessEvent::Message { from, message };
-        self.schedule(self.now() + delay, to, None, event);
-    }
-
-    pub(super) fn transmit<M: Clone>(
-        &mut self,
-        channel: Channel,
-        from: usize,
-        to: usize,
-        message: M,
-        event: impl Fn(M) -> ProcessEvent<K>,
-    ) -> bool {
-        let now = self.now();
-        if from == to {
-            self.schedule(now + 1, to, None, event(message));
-            return true;
-        }
-        let rates = match self.network.has_message_faults {
-            true => self.network.rates[channel as usize],
-            false => FaultRates::default(),
-        };
-        if self.network.links[from][to].is_cut || self.rng.u64(..1000) < rates.loss {
-            self.counters.add("messages lost");
-            return false;
-        }
-        let is_ordered = !matches!(channel, Channel::Raft);
-        let arrival = self.arrival(channel, from, to, rates, is_ordered);
-        if self.rng.u64(..1000) < rates.duplicate {
-            self.counters.add("messages delivered twice");
-            let again = self.arrival(channel, from, to, rates, false) + self.rng.u64(..ms(20));
-            self.schedule(again, to, None, event(message.clone()));
-        }
-        self.schedule(arrival, to, None, event(message));
-        self.nodes[to].process.is_some()
-    }
-
-    /// Draws the arrival time of a message that is sent now.
-    fn arrival(
-        &mut self,
-        channel: Channel,
-        from: usize,
-        to: usize,
-        rates: FaultRates,
-        is_ordered: bool,
-    ) -> Time {
-        let departure = self.now().max(self.network.links[from][to].delayed_until);
-        let mut arrival = departure + 200 + self.rng.u64(..2000);
-        let (link, channel) = (&mut self.network.links[from][to], channel as usize);
-        if self.rng.u64(..1000) < rates.delay {
-            arrival += self.rng.u64(..ms(400));
-        } else if is_ordered {
-            arrival = arrival.max(link.latest_ordered[channel] + 1);
-            link.latest_ordered[channel] = arrival;
-        }
-        let is_reordered = arrival < link.latest[channel];
-        self.counters
-            .add_if("messages delivered after newer ones", is_reordered);
-        link.latest[channel] = link.latest[channel].max(arrival);
-        arrival
     }
 }

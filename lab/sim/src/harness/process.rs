@@ -1,55 +1,9 @@
-//! Simulated machines (nodes) and the lifecycle of their processes: start, wake, pause and kill.
+//! The lifecycle of a node's process: start, wake, pause and kill.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::Kind;
-use super::clock::Clock;
-use super::disk::Disk;
-use super::group::Member;
-use super::world::{Event, ProcessEvent, World};
+use super::world::{Event, Kind, ProcessEvent, World};
 use crate::queue::{Time, ms};
-
-/// A machine that runs at most one process at a time.
-pub(crate) struct Node<K: Kind> {
-    /// `n-0`, `n-1` and so on.
-    pub name: Arc<str>,
-    pub clock: Clock,
-    pub disk: Disk,
-    /// While this is false, no process starts.
-    pub is_wanted: bool,
-    /// The number of processes started so far.
-    pub generation: u64,
-    pub process: Option<K::Process>,
-    /// The Raft member inside the process.
-    pub member: Option<Member>,
-    pub(super) paused_until: Time,
-    /// The events that arrived during the current pause, in order.
-    backlog: Vec<ProcessEvent<K>>,
-    wake_at: Option<Time>,
-}
-
-impl<K: Kind> Node<K> {
-    pub(super) fn new(at: usize, clock: Clock) -> Self {
-        Node {
-            name: format!("n-{at}").into(),
-            clock,
-            disk: Disk::default(),
-            is_wanted: true,
-            generation: 0,
-            process: None,
-            member: None,
-            paused_until: 0,
-            backlog: Vec::new(),
-            wake_at: None,
-        }
-    }
-
-    /// Whether the process is paused.
-    pub fn is_paused(&self) -> bool {
-        self.paused_until > 0
-    }
-}
 
 impl<K: Kind> World<K> {
     /// The reading of a node's monotonic clock.

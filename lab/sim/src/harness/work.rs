@@ -9,14 +9,9 @@ use std::collections::BTreeMap;
 
 use mimalloc::MiMalloc;
 
-use super::{Kind, Phase, World};
-
-/// How often a process may be sent one item while it catches up on a healthy network.
-pub const MAX_COPIES: u64 = 32;
-
 thread_local! {
     static ALLOCATED: Cell<usize> = const { Cell::new(0) };
-    static LARGEST_STEP: Cell<usize> = const { Cell::new(0) };
+    pub(super) static LARGEST_STEP: Cell<usize> = const { Cell::new(0) };
 }
 
 struct CountingAllocator;
@@ -52,7 +47,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 }
 
-/// Runs one step of production code. The seed fails if the step allocates more than [`Kind::max_step_bytes`].
+/// Runs one step of production code. The seed fails if the step allocates more than `Kind::max_step_bytes`.
 pub fn metered<T>(step: impl FnOnce() -> T) -> T {
     let before = ALLOCATED.get();
     let result = step();
@@ -63,8 +58,8 @@ pub fn metered<T>(step: impl FnOnce() -> T) -> T {
 /// The work done since the faults ended.
 pub(super) struct Work {
     /// By node, process generation, type of item and item.
-    copies: BTreeMap<(usize, u64, &'static str, u64), u64>,
-    has_caught_up: bool,
+    pub(super) copies: BTreeMap<(usize, u64, &'static str, u64), u64>,
+    pub(super) has_caught_up: bool,
 }
 
 impl Work {
@@ -75,48 +70,5 @@ impl Work {
             copies: BTreeMap::new(),
             has_caught_up: false,
         }
-    }
-}
-
-impl<K: Kind> World<K> {
-    /// Whether the faults have ended and a member may still lag.
-    pub fn is_catching_up(&self) -> bool {
-        self.phase == Phase::Healing && !self.network.has_message_faults && !self.work.has_caught_up
-    }
-
-    /// Counts an item of replicated data that is sent to a node, and fails the seed above [`MAX_COPIES`].
-    pub fn count_copy(&mut self, to: usize, what: &'static str, item: u64) {
-        if self.is_catching_up() {
-            let copies = self
-                .work
-                .copies
-                .entry((to, self.nodes[to].generation, what, item))
-                .or_default();
-            *copies += 1;
-
-            assert!(
-                *copies <= MAX_COPIES,
-                "repeated work: n-{to} is sent {what} {item} {copies} times"
-            );
-        }
-    }
-
-    /// Describes a member that has not caught up although the faults have ended.
-    pub(super) fn lagging(&mut self) -> Option<String> {
-        if !self.is_catching_up() {
-            return None;
-        }
-        let lagging = self.lagging_member().or_else(|| K::lagging(self));
-        self.work.has_caught_up = lagging.is_none();
-        lagging.map(|what| format!("under load, {what}"))
-    }
-
-    pub(super) fn check_step_cost(&self) {
-        let (bytes, max) = (LARGEST_STEP.take(), self.kind.max_step_bytes());
-
-        assert!(
-            bytes <= max,
-            "unbounded work: one step allocates {bytes} bytes, and the limit is {max}"
-        );
     }
 }

@@ -1,25 +1,107 @@
-//! The cluster simulator's event loop. [`World`] holds the whole state of one run, and takes it through its phases: faults,
-//! recovery and final convergence.
+//! [`World`], the whole state of one run, and [`Kind`], the workload that it simulates. Each names
+//! the other, so the types that are generic over a kind are all defined here.
+
+use std::fmt::Debug;
+use std::sync::Arc;
 
 use fastrand::Rng;
 
 use super::aim::Aim;
 use super::clock::Clock;
-use super::group::{Group, GroupConfig, MemberEvent};
-use super::nemesis::Nemesis;
+use super::disk::Disk;
+use super::group::config::GroupConfig;
+use super::group::event::{GroupEvent, MemberEvent};
+use super::group::state::{Group, Member};
+use super::guarantees::Guarantee;
 use super::network::{FaultRates, Network};
-use super::process::Node;
+use super::shape::DataShape;
 use super::work::Work;
-use super::{DataShape, Kind};
 use crate::counters::Counters;
 use crate::queue::{Queue, Time, ms};
-use crate::runs::Outcome;
-use crate::trace::{Trace, fingerprint};
+use crate::seeds::Bug;
+use crate::trace::Trace;
 
-/// How often [`Kind::check`] is polled.
-const CHECK_INTERVAL: Time = ms(20);
-/// A random node is audited after one in this many events.
-const AUDIT_INTERVAL: u32 = 1000;
+/// A simulated workload. `at` is always a node's index.
+pub(crate) trait Kind: Sized {
+    /// The subcommand.
+    const NAME: &str;
+    /// The counters that a long run must reach.
+    const COVERAGE: &[&str] = &[];
+    /// The operations at which faults are aimed: see [`World::in_progress`]. They are coverage counters too.
+    const OPERATIONS: &[&str];
+    /// The table rows under "Guarantees" and "Cluster mode" on the kind's page in `docs/kinds`, in order.
+    const GUARANTEES: &[Guarantee];
+    /// The state of a process, which is lost when it exits.
+    type Process;
+    /// A message between processes.
+    type Message: Clone + Debug;
+    /// The kind's own events.
+    type Event;
+
+    /// Draws the parameters of a seed.
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>);
+
+    /// Schedules the first events. Afterwards the harness starts every node that `is_wanted`.
+    fn begin(world: &mut World<Self>);
+
+    /// Creates a process, which is woken at once. Events for it can already be scheduled.
+    fn start(world: &mut World<Self>, at: usize) -> Self::Process;
+
+    /// Delivers a message to a running process.
+    fn receive(world: &mut World<Self>, at: usize, from: usize, message: Self::Message);
+
+    /// Handles one of the kind's own events.
+    fn handle(world: &mut World<Self>, event: Self::Event);
+
+    /// The liveness check, polled after the faults end. `None` ends the current phase. Otherwise it describes what is
+    /// missing, and the run fails if that lasts for [`Config::recovery_timeout`].
+    fn check(world: &mut World<Self>) -> Option<String>;
+
+    /// Describes a member that has not caught up after the faults. Clients keep writing until this is `None`.
+    fn lagging(world: &World<Self>) -> Option<String>;
+
+    /// Checks the internal state of a running process. It is called after recovery, after a snapshot, on sampled events and at
+    /// the end, so it may be expensive.
+    fn audit(world: &mut World<Self>, at: usize);
+
+    /// The bytes that one `metered` step may allocate.
+    fn max_step_bytes(&self) -> usize;
+
+    /// Runs a process at the time given to [`World::wake_at`].
+    fn wake(_world: &mut World<Self>, _at: usize) {}
+
+    /// Called after a process has exited.
+    fn on_exit(_world: &mut World<Self>, _at: usize, _process: Self::Process) {}
+
+    /// Called after `world.phase` has changed.
+    fn on_phase(_world: &mut World<Self>) {}
+
+    /// The nodes whose failure matters most, besides the Raft leader. Fault injection prefers them.
+    fn leaders(_world: &World<Self>) -> Vec<usize> {
+        Vec::new()
+    }
+
+    /// Injects the next fault. Override it to skip faults that the system need not survive in its current state.
+    fn fault(world: &mut World<Self>, victim: usize) {
+        world.random_fault(victim);
+    }
+
+    /// Adjusts the configuration of a Raft member that is about to start.
+    fn configure_member(&self, _at: usize, _config: &mut quorate_multi_raft_core::Config) {}
+
+    /// Reports what a node's Raft member did.
+    fn on_group_event(_world: &mut World<Self>, _at: usize, _event: GroupEvent<'_>) {}
+
+    /// A message as the trace prints it.
+    fn describe(message: &Self::Message) -> String {
+        format!("{message:?}")
+    }
+
+    /// The bugs that can be planted in this build.
+    fn bugs() -> Vec<Bug> {
+        Vec::new()
+    }
+}
 
 /// The harness's parameters for one seed.
 pub(crate) struct Config<K: Kind> {
@@ -123,68 +205,11 @@ pub(crate) struct World<K: Kind> {
     pub(super) aim: Aim,
     pub(super) work: Work,
     /// The nodes to audit after the current event.
-    pending_audits: Vec<usize>,
-    recovery_timeout: Time,
+    pub(super) pending_audits: Vec<usize>,
+    pub(super) recovery_timeout: Time,
 }
 
 impl<K: Kind> World<K> {
-    /// With `print`, every event is printed.
-    pub(super) fn new(seed: u64, print: bool) -> Self {
-        let mut rng = Rng::with_seed(seed);
-        let shape = DataShape::draw(&mut rng);
-        let (kind, config) = K::new(shape, &mut rng);
-        let mut trace = Trace::new(print);
-        let description = format!("{shape:?} {}", config.description);
-        trace.event(0, &[fingerprint(description.as_bytes())], || description);
-        let node = |at| Node::new(at, Clock::new(config.max_drift, &mut rng));
-        let raft_rates = config.group.as_ref().map(|group| group.network);
-        World {
-            kind,
-            nodes: (0..config.nodes).map(node).collect(),
-            network: Network::new(config.nodes, config.network, raft_rates.unwrap_or_default()),
-            nemesis: config.nemesis,
-            counters: Counters::default(),
-            trace,
-            phase: Phase::Faults,
-            phase_since: 0,
-            queue: Queue::default(),
-            group: config.group.map(Group::new),
-            max_wall_offset: config.max_wall_offset,
-            recovery_timeout: config.recovery_timeout,
-            shape,
-            aim: Aim::draw(K::OPERATIONS, &mut rng),
-            work: Work::new(),
-            pending_audits: Vec::new(),
-            rng,
-        }
-    }
-
-    /// Runs to the end. Panics if a property is violated.
-    pub(super) fn run(mut self) -> Outcome<Counters> {
-        K::begin(&mut self);
-        for at in 0..self.nodes.len() {
-            let delay = self.rng.u64(..ms(20));
-            self.start_after(delay, at);
-        }
-        let Nemesis {
-            start, duration, ..
-        } = self.nemesis;
-        self.queue.at(start, Event::Fault);
-        self.queue.at(start + duration, Event::EndOfFaults);
-        while self.phase != Phase::Over {
-            let event = self.queue.next().expect("a check is always scheduled");
-            self.dispatch(event);
-            self.check_step_cost();
-            self.run_audits();
-        }
-        self.check_replay();
-        Outcome {
-            counters: self.counters,
-            hash: self.trace.hash(),
-            length: self.trace.events(),
-        }
-    }
-
     /// The true time.
     pub fn now(&self) -> Time {
         self.queue.now()
@@ -225,72 +250,81 @@ impl<K: Kind> World<K> {
     pub fn audit_soon(&mut self, at: usize) {
         self.pending_audits.push(at);
     }
+}
 
-    fn run_audits(&mut self) {
-        if self.rng.u32(..AUDIT_INTERVAL) == 0 {
-            self.pending_audits.push(self.rng.usize(..self.nodes.len()));
-        }
-        while let Some(at) = self.pending_audits.pop() {
-            if self.nodes[at].process.is_some() {
-                self.counters.add("audits");
-                K::audit(self, at);
-            }
+/// A machine that runs at most one process at a time.
+pub(crate) struct Node<K: Kind> {
+    /// `n-0`, `n-1` and so on.
+    pub name: Arc<str>,
+    pub clock: Clock,
+    pub disk: Disk,
+    /// While this is false, no process starts.
+    pub is_wanted: bool,
+    /// The number of processes started so far.
+    pub generation: u64,
+    pub process: Option<K::Process>,
+    /// The Raft member inside the process.
+    pub member: Option<Member>,
+    pub(super) paused_until: Time,
+    /// The events that arrived during the current pause, in order.
+    pub(super) backlog: Vec<ProcessEvent<K>>,
+    pub(super) wake_at: Option<Time>,
+}
+
+impl<K: Kind> Node<K> {
+    pub(super) fn new(at: usize, clock: Clock) -> Self {
+        Node {
+            name: format!("n-{at}").into(),
+            clock,
+            disk: Disk::default(),
+            is_wanted: true,
+            generation: 0,
+            process: None,
+            member: None,
+            paused_until: 0,
+            backlog: Vec::new(),
+            wake_at: None,
         }
     }
 
-    fn dispatch(&mut self, event: Event<K>) {
-        match event {
-            Event::Process {
-                at,
-                generation,
-                event,
-            } => {
-                if generation.is_none_or(|generation| generation == self.nodes[at].generation) {
-                    self.dispatch_to_process(at, event);
-                }
-            }
-            Event::Start { at } => self.start_process(at),
-            // The pause may have been extended.
-            Event::Resume { at } if self.nodes[at].paused_until > self.now() => {}
-            Event::Resume { at } => self.resume(at),
-            Event::Fault | Event::AimedFault(_) | Event::RestoreLinks
-                if self.phase != Phase::Faults => {}
-            Event::Fault => self.next_fault(),
-            Event::AimedFault(nodes) => self.aimed_fault(nodes),
-            Event::RestoreLinks => self.network.restore_links(),
-            Event::EndOfFaults => {
-                // Processes that resume now must not trigger further faults.
-                self.phase = Phase::Healing;
-                self.heal();
-                self.enter_phase(Phase::Healing);
-                self.queue.after(CHECK_INTERVAL, Event::Check);
-            }
-            Event::Check => self.check_liveness(),
-            Event::ReconcileGroup => self.reconcile_group(),
-            Event::Kind(event) => K::handle(self, event),
-        }
+    /// Whether the process is paused.
+    pub fn is_paused(&self) -> bool {
+        self.paused_until > 0
     }
+}
 
-    fn check_liveness(&mut self) {
-        match self.lagging().or_else(|| K::check(self)) {
-            Some(missing) => assert!(
-                self.now() - self.phase_since <= self.recovery_timeout,
-                "liveness: {missing}"
-            ),
-            None if self.phase == Phase::Healing => self.enter_phase(Phase::Draining),
-            None => self.enter_phase(Phase::Over),
-        }
-        self.queue.after(CHECK_INTERVAL, Event::Check);
-    }
+/// Injects a fault. The argument is the victim, which a fault may ignore.
+pub(crate) type Fault<K> = fn(&mut World<K>, usize);
 
-    fn enter_phase(&mut self, phase: Phase) {
-        let now = self.now();
-        self.trace
-            .event(now, &[103, phase as u64], || format!("-- {phase:?}"));
-        (self.phase, self.phase_since) = (phase, now);
-        if phase >= Phase::Draining {
-            self.pending_audits.extend(0..self.nodes.len());
+/// Which faults a seed has, and when.
+pub(crate) struct Nemesis<K: Kind> {
+    /// Each fault's weight, and whether this seed enables it. Disabling a random subset keeps faults from masking each
+    /// other (Groce and others, "Swarm testing", 2012). Drawing a disabled fault does nothing.
+    pub faults: Vec<(u32, bool, Fault<K>)>,
+    /// When faults begin. The cluster forms before, so that there is data to lose.
+    pub start: Time,
+    /// How long faults are injected.
+    pub duration: Time,
+    /// The mean time between two faults.
+    pub interval: Time,
+    /// The longest that a crashed process stays down.
+    pub max_downtime: Time,
+    /// The longest that links stay cut.
+    pub max_partition: Time,
+    /// The longest that a process is paused, or that a disk is slow or stalled.
+    pub max_pause: Time,
+}
+
+impl<K: Kind> Default for Nemesis<K> {
+    fn default() -> Self {
+        Nemesis {
+            faults: Vec::new(),
+            start: ms(600),
+            duration: ms(2000),
+            interval: ms(200),
+            max_downtime: ms(1000),
+            max_partition: ms(1500),
+            max_pause: ms(900),
         }
-        K::on_phase(self);
     }
 }

@@ -6,15 +6,9 @@ use quorate_job_queue_core::controller::{Call, Reply};
 use quorate_job_queue_core::error::{Error, Result};
 use serde_json::{Value, from_value, json};
 
-use super::World;
-use super::kind::{Event, ReplyTo};
+use super::state::{Event, ReplyTo, Submission, World};
 use crate::harness::Phase;
 use crate::queue::ms;
-
-pub(super) struct Submission {
-    call: Call,
-    pub is_acknowledged: bool,
-}
 
 /// The command names the submission, so that the oracle can find duplicates.
 fn random_job(index: usize, name: &str, rng: &mut Rng) -> Value {

@@ -1,70 +1,24 @@
-//! The state of a simulated JobQueue, and its connection to the harness. The first nodes are schedulers, the others workers.
+//! Connects the JobQueue to the harness. The first nodes are schedulers, the others workers.
 
 use std::sync::Arc;
 
 use fastrand::Rng;
-use quorate_job_queue_core::agent;
-use quorate_job_queue_core::controller::{self, Call, JobController, Output, Reply};
+use quorate_job_queue_core::controller::{Call, JobController, Output, Reply};
 use quorate_job_queue_core::machine::JobMachine;
-use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse};
 use quorate_job_queue_core::state::Rows;
+use quorate_job_queue_core::{agent, controller};
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_multi_raft_core::read_state;
-use quorate_wire::job_queue::Policy;
 use serde_json::json;
 
-use super::World;
-use super::client::Submission;
 use super::oracle::Oracle;
-use super::worker::Worker;
+use super::state::{Event, JobQueue, Message, Process, ReplyTo, START, STOP, TAKEOVER, World};
 use crate::harness::{
     Config, DataShape, ELECTION, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee, Kind,
     MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
-
-pub(super) const TAKEOVER: &str = "faults aimed at a takeover";
-pub(super) const START: &str = "faults aimed at the start of an attempt";
-pub(super) const STOP: &str = "faults aimed at an attempt that stops";
-
-/// The simulation of a JobQueue.
-pub struct JobQueue {
-    pub(super) schedulers: usize,
-    pub(super) policy: Arc<Policy>,
-    pub(super) submissions: Vec<Submission>,
-    pub(super) oracle: Oracle,
-}
-
-pub(crate) enum Process {
-    Scheduler(Box<Driver<JobController<ReplyTo>>>),
-    Worker(Box<Worker>),
-}
-
-/// Identifies an agent's call: its process's generation and its sequence number.
-type CallId = (u64, u64);
-
-#[derive(Debug)]
-pub(crate) enum ReplyTo {
-    Agent(usize, CallId),
-    Submission(usize),
-    Ignored,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum Message {
-    Request(CallId, SyncRequest),
-    Response(CallId, Option<SyncResponse>),
-}
-
-pub(crate) enum Event {
-    ClientStep,
-    Submit(usize),
-    Call(usize, ReplyTo, Call),
-    CallTimeout(usize, u64),
-    Exit(usize, ProcessId, i32),
-    DrainTimeout(usize),
-}
 
 impl Kind for JobQueue {
     const NAME: &str = "jobs";

@@ -2,6 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `state` | the state of a run, and its events |
 //! | `kind` | the parameters of a seed, and the connection to the harness |
 //! | `worker` | an agent's driver, and the checks on what really runs |
 //! | `client` | tenants that submit, retry, cancel, suspend and rerun |
@@ -10,8 +11,7 @@
 mod client;
 mod kind;
 mod oracle;
+mod state;
 mod worker;
 
-pub use kind::JobQueue;
-
-type World = crate::harness::World<JobQueue>;
+pub use state::JobQueue;

@@ -12,7 +12,7 @@ use quorate_job_queue_core::state::Rows;
 use quorate_wire::job_queue::{Policy, Share};
 use serde_json::Value;
 
-use crate::Counters;
+use crate::counters::Counters;
 use crate::harness::Applied;
 
 #[derive(Default)]

@@ -6,23 +6,12 @@ use std::time::Duration;
 use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
 
-use super::World;
-use super::kind::{Event, Message, Process, START, STOP};
+use super::state::{Event, Message, Process, START, STOP, Worker, World};
 use crate::harness::{Phase, metered};
 use crate::queue::ms;
 
 const CALL_TIMEOUT_MS: u64 = 800;
 const DRAIN_TIMEOUT_MS: u64 = 1000;
-
-pub(crate) struct Worker {
-    agent: Agent,
-    /// The scheduler that it calls, and the sequence number of the open call.
-    scheduler: usize,
-    open_call: Option<u64>,
-    lease_until: Duration,
-    /// The millicores of each running process.
-    processes: BTreeMap<ProcessId, u64>,
-}
 
 impl World {
     pub(super) fn new_worker(&mut self, at: usize) -> Worker {

@@ -7,34 +7,10 @@ use quorate_multi_raft_core::{Reply, Request};
 use quorate_raft::{Change, CorrelationId, MemberId, Raft};
 use quorate_wire::MemberState;
 
-use super::World;
 use super::counters::Reached;
-use super::kind::{Event, Requester, Stage};
+use super::state::{Event, Requester, Stage, World};
 use crate::harness::Phase;
-use crate::queue::{Time, ms};
-
-/// The administrator's desired membership and pending request.
-#[derive(Debug)]
-pub(super) struct Admin {
-    /// The nodes that should be voters.
-    pub wanted: BTreeSet<usize>,
-    pub bootstrapped: bool,
-    pending: Option<(CorrelationId, Time)>,
-    /// Identities whose removal was requested. Like the operator, it never adds them again, because such a member takes a
-    /// new identity as soon as it learns of its removal.
-    removed: BTreeSet<MemberId>,
-}
-
-impl Admin {
-    pub fn new(members: usize) -> Self {
-        Admin {
-            wanted: (0..members).collect(),
-            bootstrapped: false,
-            pending: None,
-            removed: BTreeSet::new(),
-        }
-    }
-}
+use crate::queue::ms;
 
 impl World {
     pub(super) fn administrate(&mut self) {

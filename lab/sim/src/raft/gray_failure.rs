@@ -1,62 +1,13 @@
 //! Gray failures in the Raft simulation: the leader still sends heartbeats but its disk is bad. Another member must take over,
 //! and clients must make progress while the fault lasts. If all disks are equally bad, the group must keep its leader.
 
-use fastrand::Rng;
 use quorate_multi_raft_core::{Degradation, Input};
 use quorate_raft::MemberId;
 
-use super::World;
 use super::counters::Reached;
-use super::kind::Stage;
-use super::parameters::{MAX_CLOCK_SPEED, STALL_MS};
+use super::parameters::{DiskFault, MAX_CLOCK_SPEED, STALL_MS};
+use super::state::{ActiveGrayFailure, Stage, World};
 use crate::queue::{Time, ms};
-
-/// A disk fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskFault {
-    /// No I/O completes.
-    Hang,
-    /// WAL writes complete, but state I/O stalls.
-    StateHang,
-    /// Free space is below the reserve.
-    Full,
-    /// I/O takes many times longer than usual.
-    Slow,
-}
-
-/// The gray failure of a seed.
-#[derive(Clone, Copy, Debug)]
-pub struct GrayFailure {
-    disk: DiskFault,
-    /// Affects every member's disk, not only the leader's.
-    everywhere: bool,
-}
-
-impl GrayFailure {
-    /// Draws a gray failure for half of the seeds.
-    pub fn draw(rng: &mut Rng) -> Option<Self> {
-        let disks = [
-            DiskFault::Hang,
-            DiskFault::StateHang,
-            DiskFault::Full,
-            DiskFault::Slow,
-        ];
-        let disk = disks[rng.usize(..disks.len())];
-        // Measured latencies vary too much in so short a run for all disks to look equally slow.
-        let everywhere = rng.u8(..4) == 0 && disk != DiskFault::Slow;
-        rng.bool().then_some(GrayFailure { disk, everywhere })
-    }
-}
-
-/// A gray failure in progress.
-#[derive(Debug)]
-pub(super) struct ActiveGrayFailure {
-    /// The leader's node when the failure began.
-    leader: usize,
-    /// Whether the leader's disk has the fault yet. It may come late, so that the others have time to report theirs.
-    leader_affected: bool,
-    failure: GrayFailure,
-}
 
 /// How long a group whose disks are all bad is observed.
 const OBSERVATION_PERIOD: Time = ms(1500);

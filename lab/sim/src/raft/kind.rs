@@ -5,96 +5,20 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use fastrand::Rng;
-use quorate_raft::{CorrelationId, Index};
 
-use super::admin::Admin;
 use super::attempts::Attempts;
 use super::check_quorum::QuorumChecker;
-use super::gray_failure::ActiveGrayFailure;
-use super::nemesis::Nemesis;
 use super::oracle::SafetyChecker;
-use super::parameters::{MAX_MEMBERS, Parameters};
-use super::partial_partition::PartialPartition;
-use super::wal_model::WalModel;
-use super::{Client, KvModel, Op, World};
+use super::parameters::Parameters;
+use super::raft_cluster::model::KvModel;
+use super::raft_cluster::state::Client;
+use super::state::{Admin, Event, Nemesis, Raft, Requester, Stage, World};
 use crate::harness::{
     Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MEMBERSHIP_CHANGE, Phase,
     SNAPSHOT_TRANSFER,
 };
-use crate::queue::{Time, ms};
+use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
-
-/// The Raft group's [`crate::Simulation`]. Variables named `slot` hold a node's index.
-pub struct Raft {
-    pub(super) parameters: Parameters,
-    pub(super) stage: Stage,
-    pub(super) volumes: [Volume; MAX_MEMBERS],
-    pub(super) clients: Vec<Client>,
-    pub(super) admin: Admin,
-    pub(super) nemesis: Nemesis,
-    pub(super) gray_failure: Option<ActiveGrayFailure>,
-    pub(super) partial_partition: Option<PartialPartition>,
-    pub(super) safety: SafetyChecker,
-    pub(super) model: KvModel,
-    pub(super) attempts: Attempts,
-    pub(super) pending_requests: BTreeMap<CorrelationId, PendingRequest>,
-    pub(super) last_id: u64,
-}
-
-/// What the simulation knows about a node's disk.
-#[derive(Default)]
-pub(super) struct Volume {
-    /// The reference model of its WAL.
-    pub wal_model: WalModel,
-    /// Damage was injected, whether or not it has been detected.
-    pub damaged: bool,
-    /// Cut the power once several frames are written but not synced.
-    pub tears: bool,
-}
-
-/// The steps of [`Phase::Healing`], in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
-    /// Links are cut, and nothing else fails.
-    PartialPartition,
-    /// Nothing fails.
-    Recovery,
-    /// A gray failure affects the leader or all members, and nothing else fails.
-    GrayFailure,
-}
-
-/// An event of the Raft simulation.
-pub enum Event {
-    /// A member crashes and restarts soon after.
-    Crash { slot: usize, power_loss: bool },
-    /// A client starts or retries an operation.
-    Client { client: usize },
-    /// A client times out, or its connection broke.
-    ClientTimeout {
-        client: usize,
-        correlation_id: CorrelationId,
-    },
-    /// The administrator checks the group.
-    Admin,
-}
-
-/// The sender of a request.
-#[derive(Clone, Debug)]
-pub(super) enum Requester {
-    Client { client: usize, op: Op, since: Time },
-    Admin,
-    Nemesis,
-    Burst,
-}
-
-/// A request pending at a member.
-#[derive(Clone, Debug)]
-pub(super) struct PendingRequest {
-    pub requester: Requester,
-    pub slot: usize,
-    /// The highest index that any member had committed when the request was sent.
-    pub committed: Index,
-}
 
 impl Kind for Raft {
     const NAME: &str = "raft";

@@ -7,8 +7,7 @@ use bytes::Bytes;
 use quorate_raft::Index;
 use quorate_store::Read;
 
-use super::World;
-use super::kind::Stage;
+use super::state::{Stage, World};
 use crate::harness::{GROUP, Phase};
 
 impl World {

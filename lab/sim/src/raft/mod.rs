@@ -4,6 +4,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `parameters` | a run's random parameters and enabled faults |
+//! | `config` | the harness's configuration and the weighted faults |
+//! | `state` | the state of a run, and its events |
 //! | `kind`, `observer` | the connection to the harness; feeding the checkers |
 //! | `admin`, `nemesis` | membership changes and repair; fault injection |
 //! | `raft_cluster` | the key-value store's clients and model |
@@ -15,6 +17,7 @@
 mod admin;
 mod attempts;
 mod check_quorum;
+mod config;
 mod counters;
 mod gray_failure;
 mod kind;
@@ -25,11 +28,9 @@ mod oracle;
 mod parameters;
 mod partial_partition;
 mod raft_cluster;
+mod state;
 #[cfg(test)]
 mod tests;
 mod wal_model;
 
-pub use kind::Raft;
-use raft_cluster::{Client, KeyValue, KvModel, Op};
-
-type World = crate::harness::World<Raft>;
+pub use state::Raft;

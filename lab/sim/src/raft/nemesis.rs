@@ -1,37 +1,17 @@
 //! Fault injection in the Raft simulation: torn writes, disk damage, clock jumps and partitions during membership changes. Faults
 //! are limited to those that the group must survive.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_multi_raft_core::{Input, Reply, Request};
-use quorate_raft::MemberId;
 use quorate_store::{FileSystem, MapStore};
 
-use super::World;
 use super::counters::Reached;
-use super::kind::{Event, Requester, Volume};
 use super::parameters::MAX_MEMBERS;
+use super::state::{Event, Requester, Volume, World};
 use crate::harness::Phase;
-use crate::queue::{Time, ms};
-
-/// The fault injector's state.
-#[derive(Debug, Default)]
-pub(super) struct Nemesis {
-    /// The identity whose disk is damaged or lost and not yet replaced. There is at most one.
-    pub lost: Option<MemberId>,
-    read_only: BTreeSet<usize>,
-    /// When clocks jumped.
-    jumps: Vec<Time>,
-}
-
-impl Nemesis {
-    /// The number of clock jumps since `time`.
-    pub fn jumps_since(&self, time: Time) -> u64 {
-        self.jumps.iter().filter(|jump| **jump >= time).count() as u64
-    }
-}
+use crate::queue::ms;
 
 impl World {
     /// Lets writes pile up behind a slow sync, then cuts the power.

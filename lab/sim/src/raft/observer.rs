@@ -7,9 +7,8 @@ use quorate_multi_raft_core::{Effect, Input, PeerBody, PeerMessage, Reply, Task,
 use quorate_raft::{Body, CorrelationId, MemberId, SnapshotMeta, Term};
 use quorate_store::{FileSystem, TornTail};
 
-use super::World;
 use super::counters::Reached;
-use super::kind::{Event, Requester};
+use super::state::{Event, Requester, World};
 use super::wal_model::WalModel;
 use crate::harness::{GROUP, GroupEvent};
 

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::gray_failure::GrayFailure;
-use super::{KeyValue, Raft, World};
-use crate::harness::{Config, DataShape, FaultRates, GroupConfig, Nemesis};
+use crate::harness::{DataShape, FaultRates};
 use crate::queue::{Time, ms};
 
 /// The election timeout, in milliseconds.
@@ -146,52 +144,6 @@ impl Parameters {
         }
     }
 
-    /// The harness's parameters.
-    pub(super) fn config(&self) -> Config<Raft> {
-        let nemesis = Nemesis {
-            faults: vec![
-                (2, self.crashes, World::crash_member),
-                (1, self.crashes && self.power_losses, World::tear_writes),
-                (1, self.outages, World::outage),
-                (2, self.partitions, World::partition_and_reconfigure),
-                (1, self.one_way, World::cut_one_way),
-                (1, self.one_way, World::delay_one_way),
-                (4 * u32::from(self.write_bursts), true, World::write_burst),
-                (1, self.pauses, World::pause),
-                (1, self.slow_disks, World::slow_disk),
-                (2, self.frozen_disks, World::freeze),
-                (1, self.failing_syncs, World::fail_next_sync),
-                (1, self.damage, World::damage),
-                (1, self.membership, |world, _| world.change_wanted()),
-                (1, self.transfers, World::transfer),
-                (1, self.skew, World::jump_clock),
-                (1, true, World::minor_fault),
-            ],
-            start: ms(400),
-            duration: self.faults_for,
-            interval: self.fault_interval,
-            max_downtime: ms(600),
-            max_partition: ms(700),
-            max_pause: ms(800),
-        };
-        let max_drift = (MAX_CLOCK_SPEED - 1001) * 1000;
-        Config {
-            nodes: MAX_MEMBERS,
-            max_drift: if self.skew { max_drift } else { 0 },
-            nemesis,
-            group: Some(GroupConfig {
-                network: self.network,
-                is_managed: false,
-                crashes_in_tasks: self.crashes,
-                slow_installs: self.slow_installs,
-                ..GroupConfig::new(MAX_MEMBERS, KeyValue)
-            }),
-            recovery_timeout: ms(15_000),
-            description: format!("{self:?}"),
-            ..Config::default()
-        }
-    }
-
     /// Sets the timeouts and limits of a node's member.
     pub fn configure(&self, slot: usize, config: &mut quorate_multi_raft_core::Config) {
         *config = quorate_multi_raft_core::Config {
@@ -211,5 +163,42 @@ impl Parameters {
             min_transfer_interval: Duration::from_millis(1000),
             ..config.clone()
         };
+    }
+}
+
+/// A disk fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskFault {
+    /// No I/O completes.
+    Hang,
+    /// WAL writes complete, but state I/O stalls.
+    StateHang,
+    /// Free space is below the reserve.
+    Full,
+    /// I/O takes many times longer than usual.
+    Slow,
+}
+
+/// The gray failure of a seed.
+#[derive(Clone, Copy, Debug)]
+pub struct GrayFailure {
+    pub(super) disk: DiskFault,
+    /// Affects every member's disk, not only the leader's.
+    pub(super) everywhere: bool,
+}
+
+impl GrayFailure {
+    /// Draws a gray failure for half of the seeds.
+    pub fn draw(rng: &mut Rng) -> Option<Self> {
+        let disks = [
+            DiskFault::Hang,
+            DiskFault::StateHang,
+            DiskFault::Full,
+            DiskFault::Slow,
+        ];
+        let disk = disks[rng.usize(..disks.len())];
+        // Measured latencies vary too much in so short a run for all disks to look equally slow.
+        let everywhere = rng.u8(..4) == 0 && disk != DiskFault::Slow;
+        rng.bool().then_some(GrayFailure { disk, everywhere })
     }
 }

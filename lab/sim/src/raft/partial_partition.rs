@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 
 use quorate_raft::{MemberId, Role};
 
-use super::World;
 use super::counters::Reached;
-use super::kind::Stage;
 use super::oracle::is_quorum;
 use super::parameters::MAX_MEMBERS;
+use super::state::{PartialPartition, Stage, World};
 use crate::queue::{Time, ms};
 
 /// How long the links are cut.
@@ -21,16 +20,6 @@ const MAX_LEADERLESS: Time = ms(2000);
 
 /// How long to wait for a healthy group before skipping this phase. Recovery is checked after all faults end.
 const SETUP_TIMEOUT: Time = ms(3000);
-
-/// A partial partition in progress.
-#[derive(Clone, Debug)]
-pub(super) struct PartialPartition {
-    until: Time,
-    /// When the group last had a working leader.
-    last_led: Time,
-    /// The wanted members to restore after the group has shrunk to one member.
-    restore_members: Option<BTreeSet<usize>>,
-}
 
 /// Which links between the majority and the others are cut, and those among the others.
 #[derive(Clone, Copy, Debug)]

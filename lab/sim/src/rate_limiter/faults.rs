@@ -8,7 +8,7 @@ use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{Command, Machine};
 
 use super::parameters::Parameters;
-use super::kind::{BEGIN, Event, RateLimiter, World};
+use super::state::{BEGIN, Event, RateLimiter, World};
 use crate::harness::{Nemesis, Phase};
 use crate::queue::ms;
 

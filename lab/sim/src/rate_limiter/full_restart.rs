@@ -1,27 +1,12 @@
 //! The last phase of some RateLimiter seeds: all members are stopped or killed at once, and their checkpoints must preserve the
 //! long-window counters. Clients have stopped by then, so no new usage hides a loss.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_rate_limiter_core::{Checkpoint, CounterOp, DecisionMode, Sharing};
+use quorate_rate_limiter_core::{Checkpoint, DecisionMode, Sharing};
 
-use super::kind::{Event, World};
+use super::state::{Event, World};
 use crate::queue::ms;
-
-#[derive(Default)]
-pub struct FullRestart {
-    /// An operation on each long-window counter.
-    pub ops: BTreeMap<u128, CounterOp>,
-    /// The hits that those had left before the restart. Empty in a seed without one.
-    remaining: Vec<Option<u32>>,
-}
-
-impl FullRestart {
-    pub fn has_begun(&self) -> bool {
-        !self.remaining.is_empty()
-    }
-}
 
 impl World {
     pub(super) fn begin_full_restart(&mut self) {

@@ -6,24 +6,24 @@ use fastrand::Rng;
 use quorate_multi_raft_core::metadata;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
-    DecideResponse, ForwardedResponse, Machine, Message, Notification, ProcessId, Ring,
-    is_replicated_key,
+    DecideResponse, Machine, Message, Notification, ProcessId, Ring, is_replicated_key,
 };
-use quorate_rate_limiter_core::{Action, Descriptor, Micros, Rules};
+use quorate_rate_limiter_core::{Action, Descriptor, Micros};
 
 use super::faults::nemesis;
-use super::full_restart::FullRestart;
 use super::oracle::{Oracle, UsageInFlight};
 use super::parameters::{DOMAINS, Parameters};
 use super::process::{Process, Request};
+use super::state::{
+    BEGIN, Event, Frame, FullRestart, HANDOVER, LEASE, RESERVATION, RateLimiter, World,
+};
+use crate::harness;
 use crate::harness::{
-    self, Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Phase,
+    Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Phase,
 };
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
 
-/// When requests start. Faults follow, so that they have state to lose.
-pub(super) const BEGIN: Time = ms(2500);
 /// The largest offset between wall clocks.
 const MAX_CLOCK_OFFSET: Time = 2 * 3_600_000_000;
 /// How much faster or slower than true time a clock may run, in millionths.
@@ -34,100 +34,6 @@ const RECOVERY_TIMEOUT: Time = ms(15_000);
 const QUIET_PERIOD: Time = ms(1000);
 /// The ownership of this many shard keys is checked at every request.
 const MAX_SHARD_KEYS: usize = 40;
-
-pub(super) const HANDOVER: &str = "faults aimed at a handover";
-pub(super) const LEASE: &str = "faults aimed at a quota lease";
-pub(super) const RESERVATION: &str = "faults aimed at a two-phase request";
-
-pub(super) type World = harness::World<RateLimiter>;
-
-/// The RateLimiter [`crate::Simulation`].
-pub struct RateLimiter {
-    pub(super) parameters: Parameters,
-    rules: Rules,
-    /// The committed ring.
-    pub(super) ring: Ring,
-    /// The shard keys of the first counters.
-    shard_keys: BTreeSet<u64>,
-    pub(super) oracle: Oracle,
-    pub(super) full_restart: FullRestart,
-    last_number: u64,
-    /// When a member last used local fallback.
-    pub(super) last_fallback_at: Time,
-    /// The node to evict during its next ring read.
-    pub(super) evict_during_read: Option<usize>,
-    /// The node to shut down soon after it has rejoined the ring.
-    pub(super) leave_after_join: Option<usize>,
-}
-
-/// A scheduled event. `at` is the node.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// Starts the clients once all members have joined. A cluster that is still forming assumes that no usage is lost.
-    StartClients,
-    /// A client makes a request.
-    Client,
-    /// A member handles or retries a request.
-    Request {
-        at: usize,
-        request: Request,
-    },
-    /// A member retries the current round of a two-phase request.
-    RetryRound {
-        at: usize,
-        request: u64,
-    },
-    /// A request to an owner times out.
-    Timeout {
-        at: usize,
-        number: u64,
-    },
-    /// A non-voter's request to a voter fails.
-    ForwardTimeout {
-        at: usize,
-        number: u64,
-    },
-    /// A member hands over the counters of a ring change.
-    HandOver {
-        at: usize,
-    },
-    /// A member replicates its long-window counters (window over an hour).
-    Replicate {
-        at: usize,
-    },
-    /// A member gossips and returns expired quota leases.
-    Tick {
-        at: usize,
-    },
-    /// A graceful shutdown starts, or ends.
-    Leave {
-        at: usize,
-    },
-    Exit {
-        at: usize,
-    },
-    /// The three steps of an eviction during a ring read.
-    DelayRead {
-        at: usize,
-    },
-    Evict {
-        at: usize,
-    },
-    ReadRing {
-        at: usize,
-    },
-}
-
-/// A message between members.
-#[derive(Clone, Debug)]
-pub(crate) enum Frame {
-    /// An encoded request or notification, with the oracle's record of the usage that it carries.
-    Message(Vec<u8>, UsageInFlight),
-    Response(Vec<u8>),
-    /// A non-voter's encoded request, and the response. The number stands for the connection.
-    ForwardedRequest(u64, Vec<u8>),
-    ForwardedResponse(u64, Option<ForwardedResponse>),
-}
 
 impl Kind for RateLimiter {
     const NAME: &str = "limits";

@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::ring::{Ring, is_replicated_key};
-use quorate_rate_limiter_core::{CounterOp, OnPartition, OpResult, Source};
+use quorate_rate_limiter_core::{CounterOp, Micros, OnPartition, OpResult, Source};
 
-use super::oracle::sum;
 use crate::queue::{Time, ms};
 
 /// Time after a ring change by which all members have read it and handed over.
@@ -85,4 +84,14 @@ impl LossChecker {
             "bound: all owners together allowed {count} of {limit} in a window"
         );
     }
+}
+
+/// The hits in the last `length`.
+pub(super) fn sum<'t>(
+    taken: impl Iterator<Item = &'t (Time, u32)>,
+    now: Time,
+    length: Micros,
+) -> u32 {
+    let within = taken.filter(|(at, _)| at + length > now);
+    within.map(|(_, cost)| cost).sum()
 }

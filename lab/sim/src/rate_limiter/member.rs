@@ -13,7 +13,7 @@ use quorate_rate_limiter_core::{
 
 use super::oracle::UsageInFlight;
 use super::process::Request;
-use super::kind::{Event, Frame, HANDOVER, LEASE, RESERVATION, World};
+use super::state::{Event, Frame, HANDOVER, LEASE, RESERVATION, World};
 use crate::harness::metered;
 use crate::queue::{Time, ms};
 

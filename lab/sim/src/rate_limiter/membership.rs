@@ -12,7 +12,7 @@ use quorate_rate_limiter_core::ring::{
 
 use super::oracle::UsageInFlight;
 use super::process::{Process, ReplyTo};
-use super::kind::{Event, Frame, RateLimiter, World};
+use super::state::{Event, Frame, RateLimiter, World};
 use crate::harness::MetadataKind;
 use crate::queue::{Time, ms};
 

@@ -4,6 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `parameters` | the random configuration of a run |
+//! | `state` | the state of a run, and its events |
 //! | `kind` | the connection to the harness, the clients and the liveness check |
 //! | `process` | a member's state |
 //! | `member` | request handling and peer messages |
@@ -17,6 +18,7 @@
 
 mod faults;
 mod full_restart;
+mod kind;
 mod losses;
 mod member;
 mod membership;
@@ -24,9 +26,9 @@ mod oracle;
 mod parameters;
 mod process;
 mod reservations;
-mod kind;
+mod state;
 #[cfg(test)]
 mod tests;
 mod two_phase;
 
-pub use kind::RateLimiter;
+pub use state::RateLimiter;

@@ -13,7 +13,7 @@ use quorate_rate_limiter_core::{
     CounterOp, Decision, DecisionMode, LEASE_DURATION, Micros, OnPartition, Sharing, Source, Usage,
 };
 
-use super::losses::LossChecker;
+use super::losses::{LossChecker, sum};
 use super::reservations::ReservationChecker;
 use crate::counters::Counters;
 use crate::queue::{Time, ms};
@@ -86,16 +86,6 @@ fn windows(op: &CounterOp) -> (Micros, Micros) {
     let length = op.quota.window.length();
     let drift = length / 100 * DRIFT_PERCENT;
     (length - drift, length + drift)
-}
-
-/// The hits in the last `length`.
-pub(super) fn sum<'t>(
-    taken: impl Iterator<Item = &'t (Time, u32)>,
-    now: Time,
-    length: Micros,
-) -> u32 {
-    let within = taken.filter(|(at, _)| at + length > now);
-    within.map(|(_, cost)| cost).sum()
 }
 
 impl Oracle {

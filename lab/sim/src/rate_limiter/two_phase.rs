@@ -8,7 +8,7 @@ use quorate_rate_limiter_core::{CounterOp, Decision, DecisionMode, OpResult, Two
 use super::member::{REQUEST_TIMEOUT, RETRY_INTERVAL};
 use super::oracle::UsageInFlight;
 use super::process::{OpGroup, TwoPhaseRequest};
-use super::kind::{Event, Frame, World};
+use super::state::{Event, Frame, World};
 
 impl World {
     pub(super) fn start_two_phase(&mut self, at: usize, ops: &[CounterOp]) {

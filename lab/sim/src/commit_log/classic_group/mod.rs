@@ -4,190 +4,22 @@
 //! - while no member restarts, the group neither rebalances nor loses its offsets;
 //! - in the end, every partition has exactly one owner.
 
+pub(super) mod state;
+
 use bytes::Bytes;
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::client::{TOPIC, encode, read};
-use super::{REBALANCE, World, groups};
+use super::codec::encode;
+use super::groups;
+use super::state::{REBALANCE, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
+use state::{GROUP, MEMBERS, Member, Step};
 
-const MEMBERS: usize = 3;
 /// The members' connections are numbered from here.
 pub const FIRST_CONNECTION: usize = groups::FIRST_CONNECTION - MEMBERS;
-const GROUP: &str = "classic";
-/// The coordinator does not read assignments, so these partitions need not exist.
-const PARTITIONS: u8 = 6;
-const REBALANCE_TIMEOUT_MS: i32 = 250;
 const REQUEST_TIMEOUT: Time = ms(400);
-
-#[derive(Default)]
-pub struct ClassicGroup {
-    members: [Member; MEMBERS],
-    correlation_id: i32,
-    /// The newest assignment that any member has received.
-    newest: Time,
-    /// In a seed without restarts, the coordinator of the complete group.
-    settled_on: Option<usize>,
-    has_committed: bool,
-    /// The first member that still runs. A scale-in removes the dynamic one.
-    first: usize,
-}
-
-#[derive(Debug, Default)]
-struct Member {
-    id: String,
-    generation: i32,
-    step: Step,
-    /// When the leader computed its assignment, which identifies that.
-    assignment: Time,
-    owned: Vec<u8>,
-    /// The correlation id and the broker of the last request.
-    request: (i32, usize),
-    busy_until: Time,
-    /// Whether its last response was a successful heartbeat.
-    is_stable: bool,
-}
-
-/// A member's next request.
-#[derive(Debug, Default)]
-enum Step {
-    #[default]
-    Join,
-    Sync(Vec<Assignment>),
-    Heartbeat,
-    Commit {
-        is_outdated: bool,
-    },
-}
-
-impl Member {
-    fn frame(&self, instance: Option<String>, session_timeout_ms: i32) -> Bytes {
-        let (group, member, generation, number) = (
-            GROUP.to_owned(),
-            self.id.clone(),
-            self.generation,
-            self.request.0,
-        );
-        match &self.step {
-            Step::Join => {
-                let protocols = vec![JoinProtocol {
-                    name: "roundrobin".into(),
-                    metadata: Bytes::new(),
-                }];
-                let request = JoinGroupRequest {
-                    group,
-                    session_timeout_ms,
-                    rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
-                    member,
-                    instance,
-                    protocol_type: "simulated".into(),
-                    protocols,
-                    reason: None,
-                };
-                encode(number, 9, &request)
-            }
-            Step::Sync(assignments) => {
-                let request = SyncGroupRequest {
-                    group,
-                    generation,
-                    member,
-                    instance,
-                    assignments: assignments.clone(),
-                    ..Default::default()
-                };
-                encode(number, 4, &request)
-            }
-            Step::Heartbeat => {
-                let request = HeartbeatRequest {
-                    group,
-                    generation,
-                    member,
-                    instance,
-                };
-                encode(number, 4, &request)
-            }
-            Step::Commit { .. } => {
-                let topics = vec![CommitTopic {
-                    name: TOPIC.into(),
-                    partitions: vec![CommitPartition::default()],
-                }];
-                let request = OffsetCommitRequest {
-                    group,
-                    generation,
-                    member,
-                    instance,
-                    topics,
-                    ..Default::default()
-                };
-                encode(number, 8, &request)
-            }
-        }
-    }
-
-    fn on_response(&mut self, frame: Bytes, now: Time) -> ErrorCode {
-        (self.busy_until, self.is_stable) = (0, false);
-        match self.step {
-            Step::Join => {
-                let response = read::<JoinGroupRequest>(frame, 9);
-                if [ErrorCode::NONE, ErrorCode::MEMBER_ID_REQUIRED].contains(&response.error) {
-                    self.id = response.member;
-                }
-                if response.error == ErrorCode::NONE {
-                    let members = if response.skip_assignment {
-                        &[][..]
-                    } else {
-                        &response.members
-                    };
-                    (self.generation, self.step) =
-                        (response.generation, Step::Sync(assign(members, now)));
-                }
-                response.error
-            }
-            Step::Sync(_) => {
-                let response = read::<SyncGroupRequest>(frame, 4);
-                self.step = Step::Join;
-                if response.error == ErrorCode::NONE {
-                    let (time, owned) = response
-                        .assignment
-                        .split_first_chunk()
-                        .expect("groups: a member gets no assignment");
-                    (self.assignment, self.owned, self.step) =
-                        (Time::from_be_bytes(*time), owned.into(), Step::Heartbeat);
-                }
-                response.error
-            }
-            Step::Heartbeat => {
-                let error = read::<HeartbeatRequest>(frame, 4).error;
-                self.is_stable = error == ErrorCode::NONE;
-                error
-            }
-            Step::Commit { is_outdated } => {
-                let error = read::<OffsetCommitRequest>(frame, 8).topics[0].partitions[0].error;
-                assert!(
-                    !is_outdated || error != ErrorCode::NONE,
-                    "groups: a member commits with an outdated assignment: {self:?}"
-                );
-                self.step = Step::Heartbeat;
-                error
-            }
-        }
-    }
-}
-
-/// The leader's round-robin assignor.
-fn assign(members: &[JoinedMember], now: Time) -> Vec<Assignment> {
-    let assignments = (0..).zip(members).map(|(first, it)| Assignment {
-        member: it.member.clone(),
-        assignment: now
-            .to_be_bytes()
-            .into_iter()
-            .chain((first..PARTITIONS).step_by(members.len()))
-            .collect(),
-    });
-    assignments.collect()
-}
 
 impl World {
     pub(super) fn step_classic_group(&mut self) {
@@ -318,21 +150,5 @@ impl World {
             .any(|(name, ..)| name == GROUP);
         (group.settled_on.is_some() && !has_offset)
             .then(|| "a group with members has lost its offset".into())
-    }
-}
-
-impl ClassicGroup {
-    fn is_complete(&self) -> bool {
-        let mut owned: Vec<_> = self
-            .members
-            .iter()
-            .flat_map(|it| &it.owned)
-            .copied()
-            .collect();
-        owned.sort_unstable();
-        self.members[self.first..]
-            .iter()
-            .all(|it| it.is_stable && it.assignment == self.newest)
-            && owned.into_iter().eq(0..PARTITIONS)
     }
 }

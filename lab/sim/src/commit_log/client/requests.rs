@@ -2,15 +2,12 @@
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
-use quorate_kafka::{NewRecord, ProducerStamp, Request, build_batch, encode_request};
+use quorate_kafka::{NewRecord, ProducerStamp, Request, build_batch};
 
 use super::keys::key_of;
-use super::{Client, GROUP, OffsetCommit, RequestKind, Role, TOPIC};
-
-/// Encodes a request without its length prefix.
-pub fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> Bytes {
-    Bytes::from(encode_request(correlation, version, "me", request).concat()).slice(4..)
-}
+use super::state::{Client, GROUP, RequestKind, Role, TOPIC};
+use crate::commit_log::codec::encode;
+use crate::commit_log::oracle::OffsetCommit;
 
 impl Client {
     pub(super) fn frame(&self, kind: RequestKind) -> Bytes {

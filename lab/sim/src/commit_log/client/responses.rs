@@ -2,21 +2,14 @@
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
-use quorate_kafka::{Batch, ErrorCode, Reader, Request, read_response};
+use quorate_kafka::{Batch, ErrorCode};
 
 use super::keys::{key_of, value_of};
-use super::{OffsetCommit, RequestKind, Role, TOPIC};
-use crate::commit_log::World;
+use super::state::{RequestKind, Role, TOPIC};
+use crate::commit_log::codec::read;
+use crate::commit_log::oracle::OffsetCommit;
+use crate::commit_log::state::World;
 use crate::harness::Phase;
-
-/// Decodes a response.
-pub fn read<R: Request>(frame: Bytes, version: i16) -> R::Response {
-    let response = read_response::<R>(&mut Reader::new(frame, 10_000), version);
-    response.map_or_else(
-        |error| panic!("protocol: {error}"),
-        |(_, response)| response,
-    )
-}
 
 impl World {
     pub(in crate::commit_log) fn handle_response(

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use quorate_kafka::apis::{ConfigEntry, CreateTopicsRequest, NewTopic};
 
 use super::producer::{Step, TIMEOUT_MS, TOPIC};
-use crate::commit_log::World;
-use crate::commit_log::client::encode;
+use crate::commit_log::codec::encode;
+use crate::commit_log::state::World;
 use crate::queue::ms;
 
 /// Creates the topic with a retention that every record has exceeded.

@@ -3,56 +3,24 @@
 
 mod expiry;
 mod producer;
+pub(super) mod state;
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_check::commit_log::TransactionChecker;
 use quorate_commit_log_core::coordinator_partition;
 use quorate_kafka::apis::*;
-use quorate_kafka::{AbortedFilter, Batch, ErrorCode, READ_COMMITTED};
 
-use super::client::{encode, read, value_of};
-use super::{Event, World};
+use super::client::keys::value_of;
+use super::codec::{encode, read};
+use super::state::{Event, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 use producer::{Producer, Step, TOPIC};
+use state::FIRST_CONNECTION;
 
-/// Connections are numbered from here, above those of the other clients.
-pub const FIRST_CONNECTION: usize = 1000;
 /// Long enough for the last markers to commit, and for new coordinators to load.
 const SETTLE_TIME: Time = ms(1200);
-/// The producers come first, then the consumer.
-pub const CLIENTS: usize = 3;
-
-/// The transactional clients and their history.
-pub struct Transactions {
-    producers: [Producer; CLIENTS - 1],
-    /// The connection on which each client waits.
-    waiting: [usize; CLIENTS],
-    last_connection: usize,
-    /// The consumer's positions.
-    positions: BTreeMap<i32, i64>,
-    /// The group of each transaction, by its number.
-    groups: Vec<String>,
-    checker: TransactionChecker,
-    /// A metadata version, and since when it has been current without an open transaction.
-    quiet: (i64, Time),
-}
-
-impl Default for Transactions {
-    fn default() -> Self {
-        Self {
-            producers: [false, true].map(|bumps| Producer::new(bumps.to_string(), bumps)),
-            waiting: [0; CLIENTS],
-            last_connection: FIRST_CONNECTION,
-            positions: BTreeMap::new(),
-            groups: Vec::new(),
-            quiet: (0, 0),
-            checker: TransactionChecker::default(),
-        }
-    }
-}
 
 impl World {
     /// Sends a client's next request, unless it has moved on from this connection.
@@ -290,52 +258,5 @@ impl World {
             producer.request(step),
             producer.bumps || matches!(step, Step::Produce(..)),
         ))
-    }
-}
-
-impl Transactions {
-    fn fetch(&self, index: i32) -> Bytes {
-        let offset = self.positions.get(&index).copied().unwrap_or(0);
-        let partitions = vec![FetchPartition {
-            index,
-            offset,
-            max_bytes: 500,
-            ..Default::default()
-        }];
-        let topics = vec![FetchTopic {
-            name: TOPIC.into(),
-            id: 0,
-            partitions,
-        }];
-        encode(
-            0,
-            12,
-            &FetchRequest {
-                max_wait_ms: 20,
-                min_bytes: 1,
-                max_bytes: 500,
-                isolation: READ_COMMITTED,
-                topics,
-                ..Default::default()
-            },
-        )
-    }
-
-    fn on_fetch(&mut self, mut response: FetchResponse) {
-        let found = response.topics.remove(0).partitions.remove(0);
-        if found.error == ErrorCode::OFFSET_OUT_OF_RANGE {
-            *self.positions.entry(found.index).or_default() = found.log_start.max(0);
-        }
-        let mut aborted = AbortedFilter::new(found.aborted.unwrap_or_default());
-        for batch in Batch::all(&found.records.unwrap_or_default()) {
-            self.positions
-                .insert(found.index, batch.header.last_offset() + 1);
-            let is_visible = aborted.is_visible(&batch);
-            for record in batch.records().flatten().filter(|_| is_visible) {
-                self.checker
-                    .read(value_of(&record))
-                    .unwrap_or_else(|anomaly| panic!("{anomaly}"));
-            }
-        }
     }
 }

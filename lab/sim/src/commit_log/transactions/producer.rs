@@ -7,7 +7,7 @@ use fastrand::Rng;
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_transactional_batch};
 
-use crate::commit_log::client::{encode, read};
+use crate::commit_log::codec::{encode, read};
 use crate::queue::Time;
 
 /// The topic of all transactions.

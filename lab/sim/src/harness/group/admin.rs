@@ -5,22 +5,15 @@
 use std::collections::BTreeSet;
 
 use quorate_multi_raft_core::Request;
+use quorate_multi_raft_core::metadata::GROUP;
 use quorate_raft::{Change, CorrelationId, MemberId};
 
-use super::GROUP;
-use crate::harness::world::Event;
-use crate::harness::{Kind, World};
+use crate::harness::world::{Event, Kind, World};
 use crate::queue::{Time, ms};
 
 /// Request ids from this one on belong to the harness.
 pub(super) const FIRST_ADMIN_REQUEST: CorrelationId = 1 << 63;
 const RECONCILE_INTERVAL: Time = ms(10);
-
-#[derive(Default)]
-pub(super) struct Admin {
-    requests: u64,
-    is_scheduled: bool,
-}
 
 /// The result of comparing the group with what it should be.
 enum Step {

@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use quorate_multi_raft_core::Request;
-use quorate_multi_raft_core::metadata::{Action, Controller, Driver};
+use quorate_multi_raft_core::metadata::{Action, Controller, Driver, GROUP};
 use quorate_store::MapStore;
 
-use super::{GROUP, GroupEvent};
-use crate::harness::{Kind, World, metered};
+use super::event::GroupEvent;
+use crate::harness::work::metered;
+use crate::harness::world::{Kind, World};
 
 /// A kind with a metadata group. It calls [`World::tick_controller`] from [`Kind::wake`], and
 /// [`World::notify_controller`] from [`Kind::on_group_event`]. The controller runs on the node's monotonic clock.

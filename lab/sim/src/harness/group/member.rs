@@ -5,58 +5,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_multi_raft_core::metadata::GROUP;
 use quorate_multi_raft_core::{
-    Config, Effect, Groups, Input, LogWriter, PeerBody, PeerMessage, Reply, Task, decode_message,
-    encode_message, open_identity, recover,
+    Config, Effect, Input, PeerBody, PeerMessage, Reply, decode_message, encode_message,
+    open_identity, recover,
 };
 use quorate_raft::{Body, Index, MemberAddress, MemberId, Payload, Role, WriteId};
 use quorate_store::{Disk, MapStore};
 
 use super::admin::FIRST_ADMIN_REQUEST;
-use super::storage::IoQueues;
-use super::{GROUP, GroupEvent};
+use super::event::{GroupEvent, MemberEvent};
+use super::state::{IoQueues, Member};
+use crate::harness::aim::{ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER};
 use crate::harness::network::Channel;
-use crate::harness::world::ProcessEvent;
-use crate::harness::{ELECTION, Kind, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER, World, metered};
+use crate::harness::work::metered;
+use crate::harness::world::{Kind, ProcessEvent, World};
 use crate::queue::{Time, ms};
 use crate::trace::fingerprint;
 
 const CLUSTER: &str = "simulated";
 /// How often a leader's status is published. Its view of the followers changes without any effect.
 const STATUS_INTERVAL: Time = ms(100);
-
-/// A running member.
-pub struct Member {
-    /// The sans-io state machine.
-    pub groups: Groups,
-    /// The WAL; `None` if the member was damaged when it started.
-    pub log: Option<LogWriter>,
-    pub io: IoQueues,
-    /// The inputs of the next round.
-    inbox: Vec<Input>,
-    round_at: Option<Time>,
-    /// No round runs before this time.
-    stalled_until: Time,
-    /// Messages that wait for a write to become durable.
-    held: Vec<(WriteId, MemberId, MemberAddress, PeerMessage)>,
-    durable: WriteId,
-    /// The applied index and the time of the last [`GroupEvent::Changed`].
-    published: (Index, Time),
-}
-
-pub(in crate::harness) enum MemberEvent {
-    /// The round that was scheduled for this time.
-    Round(Time),
-    Message {
-        sender: usize,
-        from: MemberId,
-        to: MemberId,
-        bytes: Bytes,
-    },
-    Unreachable(MemberId),
-    SyncDue,
-    TaskDue(Box<Task>),
-}
 
 impl<K: Kind> World<K> {
     /// Recovers the node's member, if it has one. Fails on an I/O error.

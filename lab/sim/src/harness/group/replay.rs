@@ -2,34 +2,16 @@
 //!
 //! Digests are collected during the run and compared at its end, so that one replay serves all of them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_multi_raft_core::metadata::GROUP;
 use quorate_multi_raft_core::{Context, Task, run};
-use quorate_raft::{Entry, Index};
+use quorate_raft::Index;
 use quorate_store::{Disk, MapStore, MemFs, Read};
 
-use super::GROUP;
-use crate::harness::{Kind, World};
-use crate::queue::Time;
+use super::state::Replay;
+use crate::harness::world::{Kind, World};
 use crate::trace::fingerprint;
-
-#[derive(Default)]
-pub(super) struct Replay {
-    entries: BTreeMap<Index, Entry>,
-    /// By applied index: the node, the time and the digest of its store.
-    samples: BTreeMap<Index, Vec<(usize, Time, u64)>>,
-}
-
-impl Replay {
-    pub fn record(&mut self, committed: &[Entry]) {
-        for entry in committed {
-            self.entries
-                .entry(entry.index)
-                .or_insert_with(|| entry.clone());
-        }
-    }
-}
 
 /// `None` if the store is damaged.
 fn digest(store: &MapStore) -> Option<u64> {

@@ -6,31 +6,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use quorate_multi_raft_core::metadata::GROUP;
 use quorate_multi_raft_core::{Context, Input, Record, Task, TaskQueue, TaskResult, run};
 use quorate_raft::WriteId;
 use quorate_store::{Batch, Disk, MapStore, Read, StateError, StateStore};
 
-use super::{GROUP, GroupEvent, MemberEvent};
-use crate::harness::{Kind, Phase, World};
+use super::event::{GroupEvent, MemberEvent};
+use crate::harness::world::{Kind, Phase, World};
 use crate::queue::{Time, ms};
 
 /// How often a stalled disk is polled.
 const STALL_POLL_INTERVAL: Time = ms(10);
 /// A member's state is compared with a replay at every multiple of this index.
 const STATE_SAMPLE_INTERVAL: u64 = 32;
-
-/// A member's pending I/O.
-#[derive(Default)]
-pub struct IoQueues {
-    /// Whether a sync of the WAL is in flight.
-    pub is_syncing: bool,
-    /// The number of tasks in flight.
-    pub running_tasks: usize,
-    /// Writes that wait for that sync to end.
-    writes: Vec<(WriteId, Vec<Record>)>,
-    /// Tasks that wait for the running [`TaskQueue::State`] task. `None` if none is running.
-    state_queue: Option<VecDeque<Task>>,
-}
 
 impl<K: Kind> World<K> {
     pub(super) fn write_wal(&mut self, at: usize, id: WriteId, records: Vec<Record>) {

@@ -9,77 +9,12 @@ use quorate_raft_cluster_core::{
     Command, CommandResponse, Condition, Expect, Operation, Verdict, View,
 };
 
+use super::state::{Client, Op, Session};
 use crate::harness::{DataShape, GROUP, Phase};
 use crate::queue::{Time, ms};
-use crate::raft::World;
 use crate::raft::counters::Reached;
-use crate::raft::kind::{Event, PendingRequest, Requester};
 use crate::raft::parameters::{ELECTION_MS, MAX_CLOCK_SPEED};
-
-/// A client.
-#[derive(Debug)]
-pub(in crate::raft) struct Client {
-    number: usize,
-    session: Option<Session>,
-    op: Option<Op>,
-    correlation_id: Option<CorrelationId>,
-    /// The last revision seen, used in conditional writes.
-    revision: u64,
-    /// Operations completed since the faults ended.
-    pub reads_done: u64,
-    pub writes_done: u64,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Session {
-    id: u64,
-    next: u64,
-    lifetime_ms: u64,
-    /// When its latest renewal was requested.
-    renewed: Time,
-}
-
-/// A client operation.
-#[derive(Clone, Debug)]
-pub(in crate::raft) enum Op {
-    Read {
-        key: Bytes,
-        /// The lowest log index that the read must reflect.
-        floor: Index,
-    },
-    Stale {
-        key: Bytes,
-    },
-    Write {
-        command: Bytes,
-        session: Option<(u64, u64)>,
-        maybe: bool,
-    },
-    Open {
-        lifetime_ms: u64,
-    },
-    Close {
-        session: u64,
-    },
-}
-
-impl Client {
-    pub fn new(number: usize) -> Self {
-        Client {
-            number,
-            session: None,
-            op: None,
-            correlation_id: None,
-            revision: 0,
-            reads_done: 0,
-            writes_done: 0,
-        }
-    }
-
-    pub fn is_idle(&self) -> bool {
-        self.op.is_none()
-    }
-}
+use crate::raft::state::{Event, PendingRequest, Requester, World};
 
 fn key(shape: DataShape, rng: &mut Rng) -> Bytes {
     Bytes::from(format!("k{}", shape.pick(5, rng)))

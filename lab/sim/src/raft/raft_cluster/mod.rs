@@ -1,56 +1,6 @@
 //! The key-value store (RaftCluster) in the Raft simulation: its clients and the linearizability checker.
 
+mod audit;
 mod client;
-mod model;
-
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
-use quorate_multi_raft_core::read_state;
-use quorate_raft_cluster_core::{PageQuery, View};
-
-pub(super) use client::{Client, Op};
-pub(super) use model::KvModel;
-pub(super) use quorate_raft_cluster_core::KeyValue;
-
-use super::World;
-use crate::harness::GROUP;
-
-impl World {
-    /// Checks that a member's final state equals the model.
-    pub(super) fn compare_with_model(&self, slot: usize) {
-        assert!(
-            self.checked_revision(slot) == self.kind.model.revision(),
-            "n-{slot} ends at another revision"
-        );
-    }
-
-    /// Checks a member's keys, unless its store is damaged or a snapshot is half installed.
-    pub(super) fn audit_store(&self, slot: usize) {
-        if let Ok(Some(_)) = read_state(&self.nodes[slot].disk.raft.store, GROUP) {
-            self.checked_revision(slot);
-        }
-    }
-
-    /// A member's revision. Its keys must equal the model's at that revision.
-    fn checked_revision(&self, slot: usize) -> u64 {
-        let view = View::new(&self.nodes[slot].disk.raft.store, GROUP);
-        let Ok(page) = view.page(&PageQuery {
-            limit: usize::MAX,
-            bytes: usize::MAX,
-            ..PageQuery::default()
-        }) else {
-            panic!("{} cannot be read", self.nodes[slot].name)
-        };
-        let found: BTreeMap<Bytes, (u64, Bytes)> = page
-            .entries
-            .into_iter()
-            .map(|entry| (entry.key, (entry.record.mod_revision, entry.record.value)))
-            .collect();
-        assert!(
-            found == self.kind.model.state(page.revision),
-            "n-{slot} has keys that differ from those written"
-        );
-        page.revision
-    }
-}
+pub(super) mod model;
+pub(super) mod state;

@@ -1,0 +1,54 @@
+//! Derives the harness's configuration and the weighted faults from a seed's parameters.
+
+use quorate_cache_core::cluster::MapStateMachine;
+
+use super::parameters::{MAX_DRIFT, Parameters};
+use super::state::{Cache, World};
+use super::store::WALL_SKEW;
+use crate::harness::{Config, GroupConfig, Nemesis};
+use crate::queue::ms;
+
+impl Parameters {
+    /// The parameters of the simulation harness.
+    pub(super) fn config(&self) -> Config<Cache> {
+        let mut nemesis = Nemesis {
+            faults: vec![
+                (2, self.crashes, World::crash),
+                (2, self.partitions, World::partition),
+                (2, self.partitions, |world, _| {
+                    world.kind.isolates_after_grant = true
+                }),
+                (1, self.one_way, World::cut_one_way),
+                (2, self.one_way, World::delay_one_way),
+                (2, self.pauses, World::pause),
+                (1, self.leader_changes, World::transfer_leadership),
+                (2, self.leader_changes, World::stall_group_leader),
+                (1, self.restarts, World::restart),
+                (1, self.restarts, World::step_down),
+                (1, self.outages, World::outage),
+                (1, self.slow_disks, World::slow_disk),
+                (1, self.slow_disks, World::stall_disk),
+            ],
+            duration: self.fault_duration,
+            interval: self.fault_interval,
+            ..Nemesis::default()
+        };
+        if self.one_crash {
+            nemesis.faults = vec![(1, true, World::crash)];
+        }
+        Config {
+            nodes: self.nodes(),
+            network: self.network,
+            max_drift: if self.skew { MAX_DRIFT } else { 0 },
+            max_wall_offset: ms(WALL_SKEW),
+            nemesis,
+            group: Some(GroupConfig {
+                feature_level: quorate_cache_core::cluster::FEATURE_LEVEL,
+                network: self.network,
+                ..GroupConfig::new(self.settings.group.len(), MapStateMachine)
+            }),
+            recovery_timeout: ms(4000),
+            description: format!("{self:?}"),
+        }
+    }
+}

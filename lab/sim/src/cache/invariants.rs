@@ -1,0 +1,282 @@
+//! Checks every reply and every change of the cluster map against the oracle, for example for lost
+//! writes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Role, Shard};
+
+use super::commands::Dataset;
+use super::op::{Kind, Op};
+use super::process::Owner;
+use super::state::World;
+use super::store::{KEYS, MEMORY, Value, expires, slot_of};
+
+pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
+    (0..KEYS).filter(|key| state.slots.contains(slot_of(*key)))
+}
+
+/// Whether a value is at least as new as a write, or may have been evicted.
+fn includes(value: Value, write: u64, dataset: Dataset) -> bool {
+    value.write >= write || dataset == Dataset::Evicting && value == Value::default()
+}
+
+impl World {
+    /// Checks a node's memory and every key that it serves, whether or not a client reads it.
+    pub(super) fn audit_node(&mut self, at: usize) {
+        let (now, kind) = (self.now(), &self.kind);
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let usage = process.store.engine.memory_usage();
+        assert!(
+            usage.used() <= MEMORY + MEMORY / 10,
+            "memory: n-{at} uses {usage:?} as {:?}",
+            process.node.role()
+        );
+        self.counters.add_if(
+            "memory checks after evictions",
+            process.store.engine.statistics().evicted > 0,
+        );
+        let is_replicated = kind.parameters.settings.acknowledge == Acknowledge::Replica;
+        let shard = kind
+            .map
+            .shards
+            .iter()
+            .find(|it| is_replicated && it.has_in_sync(process.node.id()));
+        for key in 0..KEYS {
+            let Some(value) = process.store.read(key, now) else {
+                continue;
+            };
+            kind.oracle.check_read(key, value, now);
+            let is_candidate = shard.is_some_and(|it| it.slots.contains(slot_of(key)));
+            assert!(
+                !is_candidate || includes(value, kind.oracle.floor(key), kind.parameters.dataset),
+                "durability: n-{at} is in sync, but has the old {value:?} of key {key}"
+            );
+        }
+    }
+
+    /// Checks that a replaced primary holds no lease.
+    fn check_lease_ended(&self, old: &Shard) {
+        let Some(at) = old
+            .primary
+            .as_ref()
+            .and_then(|id| self.node_named(&id.name))
+        else {
+            return;
+        };
+        let Some(process) = &self.nodes[at].process else {
+            return;
+        };
+        let is_primary =
+            matches!(process.node.role(), Role::Primary { epoch, .. } if epoch == old.epoch);
+        assert!(
+            !is_primary || process.node.admits(false, self.clock(at)).is_err(),
+            "leases: epoch {} ends while n-{at} holds its lease",
+            old.epoch
+        );
+    }
+
+    pub(super) fn check_reply(&mut self, at: usize, op: Op, value: Value, owner: Owner) {
+        let Some(id) = self.id(at) else { return };
+        let map = self.kind.map.clone();
+        assert!(
+            owner != Owner::Another,
+            "one primary: {id} answers {op:?}, which was another shard's when it was executed"
+        );
+        // A request that ran before a migration committed may be acknowledged after it.
+        let own = match owner {
+            Owner::Own(number) => map.shard(number).map(|state| (number, state)),
+            _ => None,
+        };
+        if let Some((number, state)) = own {
+            assert!(
+                state.primary.as_ref() == Some(&id),
+                "one primary: {id} answers for shard {number}, which has {:?} since epoch {}",
+                state.primary,
+                state.epoch
+            );
+        }
+        if op.kind == Kind::Read {
+            let floor = op.floor.min(self.kind.oracle.floor(op.key));
+            assert!(
+                includes(value, floor, self.kind.parameters.dataset),
+                "lost: key {} shows write {}, but {floor} was acknowledged",
+                op.key,
+                value.write
+            );
+            self.counters
+                .add_if("reads of keys with a TTL", expires(op.key));
+            return self.counters.add("reads");
+        }
+        self.counters.add("writes acknowledged");
+        self.kind
+            .oracle
+            .served
+            .extend(own.map(|(number, _)| number));
+        if expires(op.key) {
+            return;
+        }
+        let floor = &mut self.kind.oracle.floor[usize::from(op.key)];
+        *floor = value.write.max(*floor);
+        let replicated = self.kind.parameters.settings.acknowledge == Acknowledge::Replica;
+        // If the slot migrated before the reply was sent, check its new shard.
+        let mut states = map.shards.iter();
+        let holder = states.find(|state| state.slots.contains(slot_of(op.key)));
+        if let Some(state) = holder.filter(|_| replicated && own.is_some()) {
+            self.check_durability(state, op.key, value);
+            self.counters.add("durability checks");
+        }
+    }
+
+    /// Checks that every failover candidate has an acknowledged write.
+    fn check_durability(&mut self, state: &Shard, key: u8, value: Value) {
+        let now = self.now();
+        for other in &mut self.nodes {
+            let process = other.process.as_mut();
+            let Some(process) = process.filter(|it| state.has_in_sync(it.node.id())) else {
+                continue;
+            };
+            // A node that does not serve the slot yet cannot be read.
+            let held = process.store.read(key, now);
+            assert!(
+                process.node.is_complete()
+                    && held.is_none_or(|held| includes(
+                        held,
+                        value.write,
+                        self.kind.parameters.dataset
+                    )),
+                "durability: write {} of key {key} is acknowledged, but {} lacks it and may be promoted",
+                value.write,
+                other.name
+            );
+        }
+    }
+
+    /// Applies a committed command to the oracle's copy of the map.
+    pub(super) fn on_commit(&mut self, command: Bytes) {
+        let (now, before) = (self.now(), self.kind.map.clone());
+        let map = Arc::make_mut(&mut self.kind.map);
+        MapStateMachine::run(map, command).expect("a committed command decodes");
+        self.trace.event(now, &[6, map.version], || {
+            format!("the group has map {}: {}", map.version, describe(map))
+        });
+        self.check_map_change(&before);
+    }
+
+    /// Checks a map change, and stops requiring the writes that a failover is allowed to lose.
+    fn check_map_change(&mut self, before: &ClusterMap) {
+        let now = self.now();
+        let map = self.kind.map.clone();
+        assert!(
+            map.layout.generation >= before.layout.generation,
+            "layout: {:?} replaces the newer {:?}",
+            map.layout,
+            before.layout
+        );
+        let removed = map.shards.len()..before.shards.len();
+        let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
+        for held in processes.flat_map(|process| &mut process.replies) {
+            if matches!(held.owner, Owner::Own(number) if removed.contains(&(number as usize))) {
+                held.owner = Owner::Removed;
+            }
+        }
+        for (state, old) in map.shards.iter().zip(&before.shards) {
+            let migrated = old.migration.is_some() && state.migration.is_none();
+            self.counters.add_if("slot migrations", migrated);
+            if state.epoch == old.epoch {
+                let is_primary_gone = old.primary.iter().any(|id| !before.is_registered(id));
+                if is_primary_gone && state.in_sync != old.in_sync && map.is_lost(state) {
+                    self.check_replicas_empty(old);
+                }
+                continue;
+            }
+            self.check_lease_ended(old);
+            let emptied = state.emptied_epoch == state.epoch;
+            let stepped_down = old
+                .primary
+                .as_ref()
+                .is_some_and(|id| !map.layout.keeps(&id.name));
+            self.counters
+                .add_if("surplus primaries replaced", stepped_down && !emptied);
+            if emptied {
+                self.check_emptied(state, old);
+            }
+            let primary = state.primary.as_ref();
+            let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
+            let mut promoted = processes.filter(|it| primary == Some(it.node.id()));
+            let mut promoted = promoted.next();
+            let lossy = self.kind.parameters.settings.acknowledge == Acknowledge::Primary;
+            for key in keys_of(state) {
+                let floor = &mut self.kind.oracle.floor[usize::from(key)];
+                if emptied {
+                    *floor = 0;
+                } else if lossy {
+                    let held = promoted.as_mut().and_then(|it| it.store.read(key, now));
+                    let held = held.map_or(0, |held| held.write);
+                    *floor = held.min(*floor);
+                }
+            }
+            self.counters.add_if("failovers", old.epoch > 0 && !emptied);
+        }
+    }
+
+    /// Checks that a node removed by the operator holds no shard.
+    pub(super) fn check_removal(&self, at: usize) {
+        let Some(id) = self.id(at) else { return };
+        let holds = |(_, state): &(u32, &Shard)| {
+            state.primary.as_ref() == Some(&id) || state.has_in_sync(&id)
+        };
+        let held = (0..).zip(&self.kind.map.shards).find(holds);
+        assert!(
+            held.is_none(),
+            "scale-in: {id} is removed while it holds shard {:?}",
+            held.map(|(number, _)| number)
+        );
+    }
+
+    /// Checks that the last replicas to leave the in-sync set of a dead primary have no data.
+    fn check_replicas_empty(&mut self, old: &Shard) {
+        self.counters.add("empty in-sync replicas removed");
+        for process in self.nodes.iter().filter_map(|it| it.process.as_ref()) {
+            let id = process.node.id();
+            assert!(
+                !old.has_in_sync(id) || !process.node.is_complete(),
+                "data loss: {id} leaves the in-sync set with the only copy"
+            );
+        }
+    }
+
+    fn check_emptied(&mut self, state: &Shard, old: &Shard) {
+        for other in &self.nodes {
+            let Some(id) = other.process.as_ref().map(|process| process.node.id()) else {
+                continue;
+            };
+            assert!(
+                !old.has_in_sync(id),
+                "data loss: epoch {} starts empty, although {id} holds the shard's keys",
+                state.epoch
+            );
+        }
+        let acknowledged = keys_of(state).any(|key| self.kind.oracle.floor(key) > 0);
+        assert!(
+            !(self.kind.parameters.one_crash && acknowledged),
+            "data loss: epoch {} starts empty after a single crash",
+            state.epoch
+        );
+        self.counters
+            .add_if("shards that restarted empty", old.epoch > 0);
+    }
+}
+
+/// The shards' primaries and in-sync sets, for the trace.
+fn describe(map: &ClusterMap) -> String {
+    let shards = map.shards.iter().map(|shard| {
+        let primary = shard.primary.as_ref().map(|id| id.to_string());
+        let in_sync: Vec<&str> = shard.in_sync.keys().map(|name| &**name).collect();
+        let primary = primary.unwrap_or_else(|| "none".into());
+        format!("epoch {} {primary} of {}", shard.epoch, in_sync.join("+"))
+    });
+    shards.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,357 @@
+//! Connects the CommitLog to the harness, by implementing [`Kind`].
+
+use std::sync::Arc;
+
+use fastrand::Rng;
+use quorate_commit_log_core::cluster::{Envelope, FEATURE_LEVEL, Message, MetadataMachine};
+
+use super::client::state::Client;
+use super::oracle::Oracle;
+use super::parameters::Parameters;
+use super::process::Process;
+use super::state::{
+    CommitLog, Event, FaultState, ISR_CHANGE, REBALANCE, RECORD_DELETION, REPLICA_COPY,
+    TRANSACTION_END, TRUNCATION, World,
+};
+use super::{classic_group, groups, transactions};
+use crate::harness::{
+    Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis, Phase, metered,
+};
+use crate::queue::{Time, ms};
+use crate::seeds::{Bug, bugs_of};
+
+/// The largest difference between two wall clocks: two hours.
+const MAX_CLOCK_SKEW: Time = ms(7_200_000);
+
+impl Kind for CommitLog {
+    const NAME: &str = "logs";
+    const COVERAGE: &[&str] = &[
+        "batches acknowledged",
+        "batches refused",
+        "records read",
+        "cold reads",
+        "reassignments",
+        "transactions committed",
+        "transactions aborted",
+        "late transactional requests",
+        "replicas checked",
+        "durability checks",
+        "offsets committed",
+        "offsets read",
+        "request timeouts",
+        "partition leader changes",
+        "leaders elected from the ELR",
+        "leaderless partitions",
+        "ISR expansions",
+        "Raft leader changes",
+        "group requests with an unknown outcome",
+        "messages lost",
+        "messages delivered twice",
+        "messages delivered after newer ones",
+        "follower truncations",
+        "crashes",
+        "controlled shutdowns",
+        "power losses",
+        "outages",
+        "outages with a late return",
+        "outages that spare a stale broker",
+        "power losses without fsync",
+        "partitions",
+        "links cut in one direction only",
+        "process pauses",
+        "disk stalls",
+        "disks replaced",
+        "bits flipped",
+        "sectors that cannot be read",
+        "corruptions found by scrubbing",
+        "log tails damaged in a power loss",
+        "damaged tails of an only replica",
+        "damaged tails of a sole ISR member",
+        "partitions compacted",
+        "leader crashes during an ISR expansion",
+        "preferred leader elections",
+        "static member restarts",
+        "starts on a full volume",
+    ];
+    const OPERATIONS: &[&str] = &[
+        ELECTION,
+        REBALANCE,
+        TRUNCATION,
+        REPLICA_COPY,
+        ISR_CHANGE,
+        TRANSACTION_END,
+        RECORD_DELETION,
+    ];
+    const GUARANTEES: &[Guarantee] = &[
+        ("`acks=all`, `brokers: 3`", "durability checks"),
+        ("`acks=all`, `flush", "power losses without fsync"),
+        ("`acks=1`", "batches acknowledged with acks=1"),
+        ("`brokers: 1`", "damaged tails of an only replica"),
+        ("Ordering", "records read"),
+        ("Consumer groups", "coordinator moves without a rebalance"),
+        ("`group.protocol=consumer`", "consumer group heartbeats"),
+        ("Group expiry", "expired offsets read"),
+        ("Compaction", "partitions compacted"),
+        ("A replica that was down", "full follower truncations"),
+        ("Topic deletion", "topic deletions"),
+        ("`DeleteRecords`", "record deletions acknowledged"),
+        ("Placement", "placements checked"),
+        ("Clocks", "starts with a skewed clock"),
+        ("Commit", "transactions committed"),
+        ("Late batches", "late transactional requests"),
+        ("Clients with KIP-890", "late transactional requests"),
+        ("Older clients", "transactions committed without KIP-890"),
+        ("Timeout", "transactions timed out"),
+        (
+            "Compaction and retention",
+            "open transactions checked against retention",
+        ),
+        ("`quorate kafka`", "committed transactions browsed"),
+        ("Upgrades", "metadata checked before an upgrade"),
+        ("A broker dies", "partition leader changes"),
+        ("A broker is partitioned", "partitions"),
+        ("The ISR is below", "batches refused"),
+        ("A volume is full", "records read from a full volume"),
+        ("Restart or upgrade", "controlled shutdowns"),
+        ("A partition has no leader", "leaderless partitions"),
+        ("Corrupt data", "corruptions found by scrubbing"),
+    ];
+    type Process = Process;
+    type Message = Envelope;
+    type Event = Event;
+
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
+        let config = Config {
+            nodes: parameters.brokers,
+            network: parameters.network,
+            max_wall_offset: if parameters.clock_skew {
+                MAX_CLOCK_SKEW
+            } else {
+                0
+            },
+            nemesis: Nemesis {
+                faults: vec![
+                    (2, parameters.power_losses, World::lose_power),
+                    (2, parameters.crashes, World::crash),
+                    (1, parameters.crashes, World::controlled_shutdown),
+                    (1, parameters.outages, World::outage),
+                    (
+                        2,
+                        parameters.staggered_outages,
+                        World::outage_with_late_return,
+                    ),
+                    (1, parameters.staggered_outages, World::crash_before_outage),
+                    (2, parameters.partitioned, World::partition),
+                    (1, parameters.one_way, World::cut_one_way),
+                    (2, parameters.one_way, World::delay_one_way),
+                    (1, parameters.full_volumes, World::fill_volume),
+                    (2, parameters.pauses, World::pause),
+                    (1, parameters.leader_changes, World::transfer_leadership),
+                    (1, parameters.slow_disks, World::stall_disk),
+                    (4, parameters.brokers > 3, World::reassign),
+                ],
+                start: ms(700),
+                duration: parameters.fault_duration,
+                interval: parameters.fault_interval,
+                max_downtime: ms(1500),
+                ..Nemesis::default()
+            },
+            group: Some(GroupConfig {
+                feature_level: FEATURE_LEVEL,
+                upgrade_at: parameters.upgrade_at,
+                network: parameters.raft_network,
+                ..GroupConfig::new(parameters.voters(), MetadataMachine)
+            }),
+            recovery_timeout: ms(15_000),
+            description: format!("{parameters:?}"),
+            ..Config::default()
+        };
+        let logs = CommitLog {
+            clients: Client::all(&parameters),
+            oracle: Oracle::new(parameters.compacts),
+            metadata: Arc::default(),
+            faults: FaultState::default(),
+            bulk: Default::default(),
+            consumers: Default::default(),
+            classic_group: Default::default(),
+            transactions: Default::default(),
+            parameters,
+        };
+        (logs, config)
+    }
+
+    fn begin(world: &mut World) {
+        // Non-voters may start after topics exist.
+        for at in world.kind.parameters.voters()..world.nodes.len() {
+            if world.rng.bool() {
+                world.nodes[at].is_wanted = false;
+                let delay = world.rng.u64(..ms(1500));
+                world.after(delay, Event::Join { at });
+            }
+        }
+        if world.kind.parameters.bulk_client {
+            world.after(ms(400), Event::Bulk);
+        }
+        if world.kind.parameters.group_clients {
+            world.after(ms(400), Event::GroupClients);
+        }
+        if world.kind.parameters.transactions {
+            for client in 0..transactions::state::CLIENTS {
+                world.after(ms(400), Event::Transaction { client, after: 0 });
+            }
+        }
+        for client in 0..world.kind.clients.len() {
+            world.after(ms(400), Event::Client { client });
+        }
+    }
+
+    fn start(world: &mut World, at: usize) -> Process {
+        world.start_broker(at)
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.tick_broker(at);
+        world.tick_controller(at);
+    }
+
+    fn receive(world: &mut World, at: usize, _: usize, envelope: Envelope) {
+        match envelope.message.is_for_controller() {
+            true => world.controller_event(at, envelope),
+            false if matches!(envelope.message, Message::ReplicaFetch(_)) => world
+                .with_broker(at, |broker, now| {
+                    metered(|| broker.handle_message(envelope, now))
+                }),
+            false => world.with_broker(at, |broker, now| broker.handle_message(envelope, now)),
+        }
+    }
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::Join { at } => {
+                world.nodes[at].is_wanted = true;
+                world.start_after(0, at);
+            }
+            Event::Flush { at } => world.begin_flush(at),
+            Event::Flushed { at, flushes } => world.end_flush(at, flushes),
+            Event::Read { at, mut job } => {
+                metered(|| job.run());
+                world.with_broker(at, |broker, now| broker.end_read(job, now));
+            }
+            Event::Transaction { client, after } => world.step_transaction(client, after),
+            Event::TransactionRequest {
+                connection,
+                at,
+                frame,
+                may_be_late,
+            } => world.handle_transaction_request(connection, at, frame, may_be_late),
+            Event::Response {
+                client: connection @ transactions::state::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.handle_transaction_response(connection, frame),
+            Event::Response {
+                client: connection @ groups::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.on_group_response(connection, frame),
+            Event::Response {
+                client: connection @ classic_group::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.on_classic_response(connection, frame),
+            Event::GroupClients => world.step_group_clients(),
+            Event::Client { client } => world.step_client(client),
+            Event::Request {
+                client,
+                number,
+                at,
+                frame,
+            } => world.handle_request(client, number, at, frame),
+            Event::Response {
+                client,
+                frame,
+                is_leader,
+            } => world.handle_response(client, frame, is_leader),
+            Event::Timeout { client, number } => world.client_timeout(client, number),
+            Event::Crash { at, generation } if world.is_running(at, generation) => world.crash(at),
+            Event::Crash { .. } => {}
+            Event::PowerLoss { .. }
+            | Event::DamageTail { .. }
+            | Event::TotalOutage { .. }
+            | Event::PartialOutage { .. }
+            | Event::IsrExpansion { .. }
+                if world.phase != Phase::Faults => {}
+            Event::PowerLoss { at } => world.power_loss(at),
+            Event::DamageTail { at } => world.damage_tail(at),
+            Event::TotalOutage { last } => world.total_outage(last),
+            Event::PartialOutage { spared } => world.partial_outage(spared),
+            Event::IsrExpansion { at, envelope } => world.deliver_isr_expansion(at, envelope),
+            Event::Scrub { at, until } => world.scrub_until(at, until),
+            Event::Restore(damaged) => world.restore(&damaged),
+            Event::Bulk => world.step_bulk_client(),
+            Event::FreeSpace { at } => world.nodes[at].disk.free_space(),
+        }
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
+        if let GroupEvent::Committed(applied) = event {
+            world.replay_committed(applied);
+        }
+        world.notify_controller(at, event);
+    }
+
+    fn on_exit(world: &mut World, _: usize, _: Process) {
+        world.kind.faults.last_exit_at = world.now();
+    }
+
+    fn leaders(world: &World) -> Vec<usize> {
+        let topics = world.kind.metadata.topics.values();
+        let partitions = topics.flat_map(|topic| &topic.partitions);
+        partitions
+            .filter_map(|partition| usize::try_from(partition.leader).ok())
+            .collect()
+    }
+
+    fn fault(world: &mut World, victim: usize) {
+        world.inject_fault(victim);
+    }
+
+    fn on_phase(world: &mut World) {
+        world.prepare_clients();
+        if world.phase == Phase::Draining && world.kind.parameters.new_disks {
+            world.scrub_all();
+        }
+        if world.phase == Phase::Over {
+            world.check_replicas();
+            world.check_transactions();
+        }
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        world.missing_progress()
+    }
+
+    fn describe(envelope: &Envelope) -> String {
+        match &envelope.message {
+            Message::Metadata(metadata) => format!("metadata {}", metadata.version),
+            message => format!("{message:?}").chars().take(400).collect(),
+        }
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        world.under_replicated()
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_broker(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        1 << 20
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_commit_log_core)
+    }
+}

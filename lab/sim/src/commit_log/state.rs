@@ -1,0 +1,161 @@
+//! The state of a CommitLog simulation, and its events.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_commit_log_core::cluster::{ClusterMetadata, Envelope};
+use quorate_commit_log_core::{Flushes, ReadJob};
+use quorate_kafka::apis::TopicIdPartitions;
+
+use super::classic_group::state::ClassicGroup;
+use super::client::state::Client;
+use super::oracle::Oracle;
+use super::parameters::Parameters;
+use super::transactions::state::Transactions;
+use crate::queue::Time;
+
+pub(super) const REBALANCE: &str = "faults aimed at a rebalance";
+pub(super) const TRUNCATION: &str = "faults aimed at a truncation";
+pub(super) const REPLICA_COPY: &str = "faults aimed at a replica that catches up or moves";
+pub(super) const ISR_CHANGE: &str = "faults aimed at an ISR change";
+pub(super) const TRANSACTION_END: &str = "faults aimed at the end of a transaction";
+pub(super) const RECORD_DELETION: &str = "faults aimed at DeleteRecords";
+
+pub(super) type World = crate::harness::World<CommitLog>;
+
+/// The CommitLog [`Simulation`](crate::Simulation).
+pub struct CommitLog {
+    pub(super) parameters: Parameters,
+    pub(super) clients: Vec<Client>,
+    pub(super) oracle: Oracle,
+    /// The committed metadata. No process has a newer version.
+    pub(super) metadata: Arc<ClusterMetadata>,
+    pub(super) faults: FaultState,
+    pub(super) bulk: BulkClient,
+    pub(super) consumers: Consumers,
+    pub(super) classic_group: ClassicGroup,
+    pub(super) transactions: Transactions,
+}
+
+/// An event of the CommitLog simulation.
+pub(crate) enum Event {
+    /// A broker joins the cluster late.
+    Join { at: usize },
+    /// A flush round starts.
+    Flush { at: usize },
+    /// A flush round completes.
+    Flushed { at: usize, flushes: Flushes },
+    /// A read of cold data completes.
+    Read { at: usize, job: ReadJob },
+    /// A client sends its next request.
+    Client { client: usize },
+    /// A transactional client sends its next request, if it still waits on this connection.
+    Transaction { client: usize, after: usize },
+    /// Its request arrives at a broker.
+    TransactionRequest {
+        connection: usize,
+        at: usize,
+        frame: Bytes,
+        may_be_late: bool,
+    },
+    /// A request arrives at a broker.
+    Request {
+        client: usize,
+        number: u64,
+        at: usize,
+        frame: Bytes,
+    },
+    /// A response arrives at a client.
+    Response {
+        client: usize,
+        frame: Bytes,
+        /// Whether the sender led the group's offsets partition according to the committed metadata.
+        is_leader: bool,
+    },
+    /// A client's request times out.
+    Timeout { client: usize, number: u64 },
+    /// The process of this generation crashes, if it is running.
+    Crash { at: usize, generation: u64 },
+    /// A node loses power.
+    PowerLoss { at: usize },
+    /// A node loses power, and the synced tail of one of its logs.
+    DamageTail { at: usize },
+    /// All nodes lose power, and one restarts much later than the others.
+    TotalOutage { last: usize },
+    /// All nodes but one lose power.
+    PartialOutage { spared: usize },
+    /// A leader's delayed ISR expansion reaches the controller.
+    IsrExpansion { at: usize, envelope: Envelope },
+    /// A broker scrubs at full speed until this time.
+    Scrub { at: usize, until: Time },
+    /// A corrupted file is repaired.
+    Restore(Damaged),
+    /// The bulk client sends its next request.
+    Bulk,
+    /// A client of the group coordinator sends its next request.
+    GroupClients,
+    /// A full volume has space again.
+    FreeSpace { at: usize },
+}
+
+/// What decides which faults may be injected next.
+#[derive(Default)]
+pub struct FaultState {
+    /// When a process last exited.
+    pub last_exit_at: Time,
+    /// The broker whose new disk is not registered yet, and the old incarnation.
+    pub(super) replaced: Option<(i32, i64)>,
+    /// No new fault is injected before this time.
+    pub repaired_at: Time,
+    /// Whether a volume has lost even its reserve.
+    pub has_lost_reserve: bool,
+    /// Set while an ISR expansion is delayed.
+    pub blocked_replication: Option<BlockedReplication>,
+}
+
+/// A file with a corrupted tail, and its contents after the corruption.
+pub struct Damaged {
+    pub(super) at: usize,
+    pub(super) file: PathBuf,
+    pub(super) byte: u64,
+    pub(super) content: Option<Vec<u8>>,
+}
+
+/// A leader whose fetch responses do not reach a follower.
+pub struct BlockedReplication {
+    pub(super) leader: usize,
+    pub(super) follower: usize,
+    pub(super) until: Time,
+}
+
+#[derive(Default)]
+pub struct BulkClient {
+    pub(super) broker: usize,
+    /// When the request in flight times out.
+    pub(super) busy_until: Time,
+    /// The highest acknowledged low watermark, and the leader epoch at that time.
+    pub(super) deleted: (i64, i32),
+    /// The value at each offset that any replica has held as committed.
+    pub(super) committed: BTreeMap<i64, u64>,
+}
+
+pub(super) const CONSUMERS: usize = 3;
+
+pub type Consumers = [Consumer; CONSUMERS];
+
+#[derive(Default)]
+pub struct Consumer {
+    /// 0 to join, -1 to leave, and -2 to leave for a restart.
+    pub(super) epoch: i32,
+    /// Each restart of the static member has a new member id.
+    pub(super) restarts: u32,
+    /// The partitions that wait for the static member's return.
+    pub(super) reserved: Vec<TopicIdPartitions>,
+    pub(super) owned: Vec<TopicIdPartitions>,
+    pub(super) correlation_id: i32,
+    pub(super) busy_until: Time,
+    /// The heartbeats since the last successful one.
+    pub(super) attempts: u32,
+}

@@ -1,0 +1,64 @@
+//! Requests to the simulated Raft group, and queries of its state.
+
+use quorate_multi_raft_core::metadata::GROUP;
+use quorate_multi_raft_core::{Input, Request};
+use quorate_raft::{CorrelationId, MemberAddress, Raft, Role};
+
+use super::state::Group;
+use crate::harness::world::{Kind, World};
+
+impl<K: Kind> World<K> {
+    /// Sends a request to a node's member. The id must be below 2^63 and unique within the process.
+    pub fn group_request(&mut self, at: usize, correlation_id: CorrelationId, request: Request) {
+        let (now, name) = (self.now(), &self.nodes[at].name);
+        self.trace
+            .event(now, &[110, at as u64, correlation_id], || {
+                format!("{name} receives request {correlation_id}: {request:?}")
+            });
+        let input = Input::Request {
+            correlation_id,
+            group: GROUP,
+            request,
+        };
+        self.push_input(at, input);
+    }
+
+    /// The Raft core of a node's member, if it runs and has joined.
+    pub fn raft(&self, at: usize) -> Option<&Raft> {
+        self.nodes[at].member.as_ref()?.groups.raft(GROUP)
+    }
+
+    /// The node that leads the latest term. It may be paused or partitioned.
+    pub fn group_leader(&self) -> Option<usize> {
+        let rafts = (0..self.nodes.len()).filter_map(|at| Some((at, self.raft(at)?)));
+        let leaders = rafts.filter(|(_, raft)| raft.role() == Role::Leader);
+        let leader = leaders.max_by_key(|(_, raft)| raft.term());
+        leader.map(|(at, _)| at)
+    }
+
+    /// The peer address of a node's member.
+    pub fn member_address(&self, at: usize) -> MemberAddress {
+        let name = &self.nodes[at].name;
+        MemberAddress {
+            name: name.to_string(),
+            address: [name, ":7071"].concat(),
+        }
+    }
+
+    /// Describes a member of the leader's configuration that lacks commands from before the faults ended.
+    pub(in crate::harness) fn lagging_member(&mut self) -> Option<String> {
+        let group = self.group.as_mut()?;
+        let index = *group.catch_up_index.get_or_insert(group.committed);
+        let Some(leader) = self.group_leader().and_then(|at| self.raft(at)) else {
+            return Some("the Raft group has no leader".into());
+        };
+        let lags =
+            |raft: &Raft| leader.configuration().contains(raft.id()) && raft.applied() < index;
+        let at = (0..self.nodes.len()).find(|at| self.raft(*at).is_some_and(lags))?;
+        Some(format!("n-{at} does not apply entry {index}"))
+    }
+
+    pub(super) fn group(&mut self) -> &mut Group {
+        self.group.as_mut().expect("the kind has a Raft group")
+    }
+}

@@ -1,0 +1,43 @@
+//! The parameters of a simulated Raft group.
+
+use std::sync::Arc;
+
+use quorate_multi_raft_core::StateMachine;
+
+use crate::harness::network::FaultRates;
+use crate::queue::Time;
+
+/// The Raft group of a seed. `Kind::configure_member` sets timeouts and limits.
+pub struct GroupConfig {
+    /// The nodes `0..members` run a member.
+    pub members: usize,
+    pub machine: Arc<dyn StateMachine>,
+    /// The members' feature level.
+    pub feature_level: u32,
+    /// Until this time the group stays one level lower, as during a rolling upgrade.
+    pub upgrade_at: Time,
+    /// The fault rates of Raft messages.
+    pub network: FaultRates,
+    /// Whether the harness bootstraps the group, makes all members voters and raises the feature level.
+    pub is_managed: bool,
+    /// Whether processes sometimes die in the middle of a disk task.
+    pub crashes_in_tasks: bool,
+    /// Whether installing a snapshot may take longer than an election.
+    pub slow_installs: bool,
+}
+
+impl GroupConfig {
+    /// A managed group without faults of its own.
+    pub fn new(members: usize, machine: impl StateMachine) -> Self {
+        GroupConfig {
+            members,
+            machine: Arc::new(machine),
+            feature_level: quorate_multi_raft_core::FIRST_LEVEL,
+            upgrade_at: 0,
+            network: FaultRates::default(),
+            is_managed: true,
+            crashes_in_tasks: false,
+            slow_installs: false,
+        }
+    }
+}

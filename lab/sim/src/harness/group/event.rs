@@ -1,0 +1,60 @@
+//! The events that a simulated Raft member reports and handles.
+
+use bytes::Bytes;
+use quorate_multi_raft_core::{Effect, Input, PeerMessage, Record, Reply, Task, TaskResult};
+use quorate_raft::{CorrelationId, MemberId};
+use quorate_store::TornTail;
+
+use super::machine::Applied;
+use crate::queue::Time;
+
+/// What a member did. A kind with a metadata group needs only the first three. The others are for checkers of Raft itself.
+pub enum GroupEvent<'a> {
+    /// The reply to a `World::group_request`.
+    Reply(CorrelationId, Reply),
+    /// The member's status or applied state has changed.
+    Changed,
+    /// A command was applied for the first time on any member. Commands come in log order, before a process can see them.
+    Committed(&'a Applied),
+    /// The member applied a command.
+    Applied(&'a Applied),
+    /// The member has recovered from its disk. `Kind::start` follows.
+    Recovered {
+        /// The torn tail that was truncated from the WAL.
+        torn: Option<TornTail>,
+        /// The member has a new identity and no data.
+        is_fresh: bool,
+        /// The data of the previous identity was quarantined.
+        quarantined: bool,
+    },
+    /// A round begins with these inputs.
+    RoundStarted(&'a [Input]),
+    /// An effect is about to be executed.
+    Effect(&'a Effect),
+    /// All effects of a round were executed.
+    RoundEnded,
+    /// Records are about to be appended to the WAL.
+    Appending(&'a [Record]),
+    /// A sync of the WAL has started, which covers this many writes.
+    SyncStarted(usize),
+    /// All appended records are durable.
+    Synced,
+    /// A message is about to be sent to this member.
+    Sending(MemberId, &'a PeerMessage),
+    /// A disk task has finished.
+    TaskDone(&'a TaskResult),
+}
+
+pub(in crate::harness) enum MemberEvent {
+    /// The round that was scheduled for this time.
+    Round(Time),
+    Message {
+        sender: usize,
+        from: MemberId,
+        to: MemberId,
+        bytes: Bytes,
+    },
+    Unreachable(MemberId),
+    SyncDue,
+    TaskDue(Box<Task>),
+}

@@ -1,0 +1,94 @@
+//! The state of a simulated Raft group and of its members.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quorate_multi_raft_core::{Groups, Input, LogWriter, PeerMessage, Record, Task};
+use quorate_raft::{Entry, Index, MemberAddress, MemberId, Term, WriteId};
+
+use super::config::GroupConfig;
+use super::machine::RecordingMachine;
+use crate::queue::Time;
+
+/// The state of the group that belongs to no member.
+pub(in crate::harness) struct Group {
+    pub(super) config: GroupConfig,
+    pub(super) machine: Arc<RecordingMachine>,
+    /// The index of the last `GroupEvent::Committed`.
+    pub(super) committed: Index,
+    /// The latest term that had a leader.
+    pub(super) led_term: Term,
+    pub(super) admin: Admin,
+    pub(super) replay: Replay,
+    /// The index that every member must reach after the faults.
+    pub(super) catch_up_index: Option<Index>,
+}
+
+impl Group {
+    pub fn new(config: GroupConfig) -> Self {
+        Group {
+            machine: Arc::new(RecordingMachine::new(config.machine.clone())),
+            committed: 0,
+            led_term: 0,
+            admin: Admin::default(),
+            replay: Replay::default(),
+            catch_up_index: None,
+            config,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Admin {
+    pub(super) requests: u64,
+    pub(super) is_scheduled: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Replay {
+    pub(super) entries: BTreeMap<Index, Entry>,
+    /// By applied index: the node, the time and the digest of its store.
+    pub(super) samples: BTreeMap<Index, Vec<(usize, Time, u64)>>,
+}
+
+impl Replay {
+    pub fn record(&mut self, committed: &[Entry]) {
+        for entry in committed {
+            self.entries
+                .entry(entry.index)
+                .or_insert_with(|| entry.clone());
+        }
+    }
+}
+
+/// A running member.
+pub struct Member {
+    /// The sans-io state machine.
+    pub groups: Groups,
+    /// The WAL; `None` if the member was damaged when it started.
+    pub log: Option<LogWriter>,
+    pub io: IoQueues,
+    /// The inputs of the next round.
+    pub(super) inbox: Vec<Input>,
+    pub(super) round_at: Option<Time>,
+    /// No round runs before this time.
+    pub(super) stalled_until: Time,
+    /// Messages that wait for a write to become durable.
+    pub(super) held: Vec<(WriteId, MemberId, MemberAddress, PeerMessage)>,
+    pub(super) durable: WriteId,
+    /// The applied index and the time of the last `GroupEvent::Changed`.
+    pub(super) published: (Index, Time),
+}
+
+/// A member's pending I/O.
+#[derive(Default)]
+pub struct IoQueues {
+    /// Whether a sync of the WAL is in flight.
+    pub is_syncing: bool,
+    /// The number of tasks in flight.
+    pub running_tasks: usize,
+    /// Writes that wait for that sync to end.
+    pub(super) writes: Vec<(WriteId, Vec<Record>)>,
+    /// Tasks that wait for the running `TaskQueue::State` task. `None` if none is running.
+    pub(super) state_queue: Option<VecDeque<Task>>,
+}

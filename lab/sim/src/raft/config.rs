@@ -1,0 +1,56 @@
+//! Derives the harness's configuration and the weighted faults from a seed's parameters.
+
+use quorate_raft_cluster_core::KeyValue;
+
+use super::parameters::{MAX_CLOCK_SPEED, MAX_MEMBERS, Parameters};
+use super::state::{Raft, World};
+use crate::harness::{Config, GroupConfig, Nemesis};
+use crate::queue::ms;
+
+impl Parameters {
+    /// The harness's parameters.
+    pub(super) fn config(&self) -> Config<Raft> {
+        let nemesis = Nemesis {
+            faults: vec![
+                (2, self.crashes, World::crash_member),
+                (1, self.crashes && self.power_losses, World::tear_writes),
+                (1, self.outages, World::outage),
+                (2, self.partitions, World::partition_and_reconfigure),
+                (1, self.one_way, World::cut_one_way),
+                (1, self.one_way, World::delay_one_way),
+                (4 * u32::from(self.write_bursts), true, World::write_burst),
+                (1, self.pauses, World::pause),
+                (1, self.slow_disks, World::slow_disk),
+                (2, self.frozen_disks, World::freeze),
+                (1, self.failing_syncs, World::fail_next_sync),
+                (1, self.damage, World::damage),
+                (1, self.membership, |world, _| world.change_wanted()),
+                (1, self.transfers, World::transfer),
+                (1, self.skew, World::jump_clock),
+                (1, true, World::minor_fault),
+            ],
+            start: ms(400),
+            duration: self.faults_for,
+            interval: self.fault_interval,
+            max_downtime: ms(600),
+            max_partition: ms(700),
+            max_pause: ms(800),
+        };
+        let max_drift = (MAX_CLOCK_SPEED - 1001) * 1000;
+        Config {
+            nodes: MAX_MEMBERS,
+            max_drift: if self.skew { max_drift } else { 0 },
+            nemesis,
+            group: Some(GroupConfig {
+                network: self.network,
+                is_managed: false,
+                crashes_in_tasks: self.crashes,
+                slow_installs: self.slow_installs,
+                ..GroupConfig::new(MAX_MEMBERS, KeyValue)
+            }),
+            recovery_timeout: ms(15_000),
+            description: format!("{self:?}"),
+            ..Config::default()
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The state of a Raft simulation, and its events.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_raft::{CorrelationId, Index, MemberId};
+
+use super::attempts::Attempts;
+use super::oracle::SafetyChecker;
+use super::parameters::{GrayFailure, MAX_MEMBERS, Parameters};
+use super::raft_cluster::model::KvModel;
+use super::raft_cluster::state::{Client, Op};
+use super::wal_model::WalModel;
+use crate::queue::Time;
+
+pub(super) type World = crate::harness::World<Raft>;
+
+/// The Raft group's [`crate::Simulation`]. Variables named `slot` hold a node's index.
+pub struct Raft {
+    pub(super) parameters: Parameters,
+    pub(super) stage: Stage,
+    pub(super) volumes: [Volume; MAX_MEMBERS],
+    pub(super) clients: Vec<Client>,
+    pub(super) admin: Admin,
+    pub(super) nemesis: Nemesis,
+    pub(super) gray_failure: Option<ActiveGrayFailure>,
+    pub(super) partial_partition: Option<PartialPartition>,
+    pub(super) safety: SafetyChecker,
+    pub(super) model: KvModel,
+    pub(super) attempts: Attempts,
+    pub(super) pending_requests: BTreeMap<CorrelationId, PendingRequest>,
+    pub(super) last_id: u64,
+}
+
+/// What the simulation knows about a node's disk.
+#[derive(Default)]
+pub(super) struct Volume {
+    /// The reference model of its WAL.
+    pub wal_model: WalModel,
+    /// Damage was injected, whether or not it has been detected.
+    pub damaged: bool,
+    /// Cut the power once several frames are written but not synced.
+    pub tears: bool,
+}
+
+/// The steps of `Phase::Healing`, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// Links are cut, and nothing else fails.
+    PartialPartition,
+    /// Nothing fails.
+    Recovery,
+    /// A gray failure affects the leader or all members, and nothing else fails.
+    GrayFailure,
+}
+
+/// An event of the Raft simulation.
+pub enum Event {
+    /// A member crashes and restarts soon after.
+    Crash { slot: usize, power_loss: bool },
+    /// A client starts or retries an operation.
+    Client { client: usize },
+    /// A client times out, or its connection broke.
+    ClientTimeout {
+        client: usize,
+        correlation_id: CorrelationId,
+    },
+    /// The administrator checks the group.
+    Admin,
+}
+
+/// The sender of a request.
+#[derive(Clone, Debug)]
+pub(super) enum Requester {
+    Client { client: usize, op: Op, since: Time },
+    Admin,
+    Nemesis,
+    Burst,
+}
+
+/// A request pending at a member.
+#[derive(Clone, Debug)]
+pub(super) struct PendingRequest {
+    pub requester: Requester,
+    pub slot: usize,
+    /// The highest index that any member had committed when the request was sent.
+    pub committed: Index,
+}
+
+/// The administrator's desired membership and pending request.
+#[derive(Debug)]
+pub(super) struct Admin {
+    /// The nodes that should be voters.
+    pub wanted: BTreeSet<usize>,
+    pub bootstrapped: bool,
+    pub(super) pending: Option<(CorrelationId, Time)>,
+    /// Identities whose removal was requested. Like the operator, it never adds them again, because such a member takes a
+    /// new identity as soon as it learns of its removal.
+    pub(super) removed: BTreeSet<MemberId>,
+}
+
+impl Admin {
+    pub fn new(members: usize) -> Self {
+        Admin {
+            wanted: (0..members).collect(),
+            bootstrapped: false,
+            pending: None,
+            removed: BTreeSet::new(),
+        }
+    }
+}
+
+/// The fault injector's state.
+#[derive(Debug, Default)]
+pub(super) struct Nemesis {
+    /// The identity whose disk is damaged or lost and not yet replaced. There is at most one.
+    pub lost: Option<MemberId>,
+    pub(super) read_only: BTreeSet<usize>,
+    /// When clocks jumped.
+    pub(super) jumps: Vec<Time>,
+}
+
+impl Nemesis {
+    /// The number of clock jumps since `time`.
+    pub fn jumps_since(&self, time: Time) -> u64 {
+        self.jumps.iter().filter(|jump| **jump >= time).count() as u64
+    }
+}
+
+/// A gray failure in progress.
+#[derive(Debug)]
+pub(super) struct ActiveGrayFailure {
+    /// The leader's node when the failure began.
+    pub(super) leader: usize,
+    /// Whether the leader's disk has the fault yet. It may come late, so that the others have time to report theirs.
+    pub(super) leader_affected: bool,
+    pub(super) failure: GrayFailure,
+}
+
+/// A partial partition in progress.
+#[derive(Clone, Debug)]
+pub(super) struct PartialPartition {
+    pub(super) until: Time,
+    /// When the group last had a working leader.
+    pub(super) last_led: Time,
+    /// The wanted members to restore after the group has shrunk to one member.
+    pub(super) restore_members: Option<BTreeSet<usize>>,
+}

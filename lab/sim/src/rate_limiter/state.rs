@@ -1,0 +1,122 @@
+//! The state of a RateLimiter simulation, and its events.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_rate_limiter_core::ring::{ForwardedResponse, Ring};
+use quorate_rate_limiter_core::{CounterOp, Rules};
+
+use super::oracle::{Oracle, UsageInFlight};
+use super::parameters::Parameters;
+use super::process::Request;
+use crate::queue::{Time, ms};
+
+/// When requests start. Faults follow, so that they have state to lose.
+pub(super) const BEGIN: Time = ms(2500);
+
+pub(super) const HANDOVER: &str = "faults aimed at a handover";
+pub(super) const LEASE: &str = "faults aimed at a quota lease";
+pub(super) const RESERVATION: &str = "faults aimed at a two-phase request";
+
+pub(super) type World = crate::harness::World<RateLimiter>;
+
+/// The RateLimiter [`crate::Simulation`].
+pub struct RateLimiter {
+    pub(super) parameters: Parameters,
+    pub(super) rules: Rules,
+    /// The committed ring.
+    pub(super) ring: Ring,
+    /// The shard keys of the first counters.
+    pub(super) shard_keys: BTreeSet<u64>,
+    pub(super) oracle: Oracle,
+    pub(super) full_restart: FullRestart,
+    pub(super) last_number: u64,
+    /// When a member last used local fallback.
+    pub(super) last_fallback_at: Time,
+    /// The node to evict during its next ring read.
+    pub(super) evict_during_read: Option<usize>,
+    /// The node to shut down soon after it has rejoined the ring.
+    pub(super) leave_after_join: Option<usize>,
+}
+
+/// A scheduled event. `at` is the node.
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// Starts the clients once all members have joined. A cluster that is still forming assumes that no usage is lost.
+    StartClients,
+    /// A client makes a request.
+    Client,
+    /// A member handles or retries a request.
+    Request {
+        at: usize,
+        request: Request,
+    },
+    /// A member retries the current round of a two-phase request.
+    RetryRound {
+        at: usize,
+        request: u64,
+    },
+    /// A request to an owner times out.
+    Timeout {
+        at: usize,
+        number: u64,
+    },
+    /// A non-voter's request to a voter fails.
+    ForwardTimeout {
+        at: usize,
+        number: u64,
+    },
+    /// A member hands over the counters of a ring change.
+    HandOver {
+        at: usize,
+    },
+    /// A member replicates its long-window counters (window over an hour).
+    Replicate {
+        at: usize,
+    },
+    /// A member gossips and returns expired quota leases.
+    Tick {
+        at: usize,
+    },
+    /// A graceful shutdown starts, or ends.
+    Leave {
+        at: usize,
+    },
+    Exit {
+        at: usize,
+    },
+    /// The three steps of an eviction during a ring read.
+    DelayRead {
+        at: usize,
+    },
+    Evict {
+        at: usize,
+    },
+    ReadRing {
+        at: usize,
+    },
+}
+
+/// A message between members.
+#[derive(Clone, Debug)]
+pub(crate) enum Frame {
+    /// An encoded request or notification, with the oracle's record of the usage that it carries.
+    Message(Vec<u8>, UsageInFlight),
+    Response(Vec<u8>),
+    /// A non-voter's encoded request, and the response. The number stands for the connection.
+    ForwardedRequest(u64, Vec<u8>),
+    ForwardedResponse(u64, Option<ForwardedResponse>),
+}
+
+#[derive(Default)]
+pub struct FullRestart {
+    /// An operation on each long-window counter.
+    pub ops: BTreeMap<u128, CounterOp>,
+    /// The hits that those had left before the restart. Empty in a seed without one.
+    pub(super) remaining: Vec<Option<u32>>,
+}
+
+impl FullRestart {
+    pub fn has_begun(&self) -> bool {
+        !self.remaining.is_empty()
+    }
+}
