@@ -238,37 +238,17 @@ impl Settings for MemberSettings {
 
 #[cfg(test)]
 mod tests {
-    use quorate_server_base::config::{Loaded, Program, load_from};
+    use quorate_server_base::test_settings::{assert_default_limits, load_member};
 
     use super::*;
 
     fn load(more: &[&str]) -> Result<MemberSettings, String> {
-        let given = [
-            "commit-log",
-            "--cluster=c1",
-            "--name=a-0",
-            "--bind-address=127.1.0.1",
-            "--data-dir=/data",
-        ];
-        let arguments = given.iter().chain(more).map(Into::into).collect();
-        let program = Program {
-            name: "commit-log",
-            version: "1",
-            about: "",
-        };
-        match load_from(program, arguments, &|_| None) {
-            Ok(Loaded::Run(settings)) => Ok(settings),
-            Ok(Loaded::Print(text)) => Err(text),
-            Err(error) => Err(error.to_string()),
-        }
+        load_member(&[&["--data-dir=/data"], more].concat())
     }
 
     #[test]
     fn defaults_match_the_limits_table() {
-        let given = serde_json::to_value(load(&[]).unwrap()).unwrap();
-        for limit in limits::LIMITS {
-            assert_eq!(given[limit.key()], limit.default, "{}", limit.field);
-        }
+        assert_default_limits(&load(&[]).unwrap(), &limits::LIMITS);
     }
 
     #[test]

@@ -21,6 +21,7 @@ pub mod resolve;
 pub mod serve;
 pub mod shutdown;
 pub mod telemetry;
+pub mod test_settings;
 pub mod tls;
 pub mod trace;
 pub mod watched_file;

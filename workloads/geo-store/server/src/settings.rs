@@ -145,18 +145,7 @@ impl Settings for MemberSettings {
 /// Parses a member's flags, given as one line.
 #[cfg(test)]
 pub fn parse(flags: &str) -> Result<MemberSettings, String> {
-    use quorate_server_base::config::{Loaded, Program, load_from};
-    let program = Program {
-        name: "member",
-        version: "1",
-        about: "",
-    };
-    let arguments = std::iter::once("member").chain(flags.split(' '));
-    match load_from(program, arguments.map(Into::into).collect(), &|_| None) {
-        Ok(Loaded::Run(settings)) => Ok(settings),
-        Ok(Loaded::Print(text)) => Err(text),
-        Err(error) => Err(error.to_string()),
-    }
+    quorate_server_base::test_settings::load_flags(&flags.split(' ').collect::<Vec<_>>())
 }
 
 #[cfg(test)]
