@@ -45,7 +45,8 @@ impl<'a> Group<'a> {
             self.create_pods()
         };
         prepared.and_unless_busy(|| match founder {
-            Some(founder) if !planted!(BootstrapWithoutIntent) => self.bootstrap_with(founder),
+            founder if planted!(BootstrapWithoutIntent) => self.choose_founder(founder.as_ref()),
+            Some(founder) => self.bootstrap_with(founder),
             founder => self.choose_founder(founder.as_ref()),
         })
     }
@@ -144,9 +145,10 @@ impl<'a> Group<'a> {
             id: id.to_owned(),
             bootstrap_requested: false,
         };
-        let actions = self
-            .bootstrap(member, id)
-            .filter(|_| planted!(BootstrapWithoutIntent));
+        let mut actions = None;
+        if planted!(BootstrapWithoutIntent) {
+            actions = self.bootstrap(member, id);
+        }
         let message = format!(
             "{} will bootstrap the group",
             self.view.pod_name(member.ordinal)
@@ -213,7 +215,11 @@ impl<'a> Group<'a> {
         {
             return Step::waits(Reason::FORMING, message);
         }
-        if founder.bootstrap_requested || planted!(BootstrapsBeforeStatusWrite) {
+        let mut is_recorded = founder.bootstrap_requested;
+        if planted!(BootstrapsBeforeStatusWrite) {
+            is_recorded = true;
+        }
+        if is_recorded {
             let action = self.bootstrap(member, &founder.id);
             return Step::attempt(Reason::FORMING, allowed, message, action);
         }

@@ -112,7 +112,11 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
             format!("{pod} is the leader: leadership must be transferred first"),
         );
     }
-    if !planted!(RemovesTheUnreachable) && !lead.has_quorum_after_removing(id) {
+    let mut keeps_quorum = lead.has_quorum_after_removing(id);
+    if planted!(RemovesTheUnreachable) {
+        keeps_quorum = true;
+    }
+    if !keeps_quorum {
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
@@ -135,7 +139,10 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
     let Some(voter) = lead.voters().find(|voter| voter.name == pod) else {
         return Ok(());
     };
-    if lead.is_alone() || planted!(RestartIgnoresLag) {
+    if planted!(RestartIgnoresLag) {
+        return Ok(());
+    }
+    if lead.is_alone() {
         return Ok(());
     }
     if !lead.has_quorum_without(Some(&voter.id)) {

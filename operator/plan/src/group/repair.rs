@@ -67,10 +67,10 @@ impl<'a> Group<'a> {
     pub(super) fn is_retired(&self, member: &Member<'_>) -> bool {
         let Some(id) = member.id() else { return false };
         let removed = get(member, marks::REMOVED) == Some(id);
-        removed
-            && self.leader_view.is_some()
-            && self.part(id).is_none()
-            && !planted!(AddsRemovedIdentity)
+        if planted!(AddsRemovedIdentity) {
+            return false;
+        }
+        removed && self.leader_view.is_some() && self.part(id).is_none()
     }
 
     /// Removes an identity whose disk now holds another one. An unreachable member is not considered lost.
@@ -84,8 +84,8 @@ impl<'a> Group<'a> {
                 Some(MemberState::Empty | MemberState::Running) => {
                     member.id() != Some(configured.id.as_str())
                 }
-                Some(_) => false,
-                None => planted!(RemovesTheUnreachable) && member.pod.is_some(),
+                None if planted!(RemovesTheUnreachable) => member.pod.is_some(),
+                _ => false,
             }
         });
         let Some((ordinal, configured)) = lost else {

@@ -86,7 +86,10 @@ impl CounterAnalysis<'_, '_> {
                 let shown = view.metrics.get(&pod)?;
                 let objectives = self.plan.objectives.iter();
                 let counts = objectives.map(|objective| objective.count(shown));
-                let is_new = view.is_updated(member) != planted!(AnalysesStableMembers);
+                let mut is_new = view.is_updated(member);
+                if planted!(AnalysesStableMembers) {
+                    is_new = !is_new;
+                }
                 Some((pod, is_new, counts.collect()))
             })
         });

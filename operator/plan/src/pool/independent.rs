@@ -65,17 +65,21 @@ impl<'a> Independent<'a> {
         let mut members = view.members.values();
         let is_superseded = view.is_between_revisions() && !view.has_new_template;
         let ran = |member: &Member<'_>| {
-            self.is_up(member) || member.has_served() && !planted!(RecreatesPodsThatServed)
+            if planted!(RecreatesPodsThatServed) {
+                return self.is_up(member);
+            }
+            self.is_up(member) || member.has_served()
         };
         if served || !is_superseded || members.any(ran) {
             return Step::default();
         }
         let mut pods = view.members.values().filter(|member| member.pod.is_some());
         let is_late = |member: &Member<'_>| {
+            if planted!(RecreatesPodsThatServed) {
+                return true;
+            }
             let age = member.age(view.now);
-            member.fails_to_start()
-                || age.is_some_and(|age| age > rollout::START_TIMEOUT)
-                || planted!(RecreatesPodsThatServed)
+            member.fails_to_start() || age.is_some_and(|age| age > rollout::START_TIMEOUT)
         };
         if view.lacks_pods() || !pods.all(is_late) {
             let message = "waiting to see whether the first revision runs";

@@ -264,7 +264,11 @@ fn fresh_status<'a>(
         .get(name)
         .ok_or("its status was not queried")?;
     let status = response.status.as_ref().map_err(String::as_str)?;
-    if pod.metadata.uid.as_ref() != Some(&response.pod_uid) && !planted!(TrustsPreviousPodStatus) {
+    let mut is_stale = pod.metadata.uid.as_ref() != Some(&response.pod_uid);
+    if planted!(TrustsPreviousPodStatus) {
+        is_stale = false;
+    }
+    if is_stale {
         return Err("its last status is from a previous pod");
     }
     if pod.metadata.deletion_timestamp.is_some() {

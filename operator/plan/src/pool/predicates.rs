@@ -67,15 +67,20 @@ pub fn may_restart<'a>(
 ) -> Result<(), RefusalMessage> {
     has_usable_certificates(member_set.view(), member)?;
     let view = member_set.view();
-    let is_rolled_back =
-        !view.is_between_revisions() || view.is_rolled_back() && !planted!(BudgetBlocksRollback);
+    let mut is_rolled_back = !view.is_between_revisions() || view.is_rolled_back();
+    if planted!(BudgetBlocksRollback) {
+        is_rolled_back = !view.is_between_revisions();
+    }
     if is_rolled_back {
         is_unblocked_for_revert(member_set, member)?;
     } else {
         is_idle(member_set, member)?;
         // This member's revision may be what burns the budget. Blocking the restart would keep it running.
-        let may_fix_burn = view.is_superseded(member) || view.is_reverting();
-        if !may_fix_burn || planted!(BudgetBlocksRollback) {
+        let mut may_fix_burn = view.is_superseded(member) || view.is_reverting();
+        if planted!(BudgetBlocksRollback) {
+            may_fix_burn = false;
+        }
+        if !may_fix_burn {
             error_budget_allows(view)?;
         }
     }
@@ -143,7 +148,8 @@ fn is_unblocked<'a>(
         return Ok(());
     }
     let counts = |blocker: &&RestartBlocker| match blocker.blocks_rollback {
-        true => !planted!(RestartsSoleCopy),
+        true if planted!(RestartsSoleCopy) => false,
+        true => true,
         false => honours_soft_blockers && !member_set.overrides_blocker(&blocker.code),
     };
     // A terminating member is expected not to respond.

@@ -87,10 +87,11 @@ impl RolloutPlan {
             let same_spec = progress.generation == meta.generation
                 && rollout.is_some_and(|rollout| rollout.target == *release);
             let is_same = progress.template == plan.template || same_spec;
-            is_same
-                && !plan.was_requested(RolloutVerb::Retry, progress)
-                && !planted!(ForgetsRollback)
+            is_same && !plan.was_requested(RolloutVerb::Retry, progress)
         });
+        if planted!(ForgetsRollback) {
+            plan.is_rolled_back = false;
+        }
         Some(plan)
     }
 

@@ -214,7 +214,10 @@ impl<'a> View<'a> {
 
     /// Whether its controller has seen the latest spec.
     pub fn set_is_synced(&self) -> bool {
-        planted!(IgnoresObservedGeneration) || self.set.is_none_or(is_synced)
+        if planted!(IgnoresObservedGeneration) {
+            return true;
+        }
+        self.set.is_none_or(is_synced)
     }
 
     /// The highest replica count at which no pod mounts the claim of an earlier resource.
@@ -273,10 +276,12 @@ impl<'a> View<'a> {
             .min(self.max_replicas())
             .max(min_replicas);
         let partition = match self.set {
+            None if planted!(NoFence) => 0,
+            Some(_) if planted!(NoFence) => self.partition(),
             // Existing pods may be at any revision, so fence them as for a new template.
-            None if (self.lacks_set() || min_replicas > 0) && !planted!(NoFence) => replicas,
+            None if self.lacks_set() || min_replicas > 0 => replicas,
             None => 0,
-            Some(_) if !self.has_new_template || planted!(NoFence) => self.partition(),
+            Some(_) if !self.has_new_template => self.partition(),
             Some(_) => replicas,
         };
         let stable = self.old_status.and_then(|old| old.stable.clone());

@@ -86,7 +86,10 @@ pub fn recreate_set(member_set: &dyn MemberSet<'_>, before: &Step) -> Step {
     let members = view.members.values();
     let unowned = members.filter(|member| !is_owned(view, member));
     let own = unowned.filter_map(|member| set_pod_owner(member, true));
-    let mut actions: Vec<_> = own.filter(|_| !planted!(OrphansUnowned)).collect();
+    let mut actions: Vec<_> = own.collect();
+    if planted!(OrphansUnowned) {
+        actions = Vec::new();
+    }
     let mut text =
         "adding an owner reference to the pods before recreating their StatefulSet".to_owned();
     if actions.is_empty() {

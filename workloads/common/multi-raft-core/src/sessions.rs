@@ -137,9 +137,8 @@ impl Sessions<'_, '_> {
             Some(kept) if write.sequence == kept.sequence && write.digest != kept.digest => {
                 Outcome::SequenceReused
             }
-            Some(kept)
-                if write.sequence == kept.sequence && !planted!(SessionRetryAppliedTwice) =>
-            {
+            _ if planted!(SessionRetryAppliedTwice) => return Ok(Verdict::Apply(session)),
+            Some(kept) if write.sequence == kept.sequence => {
                 let outcome = kept
                     .outcome
                     .clone()

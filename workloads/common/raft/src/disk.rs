@@ -95,7 +95,10 @@ impl Disk {
             return None;
         }
         self.issued += 1;
-        let voted_for = vote.voted_for.filter(|_| !planted!(VoteNotWritten));
+        let mut voted_for = vote.voted_for;
+        if planted!(VoteNotWritten) {
+            voted_for = None;
+        }
         let vote = std::mem::take(&mut self.vote_changed).then(|| {
             self.vote_write = self.issued;
             Vote { voted_for, ..vote }

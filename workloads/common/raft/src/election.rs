@@ -226,7 +226,10 @@ impl Raft {
         }
         self.role = RoleState::Follower;
         self.reset_election_timer();
-        let durable = self.disk.vote_is_durable() || planted!(VoteBeforeSync);
+        let mut durable = self.disk.vote_is_durable();
+        if planted!(VoteBeforeSync) {
+            durable = true;
+        }
         let barrier = if durable {
             SendBarrier::None
         } else {
@@ -266,7 +269,10 @@ impl Raft {
         let alive = heard
             .flatten()
             .is_some_and(|heard| self.now < heard + self.config.election_timeout);
-        if !alive && !planted!(LeadsWithoutQuorum) {
+        if planted!(LeadsWithoutQuorum) {
+            return;
+        }
+        if !alive {
             self.become_follower(self.vote.term, None);
         }
     }

@@ -93,14 +93,20 @@ impl Raft {
             return Ok(self.commit);
         }
         // Backpressure: drop the entries. The leader's window fills up, and a later heartbeat finds where to resume.
-        if self.is_full() && !planted!(UnappliedUnbounded) {
+        let mut is_full = self.is_full();
+        if planted!(UnappliedUnbounded) {
+            is_full = false;
+        }
+        if is_full {
             return Ok(self.commit);
         }
-        if prev.index >= self.commit && self.log.term(prev.index) != Some(prev.term) {
-            let unchecked = planted!(NoPrevTermCheck) && prev.index <= self.log.last_index();
-            if !unchecked {
-                return Err(Some(self.conflict(prev)));
-            }
+        let mut conflicts =
+            prev.index >= self.commit && self.log.term(prev.index) != Some(prev.term);
+        if planted!(NoPrevTermCheck) && prev.index <= self.log.last_index() {
+            conflicts = false;
+        }
+        if conflicts {
+            return Err(Some(self.conflict(prev)));
         }
         if planted!(AppendTruncatesAlways)
             && (self.commit..self.log.last_index()).contains(&prev.index)
@@ -194,7 +200,11 @@ impl Raft {
             read_round,
         };
         let term = self.vote.term;
-        if (matched <= durable && vote_is_durable) || planted!(AckBeforeSync) {
+        let mut is_durable = matched <= durable && vote_is_durable;
+        if planted!(AckBeforeSync) {
+            is_durable = true;
+        }
+        if is_durable {
             return self.send_message(
                 to,
                 Message {
@@ -247,8 +257,10 @@ impl Raft {
         if snapshot.term > self.vote.term {
             self.become_follower(snapshot.term, None);
         }
-        let agrees =
-            self.log.term(snapshot.index) == Some(snapshot.term) && !planted!(InstallDropsSuffix);
+        let mut agrees = self.log.term(snapshot.index) == Some(snapshot.term);
+        if planted!(InstallDropsSuffix) {
+            agrees = false;
+        }
         let start = Position {
             index: snapshot.index,
             term: snapshot.term,

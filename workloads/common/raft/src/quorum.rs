@@ -46,8 +46,10 @@ impl Configuration {
 
     /// The voter sets that each need a majority.
     fn halves(&self) -> impl Iterator<Item = &BTreeSet<MemberId>> {
-        let new_only = planted!(JointCountsOneHalf);
-        let old = Some(&self.outgoing).filter(|old| !old.is_empty() && !new_only);
+        let mut old = Some(&self.outgoing).filter(|old| !old.is_empty());
+        if planted!(JointCountsOneHalf) {
+            old = None;
+        }
         std::iter::once(&self.voters).chain(old)
     }
 

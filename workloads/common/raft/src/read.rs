@@ -70,7 +70,10 @@ impl Raft {
     /// until then the leader's commit index may be out of date (thesis, section 6.4).
     pub(crate) fn flush_reads(&mut self) {
         self.confirm_reads();
-        let may_begin = self.is_ready() || planted!(ReadBeforeFirstCommit);
+        let mut may_begin = self.is_ready();
+        if planted!(ReadBeforeFirstCommit) {
+            may_begin = true;
+        }
         let commit = self.commit;
         if let RoleState::Leader(leader) = &mut self.role
             && may_begin

@@ -82,7 +82,10 @@ impl Raft {
             .current()
             .quorum_value(|id| self.matched(id))
             .unwrap_or(0);
-        let own_term = self.log.term(reached) == Some(self.vote.term) || planted!(OldTermCommit);
+        let mut own_term = self.log.term(reached) == Some(self.vote.term);
+        if planted!(OldTermCommit) {
+            own_term = true;
+        }
         if reached > self.commit && own_term {
             self.set_commit(reached);
         }

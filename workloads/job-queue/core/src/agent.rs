@@ -141,8 +141,11 @@ impl Agent {
     /// Handles one input.
     pub fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
         // First, so that a process that the host killed for the lease does not count as failed.
-        if self.lease_until.take_if(|until| *until <= now).is_some() && !planted!(AgentIgnoresLease)
-        {
+        let mut has_expired = self.lease_until.take_if(|until| *until <= now).is_some();
+        if planted!(AgentIgnoresLease) {
+            has_expired = false;
+        }
+        if has_expired {
             self.stop_all("the worker lost contact with the schedulers", now, out);
         }
         let next_sequence = self.request.sequence + 1;

@@ -100,14 +100,17 @@ impl StateMachine for JobMachine {
                     sequence: 0,
                 };
             }
-            Kind::Part(part)
-                if part.based_on == Some(version) || planted!(AcceptsDeposedLeader) =>
-            {
-                version = part.based_on.unwrap_or_default();
-                version.sequence += 1;
-                apply_part(txn, part)?;
+            Kind::Part(part) => {
+                let mut is_current = part.based_on == Some(version);
+                if planted!(AcceptsDeposedLeader) {
+                    is_current = true;
+                }
+                if is_current {
+                    version = part.based_on.unwrap_or_default();
+                    version.sequence += 1;
+                    apply_part(txn, part)?;
+                }
             }
-            Kind::Part(_) => {}
         }
         let version = Bytes::from(version.encode_to_vec());
         txn.put(VERSION_KEY, version.clone());

@@ -294,9 +294,16 @@ impl Counters {
             slots.push(slot);
         }
         let mut pairs = ops.iter().zip(&results);
-        let is_allowed = pairs
-            .all(|(op, result)| result.is_within_limit || op.is_shadow && !planted!(ShadowRefuses));
-        let takes = is_allowed || planted!(PartialConsume);
+        let is_allowed = pairs.all(|(op, result)| {
+            if planted!(ShadowRefuses) {
+                return result.is_within_limit;
+            }
+            result.is_within_limit || op.is_shadow
+        });
+        let mut takes = is_allowed;
+        if planted!(PartialConsume) {
+            takes = true;
+        }
         if let DecisionMode::Reserve(request) = mode
             && is_allowed
         {
@@ -377,7 +384,10 @@ impl Counters {
     fn mark_changed(&mut self, slot: usize) {
         let entry = &self.entries[slot];
         let is_long = is_replicated_key(entry.key) && entry.shard_key != 0;
-        if is_long && !planted!(NoReplication) {
+        if planted!(NoReplication) {
+            return;
+        }
+        if is_long {
             self.unreplicated.insert(slot);
         }
     }
@@ -496,7 +506,11 @@ impl Counters {
         for _ in 0..tries.min(self.entries.len()) {
             let at = self.advance_hand();
             let entry = &mut self.entries[at];
-            if entry.expires_at > self.now && !planted!(EvictsLiveCounter) {
+            let mut is_live = entry.expires_at > self.now;
+            if planted!(EvictsLiveCounter) {
+                is_live = false;
+            }
+            if is_live {
                 continue;
             }
             entry.state.release(&mut self.sliding_log_capacity);

@@ -142,7 +142,10 @@ impl Gossip {
 
     fn message_for(&self, peer: &Peer) -> GossipMessage {
         let unconfirmed = self.unacked.iter().filter(|it| {
-            it.0 > peer.acked && (it.0 == self.sequence || !planted!(GossipNotRetransmitted))
+            if planted!(GossipNotRetransmitted) && it.0 != self.sequence {
+                return false;
+            }
+            it.0 > peer.acked
         });
         let (mut batches, mut counters, mut number) = (Vec::new(), 0, self.sequence);
         let mut is_whole = true;
@@ -208,7 +211,10 @@ impl Gossip {
     pub fn lag(&self, now: Micros) -> Option<Micros> {
         let known = self.peers.values().map(|peer| peer.synced_at);
         let age = now.saturating_sub(known.min().unwrap_or(Some(now))?);
-        (age <= MAX_LAG || planted!(IgnoresGossipLag)).then_some(age)
+        if planted!(IgnoresGossipLag) {
+            return Some(age);
+        }
+        (age <= MAX_LAG).then_some(age)
     }
 
     /// Decides operations locally. `decide` runs on the local counters, which include the peers' reported usage.

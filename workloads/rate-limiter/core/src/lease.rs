@@ -78,7 +78,10 @@ impl HeldLease {
     }
 
     fn is_expired(&self, now: Micros) -> bool {
-        self.requested_at + LEASE_DURATION <= now && !planted!(LeaseNeverExpires)
+        if planted!(LeaseNeverExpires) {
+            return false;
+        }
+        self.requested_at + LEASE_DURATION <= now
     }
 
     fn spend(&mut self, op: &CounterOp, now: Micros) -> Option<OpResult> {

@@ -50,9 +50,14 @@ impl TwoPhaseReservation {
         let results = results.collect::<Option<Vec<_>>>()?;
         let mut pairs = ops.iter().zip(&results);
         let is_allowed = pairs.all(|(op, result)| result.is_within_limit || op.is_shadow);
+        if planted!(SkipsCommitPhase) {
+            return Some(Decision {
+                is_allowed,
+                results,
+            });
+        }
         if let DecisionMode::Reserve(request) = self.mode
             && is_allowed
-            && !planted!(SkipsCommitPhase)
         {
             self.mode = DecisionMode::Commit(request);
             self.results.fill(None);

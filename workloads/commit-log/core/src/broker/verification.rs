@@ -82,9 +82,8 @@ impl Broker {
             _ if !self.is_coordinator_epoch(&question.transaction, response.coordinator_epoch) => {
                 return;
             }
-            error if error == ErrorCode::NONE || planted!(UnverifiedBatchAppended) => {
-                Ok((question.producer, question.epoch))
-            }
+            _ if planted!(UnverifiedBatchAppended) => Ok((question.producer, question.epoch)),
+            ErrorCode::NONE => Ok((question.producer, question.epoch)),
             ErrorCode::PRODUCER_FENCED => Err(ErrorCode::INVALID_PRODUCER_EPOCH),
             ErrorCode::INVALID_TXN_STATE | ErrorCode::INVALID_PRODUCER_ID_MAPPING => {
                 Err(response.error)

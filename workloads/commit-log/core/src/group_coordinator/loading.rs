@@ -73,7 +73,10 @@ impl GroupCoordinator {
         leads.map_err(|_| ErrorCode::NOT_COORDINATOR)?;
         let log = partition.log();
         log.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        match self.loaded.contains_key(&partition_for(group)) || planted!(OffsetsBeforeLoaded) {
+        if planted!(OffsetsBeforeLoaded) {
+            return Ok(());
+        }
+        match self.loaded.contains_key(&partition_for(group)) {
             true => Ok(()),
             false => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         }

@@ -119,9 +119,11 @@ impl GroupCoordinator {
         }
         let (group, request_id) = (&commit.group, commit.call.request_id);
         // An expiry during the replication would write its tombstones after these offsets.
-        if let Some(active_at) = self.group_active_at.get_mut(group)
-            && !planted!(ExpiryOvertakesCommit)
-        {
+        let mut active_at = self.group_active_at.get_mut(group);
+        if planted!(ExpiryOvertakesCommit) {
+            active_at = None;
+        }
+        if let Some(active_at) = active_at {
             *active_at = now;
         }
         let stamp = commit.transaction.unwrap_or(ProducerStamp::NONE);

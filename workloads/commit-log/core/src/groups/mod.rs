@@ -210,10 +210,9 @@ impl Group {
             GroupState::Stable => {
                 self.leader != name || instance.is_some() && request.member.is_empty()
             }
+            GroupState::CompletingRebalance if planted!(RestartMissesAssignment) => true,
             // The leader is assigning partitions to a restarted member's old id.
-            GroupState::CompletingRebalance => {
-                !request.member.is_empty() || planted!(RestartMissesAssignment)
-            }
+            GroupState::CompletingRebalance => !request.member.is_empty(),
             GroupState::Empty | GroupState::PreparingRebalance { .. } => false,
         };
         self.protocol_type.clone_from(&request.protocol_type);
@@ -553,7 +552,10 @@ impl Group {
     /// The error for a request whose instance id belongs to `holder`. Ids that change during a rebalance are not stored, so an
     /// unconfirmed holder may be the sender's predecessor. The sender then rejoins, whereas fencing would stop it.
     fn instance_conflict(&self, holder: &str) -> ErrorCode {
-        match self.members[holder].is_unconfirmed && !planted!(FencesByStoredMemberId) {
+        if planted!(FencesByStoredMemberId) {
+            return ErrorCode::FENCED_INSTANCE_ID;
+        }
+        match self.members[holder].is_unconfirmed {
             true => ErrorCode::UNKNOWN_MEMBER_ID,
             false => ErrorCode::FENCED_INSTANCE_ID,
         }

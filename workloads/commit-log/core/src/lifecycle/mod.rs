@@ -198,8 +198,10 @@ impl BrokerLifecycle {
         }
         let own = &self.settings;
         let known = self.metadata.brokers.get(&own.broker);
-        let is_unverified =
-            self.shutdown_marker.may_have_lost_tails && !planted!(PowerLossStaysInIsr);
+        let mut is_unverified = self.shutdown_marker.may_have_lost_tails;
+        if planted!(PowerLossStaysInIsr) {
+            is_unverified = false;
+        }
         let register = Command::Register(Register {
             broker: own.broker,
             replaces: known.map_or(0, |known| known.session),

@@ -90,7 +90,7 @@ impl Log {
         // Damage in a deleted batch stops every scan from its index entry. The reads must still advance.
         let next = scrub.next.max(scrub.from).max(self.start);
         let read = self.reader().read(next, self.tail.end, 0, true);
-        if read.is_err() && planted!(CorruptionIsTruncated) {
+        if planted!(CorruptionIsTruncated) && read.is_err() {
             self.truncate_to(next, now)?;
             return Ok(self.tail.end);
         }

@@ -44,8 +44,11 @@ impl Partition {
         if until == Acks::All && !has_enough {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
         }
-        let is_forgotten = planted!(ProducerStateLost) && log.last_epoch() != Some(epoch);
-        if !is_forgotten && let Some(last) = log.check_sequence(header)? {
+        let mut duplicate = log.check_sequence(header);
+        if planted!(ProducerStateLost) && log.last_epoch() != Some(epoch) {
+            duplicate = Ok(None);
+        }
+        if let Some(last) = duplicate? {
             return Ok((last - i64::from(header.last_offset_delta), last + 1));
         }
         // Only the transaction's own batches may follow while it is open.

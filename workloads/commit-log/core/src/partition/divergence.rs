@@ -14,9 +14,12 @@ pub fn find_divergence(log: &Log, follower: &ReplicaPosition) -> Option<ReplicaA
         return truncate_fully;
     }
     // The tombstones that it missed are gone, so it would keep deleted keys.
-    let is_late = follower.end < log.tombstone_horizon()
+    let mut is_late = follower.end < log.tombstone_horizon()
         && follower.tombstone_horizon < log.tombstone_horizon();
-    if is_late && !planted!(FollowerMissesTombstones) {
+    if planted!(FollowerMissesTombstones) {
+        is_late = false;
+    }
+    if is_late {
         return truncate_fully;
     }
     if planted!(EpochsNotCompared) && follower.end <= log.end_offset() {

@@ -88,7 +88,10 @@ impl LeaderState {
     /// Whether the leader is the only ISR member, or has proposed that. No other log could verify this one after a power loss, so
     /// it must checkpoint the recovery point before it acknowledges.
     pub fn is_sole_isr(&self) -> bool {
-        self.is_sole_isr && !planted!(SoleIsrSkipsCheckpoint)
+        if planted!(SoleIsrSkipsCheckpoint) {
+            return false;
+        }
+        self.is_sole_isr
     }
 
     /// The high watermark; `None` until it is established in this epoch.
@@ -125,11 +128,12 @@ impl LeaderState {
 
     /// The smallest log start offset among the followers that could lead next. One that has not reported counts as 0.
     pub fn min_follower_start_offset(&self) -> Option<Offset> {
-        let others = self
-            .candidates
-            .union(&self.proposed)
-            .filter(|one| **one != self.broker_id)
-            .filter(|one| !planted!(DeletesRecordsOnlyInIsr) || self.isr.contains(one));
+        let others = self.candidates.union(&self.proposed).filter(|one| {
+            if planted!(DeletesRecordsOnlyInIsr) && !self.isr.contains(one) {
+                return false;
+            }
+            **one != self.broker_id
+        });
         let starts = others.map(|one| self.position(*one).map_or(0, |position| position.start));
         starts.min()
     }
@@ -201,8 +205,10 @@ impl LeaderState {
             all.sort();
             return all[(all.len() - 1) / 2];
         }
+        if planted!(IgnoresPendingIsrExpansion) {
+            return self.isr.iter().map(flushed).min()?;
+        }
         let joining = self.joining.union(&self.proposed);
-        let joining = joining.filter(|_| !planted!(IgnoresPendingIsrExpansion));
         // `None` orders before every offset.
         self.isr.iter().chain(joining).map(flushed).min()?
     }

@@ -649,7 +649,10 @@ impl Partition {
     /// Maps a log error to `KAFKA_STORAGE_ERROR`. Corruption or an unusable log takes the replica offline; a full disk does not.
     pub fn check_storage<T>(&mut self, result: Result<T, LogError>) -> Result<T, ErrorCode> {
         result.map_err(|error| {
-            let is_damage = error.is_damage() && !planted!(CorruptReplicaStaysOnline);
+            let mut is_damage = error.is_damage();
+            if planted!(CorruptReplicaStaysOnline) {
+                is_damage = false;
+            }
             if is_damage || self.log.as_ref().is_ok_and(|log| !log.is_usable()) {
                 self.log = Err(error);
             }
@@ -680,11 +683,12 @@ fn append_as_follower(
         }
         // DeleteRecords can put the log start offset inside a batch. An empty log restarts at that batch, and the caller then
         // advances the start offset again.
-        if header.count > 0
-            && header.base_offset < log.end_offset()
-            && log.bytes() == 0
-            && !planted!(RejectsPartlyDeletedBatch)
-        {
+        let mut restarts =
+            header.count > 0 && header.base_offset < log.end_offset() && log.bytes() == 0;
+        if planted!(RejectsPartlyDeletedBatch) {
+            restarts = false;
+        }
+        if restarts {
             let horizon = log.tombstone_horizon();
             log.truncate_fully(header.base_offset, now)?;
             log.raise_tombstone_horizon(horizon)?;

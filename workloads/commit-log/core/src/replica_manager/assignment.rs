@@ -251,7 +251,10 @@ impl ReplicaManager {
     /// Lists a replica in its topic's manifest. Returns whether that is durable.
     fn add_to_manifest(&mut self, id: PartitionId) -> bool {
         let was_uncreated = self.uncreated.remove(&id);
-        let is_written = planted!(RepairSkipsManifest) || self.write_manifest(id.topic).is_ok();
+        if planted!(RepairSkipsManifest) {
+            return true;
+        }
+        let is_written = self.write_manifest(id.topic).is_ok();
         if was_uncreated && !is_written {
             self.uncreated.insert(id);
         }

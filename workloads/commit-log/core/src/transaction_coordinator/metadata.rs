@@ -178,7 +178,11 @@ impl TransactionMetadata {
         bumps: bool,
         ids: &mut ProducerIds,
     ) -> Result<(), ErrorCode> {
-        let bumps = bumps && !planted!(EndTxnKeepsEpoch);
+        let bumps = if planted!(EndTxnKeepsEpoch) {
+            false
+        } else {
+            bumps
+        };
         let retried_by = if bumps { self.previous } else { self.current };
         if caller.id >= 0 && caller == retried_by && self.state.commits() == Some(commits) {
             return Ok(());

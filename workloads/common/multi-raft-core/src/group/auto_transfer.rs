@@ -60,7 +60,10 @@ impl Group {
             ctx.now < self.auto_transfer.not_before || self.raft.lead_transferee().is_some();
         // If every disk is stalled, no other quorum could make progress either.
         let pointless = degradation == Degradation::Stalled && !self.is_left_behind();
-        if !self.raft.is_ready() || too_soon || pointless || planted!(DegradedLeaderStays) {
+        if planted!(DegradedLeaderStays) {
+            return;
+        }
+        if !self.raft.is_ready() || too_soon || pointless {
             return;
         }
         let Some((peer_degradation, to)) = self.best_transferee(ctx) else {

@@ -14,7 +14,11 @@ use crate::replica::ReplicaError;
 
 impl<S: Read> Node<S> {
     pub(super) fn coordinate(&mut self, mut accepted: Accepted) -> Result<(), StateError> {
-        if !self.has_session_updates(&mut accepted) && !planted!(IgnoresSession) {
+        let mut is_behind = !self.has_session_updates(&mut accepted);
+        if planted!(IgnoresSession) {
+            is_behind = false;
+        }
+        if is_behind {
             match self.now.monotonic < accepted.at + self.config.session_timeout {
                 true => self.pending.parked.push(accepted),
                 false => self.respond(accepted.origin, Err(Error::SessionTimeout)),
@@ -168,7 +172,11 @@ impl<S: Read> Node<S> {
         let copies = write_copies(&request, self.placement.replicas(partition).len());
         let own = usize::from(self.owned.contains(partition));
         let current = hints.extract_if(.., |(_, hints)| hints.is_empty()).count();
-        if copies <= (own + current).max(1) || planted!(AcknowledgesEarly) {
+        let mut has_quorum = copies <= (own + current).max(1);
+        if planted!(AcknowledgesEarly) {
+            has_quorum = true;
+        }
+        if has_quorum {
             self.respond(origin, Ok(response));
         } else {
             let (quorum, at) = (

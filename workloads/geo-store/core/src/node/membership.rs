@@ -186,7 +186,7 @@ impl<S: Read> Node<S> {
             self.state_mut(partition).first_copy = Recovery::Collecting;
             return;
         }
-        let is_handed_off = match self.placement.members {
+        let mut is_handed_off = match self.placement.members {
             0 => self
                 .topology
                 .regions
@@ -194,7 +194,10 @@ impl<S: Read> Node<S> {
                 .any(|region| self.has_taken_over(&region.name, partition)),
             _ => self.has_taken_over(&self.config.me.region, partition),
         };
-        if is_handed_off || planted!(DropsBeforeHandoff) {
+        if planted!(DropsBeforeHandoff) {
+            is_handed_off = true;
+        }
+        if is_handed_off {
             self.replica.drop_partition(partition);
             self.restart_recovery(partition);
             let round = self.round;

@@ -51,14 +51,14 @@ impl<S: Read> Node<S> {
             self.replica.version(partition),
             self.owned.contains(partition),
         );
-        let is_ignored =
-            |peer: &Peer| planted!(IgnoresAbsentMembers) && !peer.is_reachable(self.now.monotonic);
         // A former replica accepts writes until its handoff, and those may be concurrent with any update that it lacks.
-        let counts = |peer: &Peer| peer.may_write(partition);
-        let replicas = self
-            .peers
-            .iter()
-            .filter(|peer| counts(peer) && !is_ignored(peer));
+        let counts = |peer: &Peer| {
+            if planted!(IgnoresAbsentMembers) && !peer.is_reachable(self.now.monotonic) {
+                return false;
+            }
+            peer.may_write(partition)
+        };
+        let replicas = self.peers.iter().filter(|peer| counts(peer));
         let mut versions = replicas
             .map(|peer| peer.version(partition))
             .chain((is_owner || self.serves(partition)).then_some(own));

@@ -69,8 +69,11 @@ impl<S: Read> Transaction<'_, S> {
     /// Hides the contents of a key that expired at `time`, and removes its expiry.
     pub fn hide_expired(&mut self, time: u64) -> Result<(), StateError> {
         let mut head = self.head().clone();
+        if planted!(DeletesExpiredOnWrite) {
+            return self.delete(head);
+        }
         // After an earlier change, it was this request that expired the key.
-        if !self.uses_masks || self.has_changes() || planted!(DeletesExpiredOnWrite) {
+        if !self.uses_masks || self.has_changes() {
             return self.delete(head);
         }
         if head.row.expiries(Role::Mask).count() >= MAX_MASKS {

@@ -29,7 +29,11 @@ impl<S: Read> Replica<S> {
     pub(super) fn apply_delta(&mut self, delta: &Delta, now_ms: u64) -> Result<(), ReplicaError> {
         let partition = self.partition_of(delta)?;
         let (_, dot, input) = delta_header(delta).ok_or(ReplicaError::Malformed)?;
-        if self.version(partition).covers(dot) && !planted!(ResurrectsPruned) {
+        let mut is_applied = self.version(partition).covers(dot);
+        if planted!(ResurrectsPruned) {
+            is_applied = false;
+        }
+        if is_applied {
             return Ok(());
         }
         for (key, incoming) in self.checked_rows(partition, input, delta)? {
@@ -75,7 +79,12 @@ impl<S: Read> Replica<S> {
         let version = self.version(partition);
         let local = record.row.clone();
         let row = &mut record.row;
-        if let Some(theirs) = theirs.filter(|_| !planted!(KeepsPrunedEntries)) {
+        let theirs = if planted!(KeepsPrunedEntries) {
+            None
+        } else {
+            theirs
+        };
+        if let Some(theirs) = theirs {
             row.entries.retain_mut(|entry| {
                 let dot = entry.dot();
                 if incoming.get(entry.id).is_some() || !theirs.covers(dot) {
@@ -90,7 +99,10 @@ impl<S: Read> Replica<S> {
         }
         for entry in &incoming.entries {
             row.join(entry, |dot| {
-                version.covers(dot) && !planted!(ResurrectsPruned)
+                if planted!(ResurrectsPruned) {
+                    return false;
+                }
+                version.covers(dot)
             });
         }
         row.dependencies.join(&incoming.dependencies);

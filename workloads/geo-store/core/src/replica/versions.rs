@@ -42,7 +42,10 @@ impl Versions {
 
     /// Records an applied update. The version vector advances only if all earlier updates of the actor are there.
     pub fn record(&mut self, dot: Dot) {
-        if dot.seq - 1 <= self.vector.get(dot.actor) || planted!(IgnoresDeltaGap) {
+        if planted!(IgnoresDeltaGap) {
+            return self.advance(dot);
+        }
+        if dot.seq - 1 <= self.vector.get(dot.actor) {
             return self.advance(dot);
         }
         match self.runs.range_mut(..=dot).next_back() {

@@ -127,8 +127,11 @@ impl<'a> Round<'a> {
         }
         for (id, class, slots) in valid {
             self.planned.release(class, slots);
-            if fits_exactly(snapshot, class, slots, &self.held) || planted!(StartsBeforeVictimsStop)
-            {
+            let mut fits = fits_exactly(snapshot, class, slots, &self.held);
+            if planted!(StartsBeforeVictimsStop) {
+                fits = true;
+            }
+            if fits {
                 self.start(id, class, slots.clone());
             } else if !self.try_start(id, class) {
                 self.claim(id, class, slots.clone());
@@ -163,7 +166,10 @@ impl<'a> Round<'a> {
             return None;
         }
         let mut ledgers = vec![&self.held, &self.planned];
-        let mut charged = ledgers.iter().skip(planted!(QuotaOmitsStoppingJobs).into());
+        let mut charged = ledgers.iter();
+        if planted!(QuotaOmitsStoppingJobs) {
+            charged = ledgers[1..].iter();
+        }
         if charged.any(|ledger| snapshot.exceeded_quota(class, ledger).is_some())
             || self
                 .reservations

@@ -72,11 +72,12 @@ impl State {
 
     /// The rank, if its attempt holds the lease and it has not ended.
     pub(super) fn live_rank(&self, id: ProcessId) -> Option<&Rank> {
-        let job = self
-            .rows
-            .jobs
-            .get(&id.job)
-            .filter(|job| job.attempt == id.attempt || planted!(AcceptsStaleResult))?;
+        let job = self.rows.jobs.get(&id.job).filter(|job| {
+            if planted!(AcceptsStaleResult) {
+                return true;
+            }
+            job.attempt == id.attempt
+        })?;
         job.lease
             .as_ref()?
             .ranks
@@ -130,7 +131,10 @@ impl State {
                 set_stop(job, outcome, &exit.error);
             }
         });
-        if self.job(id.job).live_ranks().next().is_none() || planted!(GangEndsWithFirstRank) {
+        if planted!(GangEndsWithFirstRank) {
+            return self.end_attempt(id.job);
+        }
+        if self.job(id.job).live_ranks().next().is_none() {
             self.end_attempt(id.job);
         }
     }

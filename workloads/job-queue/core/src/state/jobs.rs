@@ -33,7 +33,10 @@ impl State {
         key: Option<String>,
         request: &impl Serialize,
     ) -> Result<Submission> {
-        let Some(key) = key.filter(|_| !planted!(IgnoresIdempotencyKey)) else {
+        if planted!(IgnoresIdempotencyKey) {
+            return Ok(Submission::New(None));
+        }
+        let Some(key) = key else {
             return Ok(Submission::New(None));
         };
         require(

@@ -208,7 +208,11 @@ impl Counters {
                 if entry.expires_at <= now {
                     entry.state.release(&mut self.sliding_log_capacity);
                 }
-                if is_replicated_key(key) && !planted!(ReplicasAddUp) {
+                let mut is_replicated = is_replicated_key(key);
+                if planted!(ReplicasAddUp) {
+                    is_replicated = false;
+                }
+                if is_replicated {
                     entry
                         .state
                         .merge(state, fresh_at, now, &mut self.sliding_log_capacity);

@@ -28,7 +28,10 @@ pub struct Reservations {
 impl Reservations {
     /// The reserved hits of a counter.
     pub fn reserved(&self, key: u128) -> u32 {
-        match self.by_key.is_empty() || planted!(ReservationsIgnored) {
+        if planted!(ReservationsIgnored) {
+            return 0;
+        }
+        match self.by_key.is_empty() {
             true => 0,
             false => self.by_key.get(&key).copied().unwrap_or(0),
         }
@@ -79,9 +82,11 @@ impl Reservations {
     }
 
     pub fn expire(&mut self, now: Micros) {
+        if planted!(ReservationNeverExpires) {
+            return;
+        }
         while let Some((ends, request)) = self.expiries.front().copied()
             && ends <= now
-            && !planted!(ReservationNeverExpires)
         {
             self.expiries.pop_front();
             self.remove(request, |_| true);

@@ -114,7 +114,10 @@ impl OwnershipLease {
     #[must_use]
     pub fn is_at_version(&self, version: u64) -> bool {
         let own = self.ring().map(|ring| ring.version);
-        own == Some(version) || own.is_some() && planted!(IgnoresRingVersion)
+        if planted!(IgnoresRingVersion) {
+            return own.is_some();
+        }
+        own == Some(version)
     }
 
     /// Whether this member may now decide on the counters of a shard key.

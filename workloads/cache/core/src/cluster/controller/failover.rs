@@ -28,10 +28,10 @@ impl Failover {
         for (number, state) in (0..).zip(&map.shards) {
             let lease = self.leases.get(&number);
             if lease.is_none_or(|(epoch, _)| *epoch != state.epoch) {
-                let since = match planted!(NewControllerSkipsLeaseWait) && lease.is_none() {
-                    true => Duration::ZERO,
-                    false => now,
-                };
+                let mut since = now;
+                if planted!(NewControllerSkipsLeaseWait) && lease.is_none() {
+                    since = Duration::ZERO;
+                }
                 self.leases.insert(number, (state.epoch, since));
                 self.polling_since.remove(&number);
             }
@@ -160,7 +160,12 @@ impl Controller {
         let reported: Vec<(Option<Position>, &ProcessId)> = others
             .clone()
             .filter_map(|id| Some((self.heartbeat_since(id, since)?.position, id)))
-            .filter(|(position, _)| position.is_some() || planted!(PromotesOutOfSyncReplica))
+            .filter(|(position, _)| {
+                if planted!(PromotesOutOfSyncReplica) {
+                    return true;
+                }
+                position.is_some()
+            })
             .collect();
         let complete =
             reported.len() == others.count() || now >= since + self.settings.renew_interval;

@@ -190,8 +190,10 @@ impl ClusterMap {
                 layout,
             } => {
                 let map = self.fenced_by(controller_epoch)?;
-                let late =
-                    layout.generation < map.layout.generation && !planted!(AcceptsOlderLayout);
+                let mut late = layout.generation < map.layout.generation;
+                if planted!(AcceptsOlderLayout) {
+                    late = false;
+                }
                 if late || layout == map.layout || layout.shards == 0 {
                     return None;
                 }
@@ -276,7 +278,10 @@ impl ClusterMap {
     }
 
     fn fenced_by(&mut self, controller_epoch: u64) -> Option<&mut Self> {
-        (controller_epoch == self.controller_epoch || planted!(NoControllerFencing)).then_some(self)
+        if planted!(NoControllerFencing) {
+            return Some(self);
+        }
+        (controller_epoch == self.controller_epoch).then_some(self)
     }
 
     fn shard_mut(&mut self, shard: u32) -> Option<&mut Shard> {
@@ -285,7 +290,10 @@ impl ClusterMap {
 
     fn promote(&mut self, shard: u32, epoch: u64, to: ProcessId) -> Option<()> {
         let state = self.shard(shard).filter(|state| state.epoch == epoch)?;
-        let is_candidate = state.has_in_sync(&to) || planted!(PromotesOutOfSyncReplica);
+        let mut is_candidate = state.has_in_sync(&to);
+        if planted!(PromotesOutOfSyncReplica) {
+            is_candidate = true;
+        }
         let empties = !is_candidate && self.is_lost(state);
         if !self.is_registered(&to) || !(is_candidate || empties) {
             return None;

@@ -197,9 +197,10 @@ impl ClusterMap {
         for (shard, state) in (0..).zip(&self.shards) {
             let epoch = state.epoch;
             let primary = state.primary.as_ref();
-            let by_name =
-                planted!(IgnoresIncarnation) && primary.map(|it| &it.name) == Some(&id.name);
-            if primary == Some(id) || by_name {
+            if planted!(IgnoresIncarnation) && primary.map(|it| &it.name) == Some(&id.name) {
+                return Role::Primary { shard, epoch };
+            }
+            if primary == Some(id) {
                 return Role::Primary { shard, epoch };
             }
             let belongs = self.is_registered(id) && state.members.contains(&id.name);

@@ -339,7 +339,10 @@ impl Node {
                 shard,
                 epoch,
             } => {
-                let gave_up = self.handover.has_resigned() && !planted!(ResumesAfterResigning);
+                let mut gave_up = self.handover.has_resigned();
+                if planted!(ResumesAfterResigning) {
+                    gave_up = false;
+                }
                 if to == self.id.incarnation
                     && !gave_up
                     && self.role == (Role::Primary { shard, epoch })
@@ -553,7 +556,11 @@ impl Node {
         };
         let replicated = self.settings.acknowledge == Acknowledge::Replica;
         let waits = replicated && barrier.offset > primary.committed();
-        match (self.has_lease(now) || planted!(RepliesWithoutLease)) && !waits {
+        let mut has_lease = self.has_lease(now);
+        if planted!(RepliesWithoutLease) {
+            has_lease = true;
+        }
+        match has_lease && !waits {
             true => Release::Send,
             false => Release::Wait,
         }

@@ -94,7 +94,10 @@ impl Primary {
         let own = epoch == replication.epoch && offset <= end;
         let taken_over =
             |inherited: Position| epoch == inherited.epoch && offset <= inherited.offset;
-        let same = own || self.inherited.is_some_and(taken_over) || planted!(ResumesByOffset);
+        let mut same = own || self.inherited.is_some_and(taken_over);
+        if planted!(ResumesByOffset) {
+            same = true;
+        }
         let backlog = &replication.backlog;
         same && (backlog.covers(offset) || backlog.changed_since(offset).is_some())
     }

@@ -49,7 +49,10 @@ impl Replica {
     /// Whether a message is the next in the stream.
     pub fn expects(&mut self, epoch: u64, stream_id: u64, sequence: u64, now: Duration) -> bool {
         if (epoch, stream_id) != (self.epoch, self.stream_id) {
-            return planted!(AppliesOlderEpoch) && epoch < self.epoch;
+            if planted!(AppliesOlderEpoch) {
+                return epoch < self.epoch;
+            }
+            return false;
         }
         self.last_heard = Some(now);
         self.ack_due = true;

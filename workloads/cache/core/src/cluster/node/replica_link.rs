@@ -212,9 +212,12 @@ impl ReplicaLink {
             self.sync_state = SyncState::Online;
             return Some(Payload::PartialResync { offset: self.sent });
         }
-        let overtakes = matches!(self.sync_state, SyncState::SendingSnapshot(_))
-            && planted!(SnapshotOvertakesFrames);
-        while self.sent < end && !overtakes {
+        while self.sent < end {
+            if planted!(SnapshotOvertakesFrames)
+                && matches!(self.sync_state, SyncState::SendingSnapshot(_))
+            {
+                break;
+            }
             let Some(frames) = context.history.backlog.block(self.sent) else {
                 // The replica has fallen out of the backlog.
                 self.require_snapshot();
@@ -268,9 +271,8 @@ impl ReplicaLink {
     /// Switches to a snapshot. Acknowledgements of messages in flight no longer imply complete data.
     fn require_snapshot(&mut self) {
         let rest = match &self.sync_state {
-            SyncState::SendingSnapshot(snapshot) if !planted!(RestOfSnapshotForgotten) => {
-                snapshot.remaining_slots()
-            }
+            _ if planted!(RestOfSnapshotForgotten) => Slots::none(),
+            SyncState::SendingSnapshot(snapshot) => snapshot.remaining_slots(),
             _ => Slots::none(),
         };
         self.sync_state = SyncState::NeedsSnapshot(Some(rest));

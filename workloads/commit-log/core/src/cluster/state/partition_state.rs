@@ -69,7 +69,10 @@ impl PartitionState {
 
     /// Whether a replica outside a sufficient ISR could be elected, although it would lack newly acknowledged records.
     pub fn has_candidates_outside_isr(&self, min_isr: usize) -> bool {
-        let in_elr = !self.elr.is_empty() && !planted!(AcksBeforeElrCleared);
+        let mut in_elr = !self.elr.is_empty();
+        if planted!(AcksBeforeElrCleared) {
+            in_elr = false;
+        }
         (in_elr || !self.unverified.is_empty()) && self.isr.len() >= min_isr
     }
 
