@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::invariants::keys_of;
 use super::state::World;
 use super::store::{KEYS, expires, slot_of};
 
@@ -11,7 +12,7 @@ impl World {
         // A shard that owns none of the test keys gets no writes.
         let silent = silent.filter(|number| {
             let state = self.kind.map.shard(*number);
-            state.is_none_or(|state| super::oracle::keys_of(state).next().is_some())
+            state.is_none_or(|state| keys_of(state).next().is_some())
         });
         silent.map(|number| format!("shard {number} acknowledges no writes"))
     }
@@ -82,7 +83,7 @@ impl World {
                     "divergence: shard {number} has or should have {counts:?} keys in slot {slot}"
                 );
             }
-            for key in super::oracle::keys_of(state) {
+            for key in keys_of(state) {
                 let held = offsets
                     .iter_mut()
                     .map(|(_, process)| process.store.read(key, now));

@@ -17,7 +17,6 @@ use super::process::{Process, Request};
 use super::state::{
     BEGIN, Event, Frame, FullRestart, HANDOVER, LEASE, RESERVATION, RateLimiter, World,
 };
-use crate::harness;
 use crate::harness::{
     Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Phase,
 };
