@@ -46,16 +46,16 @@ impl ClassicGroup {
 #[derive(Debug, Default)]
 pub(super) struct Member {
     pub(super) id: String,
-    generation: i32,
+    pub(super) generation: i32,
     pub(super) step: Step,
     /// When the leader computed its assignment, which identifies that.
     pub(super) assignment: Time,
-    owned: Vec<u8>,
+    pub(super) owned: Vec<u8>,
     /// The correlation id and the broker of the last request.
     pub(super) request: (i32, usize),
     pub(super) busy_until: Time,
     /// Whether its last response was a successful heartbeat.
-    is_stable: bool,
+    pub(super) is_stable: bool,
 }
 
 impl Member {
