@@ -55,6 +55,10 @@ spec:
 
   # With `tls: {issuer: Operator}` clients and workers speak TLS.
 
+  # Plain HTTP requests must name a Service or pod of this resource, an IP address, localhost or a host in this list, such as
+  # that of an Ingress. This prevents DNS rebinding. Without the field, every host is accepted.
+  allowedHosts: []
+
   #service:
   #  type: ClusterIP
 

@@ -55,6 +55,8 @@ spec:
 
   # `backup` and `restoreFrom` are described in docs/backup.md.
 
+  # With `auth: {secretName: NAME}` clients must send that Secret's `password`.
+
   # With `tls: {issuer: Operator}` all listeners except health use TLS. Decide before you create the
   # cluster: it cannot be switched on or off later.
 

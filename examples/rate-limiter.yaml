@@ -61,6 +61,10 @@ spec:
 
   # With `tls: {issuer: Operator}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
 
+  # Plain HTTP requests must name a Service or pod of this resource, an IP address, localhost or a host in this list, such as
+  # that of an Ingress. This prevents DNS rebinding. Without the field, every host is accepted.
+  allowedHosts: []
+
   #service:
   #  type: ClusterIP
 

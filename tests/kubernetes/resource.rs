@@ -31,6 +31,9 @@ impl Resource {
         for (field, value) in spec.as_object().into_iter().flatten() {
             example["spec"][field] = value.clone();
         }
+        if let Some(fields) = example["spec"].as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+        }
         let applied = Instant::now();
         self.cluster.apply(&example)?;
         self.wait_ready()?;

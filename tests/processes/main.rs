@@ -6,6 +6,7 @@
 mod adoption;
 mod backup;
 mod cache;
+mod client_listener;
 mod commit_log;
 mod demonstrations;
 mod geo_store;

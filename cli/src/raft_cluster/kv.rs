@@ -13,6 +13,8 @@ use quorate_local::Control;
 use quorate_net_client::http::{Endpoints, escape, text};
 use serde_json::Value;
 
+use super::password;
+
 #[derive(Debug, Args)]
 pub(crate) struct KvArgs {
     #[command(subcommand)]
@@ -23,7 +25,7 @@ pub(crate) struct KvArgs {
     /// Its namespace. [default: default]
     #[arg(short, long, global = true)]
     namespace: Option<String>,
-    /// The URLs of members, instead of the running `up`.
+    /// The URLs of members, instead of the running `up`. A password is read from QUORATE_KV_PASSWORD.
     #[arg(long, global = true, env = "QUORATE_KV_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace"])]
     at: Vec<String>,
     /// The CA certificate for https URLs.
@@ -100,22 +102,27 @@ enum Format {
 }
 
 pub(crate) async fn kv(control: Result<Control>, args: KvArgs) -> Result<()> {
-    let endpoints = match args.at.is_empty() {
-        true => {
-            discover(
-                &control?,
-                "raftclusters",
-                args.namespace.as_deref(),
-                args.of.as_deref(),
-            )
-            .await?
-            .0
-        }
-        false => Endpoints::at(&args.at)?,
+    let (mut endpoints, stored) = if args.at.is_empty() {
+        let control = control?;
+        let (endpoints, resource) = discover(
+            &control,
+            "raftclusters",
+            args.namespace.as_deref(),
+            args.of.as_deref(),
+        )
+        .await?;
+        (endpoints, password::from_secret(&control, &resource).await?)
+    } else {
+        (Endpoints::at(&args.at)?, None)
     };
+    endpoints.authorization = password::from_environment().or(stored);
     let client = Client(endpoints.trusting(args.ca.as_deref(), args.server_name)?);
     match run(&client, args.command).await {
         Err(error) if error.downcast_ref::<OutputClosed>().is_some() => Ok(()),
+        Err(error) if status_of(&error) == Some(401) => anyhow::bail!(
+            "the password is missing or wrong: set {}",
+            password::VARIABLE
+        ),
         result => result,
     }
 }

@@ -1,6 +1,7 @@
 //! The commands for a RaftCluster.
 
 mod kv;
+mod password;
 mod rebuild;
 
 pub(crate) use kv::{KvArgs, kv};

@@ -13,6 +13,18 @@ pub const NAME: Rule = (
     "metadata.name must be a DNS label of at most 40 characters that begins with a letter: pods and Services carry it with a suffix",
 );
 
+/// A host name or a wildcard domain.
+pub const HOSTS: Rule = (
+    "self.all(host, host.matches('^([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?$'))",
+    "allowedHosts must be names in lower case without a port, such as store.example.com or *.example.com",
+);
+
+/// A web origin, as browsers send it.
+pub const ORIGINS: Rule = (
+    "self.all(origin, origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))",
+    "allowedOrigins must be scheme, name and port (omit the default port), such as https://panel.example.com",
+);
+
 /// A rough syntax check that catches typos. The registry validates the rest.
 pub const IMAGE: Rule = (
     "self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')",

@@ -62,6 +62,18 @@ macro_rules! custom_resource {
             /// TLS certificates. If set, clients must use TLS.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub tls: Option<$crate::Tls>,
+            /// Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
+            /// and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
+            /// rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(length(max = 32), inner(length(max = 253)))]
+            #[x_kube(validation = $crate::rules::HOSTS)]
+            pub allowed_hosts: Option<Vec<String>>,
+            /// Origins whose web pages may write, such as https://panel.example.com. Writes from other origins get 403.
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            #[schemars(length(max = 32), inner(length(max = 270)))]
+            #[x_kube(validation = $crate::rules::ORIGINS)]
+            pub allowed_origins: Vec<String>,
             /// The client Service.
             #[serde(default)]
             pub service: $crate::Service,
@@ -100,6 +112,8 @@ macro_rules! custom_resource {
                     version: self.version.as_deref(),
                     resources: &self.resources,
                     tls: self.tls.as_ref(),
+                    allowed_hosts: self.allowed_hosts.as_deref(),
+                    allowed_origins: &self.allowed_origins,
                     service: &self.service,
                     network_policy: self.network_policy.as_ref(),
                     monitoring: &self.monitoring,
@@ -130,6 +144,8 @@ pub struct CommonFields<'a> {
     pub version: Option<&'a str>,
     pub resources: &'a Resources,
     pub tls: Option<&'a Tls>,
+    pub allowed_hosts: Option<&'a [String]>,
+    pub allowed_origins: &'a [String],
     pub service: &'a Service,
     pub network_policy: Option<&'a NetworkPolicy>,
     pub monitoring: &'a Monitoring,

@@ -347,7 +347,11 @@ fn the_example_says_what_the_defaults_are() {
         example["metadata"]["uid"] = json!(UID);
         assert_eq!(example["metadata"]["name"], "demo");
         assert!(kind.validate(&example, &env(*kind)).is_ok(), "{file}");
-        let defaults = (kind.example().defaults)();
+        let mut defaults = (kind.example().defaults)();
+        // A kind that was released without the host check turns it on in its example.
+        if example["spec"].get("allowedHosts").is_some() {
+            defaults["allowedHosts"] = json!([]);
+        }
         let own = example["spec"].as_object().into_iter().flatten();
         own.for_each(|(field, value)| assert_eq!(defaults[field], *value, "{file}: {field}"));
         // A '#' right before a letter comments a field out; prose has a space there.

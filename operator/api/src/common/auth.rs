@@ -16,7 +16,7 @@ pub const PASSWORD_SECRET_NAME: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = rules)]
 pub struct Auth {
-    /// A Secret with the key `password`.
+    /// A Secret with the key `password`. Members reload it when it changes.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 }

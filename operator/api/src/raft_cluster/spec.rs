@@ -55,18 +55,6 @@ pub const KEY_LIMIT_ONLY_GROWS: Rule = (
     "limits.maxKeyBytes can only grow: longer keys that are there already could be neither read nor deleted",
 );
 
-/// A host name or a wildcard domain.
-pub const HOSTS: Rule = (
-    "self.all(host, host.matches('^([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?$'))",
-    "allowedHosts must be names in lower case without a port, such as store.example.com or *.example.com",
-);
-
-/// A web origin, as browsers send it.
-pub const ORIGINS: Rule = (
-    "self.all(origin, origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))",
-    "allowedOrigins must be scheme, name and port (omit the default port), such as https://panel.example.com",
-);
-
 /// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])",
@@ -115,17 +103,10 @@ custom_resource! {
         /// Per-member limits. A request that exceeds one is refused with an error that names the limit.
         #[serde(default)]
         pub limits: RaftClusterLimits,
-        /// Additional `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod and the
-        /// client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS rebinding.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        #[schemars(length(max = 32), inner(length(max = 253)))]
-        #[x_kube(validation = HOSTS)]
-        pub allowed_hosts: Vec<String>,
-        /// Origins whose web pages may write, such as https://panel.example.com. Writes from other origins get 403.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        #[schemars(length(max = 32), inner(length(max = 270)))]
-        #[x_kube(validation = ORIGINS)]
-        pub allowed_origins: Vec<String>,
+        /// The password that clients must send as `Authorization: Bearer`. Without it, any client that can reach a member can
+        /// read and write.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub auth: Option<crate::Auth>,
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Term", type_ = "integer", json_path = ".status.term");

@@ -22,6 +22,11 @@ pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Progra
     program
 }
 
+/// The flag that keeps an image from starting if it cannot check the password.
+pub(crate) fn password_flag() -> String {
+    format!("--password-file={FOLDER}/password")
+}
+
 /// A shell line that exports the password as `variable`.
 pub(crate) fn export(variable: &str, auth: &Auth, meta: &ObjectMeta) -> String {
     let namespace = match meta.namespace.as_deref() {

@@ -16,7 +16,7 @@ use crate::common::hosts::pod_host;
 use crate::common::names::{KindNames, PoolName, Port};
 use crate::common::overrides::Overrides;
 use crate::common::owner::Owner;
-use crate::common::{network_policy, pods, tls};
+use crate::common::{canonical, network_policy, pods, tls};
 use crate::{Env, PoolStage, Template};
 
 /// The validated spec fields common to all kinds.
@@ -32,6 +32,9 @@ pub struct CommonSpec {
     pub(crate) tls: Option<api::Tls>,
     /// `spec.tls.allowedPeers`. Unlike the rest of `tls`, a rollback does not restore it.
     pub(crate) allowed_peers: Vec<String>,
+    /// `spec.allowedHosts`. If set, members get it as a flag, together with their DNS names.
+    pub(crate) allowed_hosts: Option<Vec<String>>,
+    pub(crate) allowed_origins: Vec<String>,
     pub(crate) network_policy: api::NetworkPolicy,
     pub(crate) backup: BackupPlan,
     pub(crate) service: api::Service,
@@ -104,6 +107,8 @@ impl CommonSpec {
             allowed_peers: raw
                 .tls
                 .map_or_else(Vec::new, |tls| tls.allowed_peers.clone()),
+            allowed_hosts: raw.allowed_hosts.map(canonical::set),
+            allowed_origins: canonical::set(raw.allowed_origins),
             network_policy: raw
                 .network_policy
                 .inspect(|spec| network_policy::check(spec, errors))
@@ -210,6 +215,8 @@ pub struct Pool {
     pub members: i32,
     /// What they run.
     pub program: Program,
+    /// Kind-specific flags, for settings that an older image must refuse rather than ignore.
+    pub(crate) flags: Vec<String>,
     /// What they can authenticate with.
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
@@ -239,6 +246,7 @@ impl Pool {
             set: common.owner.set(name),
             members,
             program,
+            flags: Vec::new(),
             credentials: Credentials::default(),
             external_port: None,
             remote_endpoints: Vec::new(),
@@ -277,6 +285,7 @@ impl Pool {
                 adopts_claims: own.adopts_claims,
                 ..before.common
             },
+            flags: before.flags,
             credentials: before.credentials,
             program: Program {
                 // Whether there is such a file is part of the template.

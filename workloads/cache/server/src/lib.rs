@@ -14,6 +14,7 @@ mod hot_keys;
 mod http;
 mod limits;
 mod member;
+mod password;
 mod settings;
 mod status;
 

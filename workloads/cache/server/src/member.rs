@@ -1,21 +1,19 @@
 //! Starts and stops a Cache member (one server instance): its storage engine, listeners and cluster tasks.
 
 use anyhow::Context;
-use quorate_cache_core::Engine;
-use quorate_member_runtime::Member;
+use quorate_cache_core::{Engine, Settings};
 use quorate_member_runtime::metadata::MetadataGroup;
-use quorate_server_base::conn::ClientAuth;
-use quorate_server_base::http_listeners::HttpListener;
-use quorate_server_base::patterns::Patterns;
+use quorate_member_runtime::{ClientListener, Member};
+use quorate_server_base::auth::Authenticator;
 use quorate_server_base::watched_file::WatchedFile;
 
 use crate::backends::{Backends, OriginClient, TierFile};
 use crate::connection_limits::ConnectionLimits;
 use crate::data::{self, Metrics, Options, RssSampler};
-use crate::http::Api;
+use crate::http::{Api, authenticated};
 use crate::settings::{MemberSettings, Mode};
 use crate::status::CacheStatusSource;
-use crate::{KIND, acl_file, cluster, hot_keys};
+use crate::{KIND, acl_file, cluster, hot_keys, password};
 
 /// Runs the member until it receives a stop signal.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -31,9 +29,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
 
     let ((handle, jobs), limits) = (data::job_channel(), settings.limits(connections.redis));
+    let authenticator = Authenticator::password(settings.password_file.as_deref())?;
+    let engine = settings.engine(authenticator.as_ref().map(password::current))?;
     let mut acl_file = settings.acl_file.clone().map(WatchedFile::new);
     let acl = match &mut acl_file {
-        Some(file) => Some(read_acl(file, &settings).await.context("acl-file")?),
+        Some(file) => Some(read_acl(file, engine.clone()).await.context("acl-file")?),
         None => None,
     };
     let options = Options {
@@ -41,7 +41,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         backends: backends(&settings, &member)?,
         cluster: context,
         jobs,
-        engine: settings.engine()?,
+        engine,
         limits,
         rss: Some(RssSampler::open().context("/proc must be mounted")?),
         tls: member.info.tls.clone(),
@@ -64,18 +64,18 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
                 .run_until_cancelled_owned(acl_file::watch(file, handle.clone())),
         );
     }
-    let (common, hosts) = (&settings.common, &settings.allowed_hosts);
+    if let Some(authenticator) = authenticator {
+        let watch = password::watch(authenticator, handle.clone());
+        tokio::spawn(member.stop.clone().run_until_cancelled_owned(watch));
+    }
     let node_status = cluster.as_ref().map(|it| it.node_status.clone());
-    let url = (common.scheme(), settings.http_port);
-    member.http.serve_low_memory(HttpListener {
+    let url = (settings.common.scheme(), settings.http_port);
+    let api = Api::new(handle.clone(), node_status.clone(), limits, url);
+    let routes = authenticated(api.with_backends(has_backends).routes(), handle);
+    member.serve_clients(ClientListener {
         name: "http",
-        listener: http,
-        client_auth: ClientAuth::Disabled,
-        origin_policy: common.origin_policy(hosts, Patterns::default()),
-        max_connections: connections.http,
-        routes: Api::new(handle, node_status.clone(), limits, url)
-            .with_backends(has_backends)
-            .routes(),
+        is_low_memory: true,
+        ..ClientListener::new(http, connections.http, routes, None)
     });
     let status = CacheStatusSource::new(&member, running.reports.clone(), cluster.as_ref());
     member.serve_health(health, status);
@@ -85,9 +85,9 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
 }
 
 /// Reads the ACL file. A member does not start with an invalid one.
-async fn read_acl(file: &mut WatchedFile, settings: &MemberSettings) -> anyhow::Result<String> {
+async fn read_acl(file: &mut WatchedFile, settings: Settings) -> anyhow::Result<String> {
     let text = file.next().await.map_err(anyhow::Error::msg)?;
-    Engine::new(settings.engine()?)
+    Engine::new(settings)
         .load_acl(&text)
         .map_err(anyhow::Error::msg)?;
     Ok(text)

@@ -7,8 +7,6 @@ use std::time::Instant;
 use quorate_cache_core::{EventClasses, Eviction, Origin};
 use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
-use quorate_server_base::password;
-use quorate_server_base::patterns::Patterns;
 use quorate_wire::cache as limits;
 use serde::Serialize;
 
@@ -42,10 +40,7 @@ pub struct MemberSettings {
     /// Directory for the cluster's Raft state and the tier
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// Host names accepted over plain HTTP in addition to the member's own: name,*.name,...
-    #[arg(long, default_value = "")]
-    pub allowed_hosts: Patterns,
-    /// File with the password that clients must give
+    /// File with the password that clients must send; reloaded when it changes
     #[arg(long)]
     pub password_file: Option<PathBuf>,
     /// File with ACL users, in Redis's format; reloaded when it changes
@@ -157,10 +152,12 @@ impl MemberSettings {
         serde_json::from_str(&self.origins)
     }
 
-    /// The engine's settings. Reads the password file.
-    pub fn engine(&self) -> anyhow::Result<quorate_cache_core::Settings> {
+    /// The engine's settings.
+    pub fn engine(
+        &self,
+        password: Option<Vec<u8>>,
+    ) -> anyhow::Result<quorate_cache_core::Settings> {
         static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
-        let password = self.password_file.as_deref().map(password::read);
         Ok(quorate_cache_core::Settings {
             memory: self.memory_bytes,
             eviction: self.eviction.into(),
@@ -168,7 +165,7 @@ impl MemberSettings {
             seed: fastrand::u64(..),
             cluster: self.mode == Mode::Cluster,
             journal: self.mode == Mode::Cluster,
-            password: password.transpose()?,
+            password,
             event_classes: self
                 .notify_keyspace_events
                 .parse()
@@ -224,9 +221,6 @@ impl Settings for MemberSettings {
                 "tier_bytes",
                 "must be at least 16 MiB, and needs data-dir and a policy that evicts",
             );
-        }
-        if let Some(error) = self.allowed_hosts.host_error() {
-            errors.add("allowed_hosts", error);
         }
         if self.max_collection_bytes == Some(0) {
             errors.add("max_collection_bytes", "must be at least 1");

@@ -4,15 +4,13 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use quorate_commit_log_core::{Broker, StandaloneController};
-use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::MetadataGroup;
-use quorate_server_base::conn::ClientAuth;
-use quorate_server_base::http_listeners::HttpListener;
-use quorate_server_base::patterns::Patterns;
+use quorate_member_runtime::{ClientListener, Member};
+use quorate_server_base::auth::Authenticator;
 use quorate_store::{Disk, RealFs};
 
 use crate::data::{self, Metrics, Mode, Options};
-use crate::http::Api;
+use crate::http::{Api, CHALLENGE};
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
 use crate::{KIND, auth, cluster, disk_space, external_address, limits};
@@ -54,11 +52,12 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     if let Some(policy) = settings.policy() {
         broker.require_authentication(policy);
     }
-    let users = settings
+    let authenticator = settings
         .users_dir
-        .clone()
-        .map(auth::watch_users)
+        .as_deref()
+        .map(Authenticator::users)
         .transpose()?;
+    let users = authenticator.clone().map(auth::watch_users).transpose()?;
     if let Some(users) = &users {
         broker.set_users(users.borrow().clone());
     }
@@ -88,15 +87,14 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         tokio::spawn(running.broker.clone().follow_users(users));
     }
 
-    let (common, hosts) = (&settings.common, &settings.allowed_hosts);
-    let url = (common.scheme(), settings.http_port);
-    member.http.serve(HttpListener {
+    let url = (settings.common.scheme(), settings.http_port);
+    let routes = Api::new(running.broker.clone(), id, url).routes();
+    // Passwords are accepted only over TLS. The routes refuse a request that has no principal.
+    let authenticator = authenticator.filter(|_| member.info.tls.is_some());
+    member.serve_clients(ClientListener {
         name: "http",
-        listener: http,
-        client_auth: ClientAuth::Disabled,
-        origin_policy: common.origin_policy(hosts, Patterns::default()),
-        max_connections: limits::HTTP_MAX_CONNECTIONS,
-        routes: Api::new(running.broker.clone(), id, url).routes(),
+        challenge: CHALLENGE,
+        ..ClientListener::new(http, limits::HTTP_MAX_CONNECTIONS, routes, authenticator)
     });
     let status = StatusReporter {
         about: member.info.clone(),

@@ -7,7 +7,6 @@ use quorate_commit_log_core::log::Retention;
 use quorate_commit_log_core::{Millis, Policy, Settings as BrokerSettings, TopicSettings};
 use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
-use quorate_server_base::patterns::Patterns;
 use quorate_wire::commit_log as limits;
 use serde::Serialize;
 
@@ -62,9 +61,6 @@ pub struct MemberSettings {
     /// Port for the HTTP API for topics and groups
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
-    /// Host names that plain HTTP clients may use besides the broker's own: name,*.name,...
-    #[arg(long, default_value = "")]
-    pub allowed_hosts: Patterns,
     /// Directory for the logs
     #[arg(long)]
     pub data_dir: PathBuf,
@@ -215,9 +211,6 @@ impl Settings for MemberSettings {
             if self.split_name().is_none() {
                 errors.add("name", "must end with the broker id, as in name-0");
             }
-        }
-        if let Some(error) = self.allowed_hosts.host_error() {
-            errors.add("allowed_hosts", error);
         }
         if self.client_ca_file.is_some() && self.common.tls_dir.is_none() {
             errors.add("client_ca_file", "needs tls-dir");

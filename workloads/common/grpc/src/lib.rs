@@ -4,9 +4,7 @@
 //! |---|---|
 //! | [`unary`] | reading a request within size and time limits, and unary or streamed responses |
 //! | [`tools`] | gRPC health checking and reflection |
-//! | [`password`] | bearer token authentication for both protocols |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod password;
 pub mod tools;
 pub mod unary;

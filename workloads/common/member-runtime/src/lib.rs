@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`CommonSettings`], [`RaftSettings`], [`ZoneSettings`] | flags, variables and file keys |
 //! | [`Member`] | startup, the health and admin listeners, and the drain after a signal |
+//! | [`ClientListener`] | the HTTP and gRPC port for clients, with host checks and authentication |
 //! | [`Acceptor`] | the accept loop, which the HTTP and Raft listeners use too |
 //! | [`peer`], [`bus`], [`link`] | connections between the members' data paths |
 //! | [`resp`] | a Redis protocol listener |
@@ -13,6 +14,7 @@
 
 pub mod backup;
 pub mod bus;
+mod client_listener;
 mod lifecycle;
 pub mod link;
 pub mod metadata;
@@ -21,6 +23,7 @@ pub mod resp;
 mod settings;
 mod zone;
 
+pub use client_listener::{ClientListener, password_check};
 pub use lifecycle::{Kind, Member};
 pub use quorate_server_base::accept::{Acceptor, Incoming};
 pub use settings::{CommonSettings, RaftSettings};

@@ -44,6 +44,12 @@ pub struct CommonSettings {
     /// JSON file with the certificate names that open the peer and admin ports; without it, every certificate of the CA does
     #[arg(long)]
     pub allowed_peers_file: Option<PathBuf>,
+    /// Host names that HTTP clients may use without TLS, in addition to the member's own: name,*.name,...
+    #[arg(long, default_value = "")]
+    pub allowed_hosts: Patterns,
+    /// Origins whose web pages may write: https://name,...
+    #[arg(long, default_value = "")]
+    pub allowed_origins: Patterns,
     /// Time in milliseconds that in-flight requests get to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
@@ -85,6 +91,12 @@ impl CommonSettings {
         if self.allowed_peers_file.is_some() && self.tls_dir.is_none() {
             errors.add("allowed_peers_file", "needs tls-dir");
         }
+        if let Some(error) = self.allowed_hosts.host_error() {
+            errors.add("allowed_hosts", error);
+        }
+        if let Some(error) = self.allowed_origins.origin_error() {
+            errors.add("allowed_origins", error);
+        }
         let ports = [ports, &[("health_port", self.health_port)]].concat();
         for (at, (id, port)) in ports.iter().enumerate() {
             if *port == 0 {
@@ -123,12 +135,14 @@ impl CommonSettings {
         }
     }
 
-    /// The policy of an HTTP API. Without TLS it accepts only the member's own names and `hosts`, which prevents DNS rebinding.
-    pub fn origin_policy(&self, hosts: &Patterns, origins: Patterns) -> OriginPolicy {
+    /// The policy of an HTTP API. Without TLS it accepts only the member's own names and
+    /// `allowed_hosts`, which prevents DNS rebinding.
+    pub fn origin_policy(&self) -> OriginPolicy {
+        let origins = self.allowed_origins.clone();
         if self.tls_dir.is_some() {
             return OriginPolicy::any_host(origins);
         }
         let names = own_names(&self.name, &self.peer_address);
-        OriginPolicy::new(names, hosts.clone(), origins)
+        OriginPolicy::new(names, self.allowed_hosts.clone(), origins)
     }
 }

@@ -4,13 +4,15 @@
 use std::sync::Arc;
 
 use crate::args::Args;
-use crate::password::password_matches;
 use crate::reply::{Reply, Version};
 
 /// The text of an error reply.
 type ErrorReply = &'static str;
 
 const NO_AUTH: ErrorReply = "NOAUTH Authentication required.";
+
+/// Whether a password is the default user's current one.
+pub type PasswordCheck = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 
 /// What `HELLO` reports about the server.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +26,7 @@ pub struct ServerInfo {
 /// A connection's authentication and protocol version.
 pub struct Connection {
     server: ServerInfo,
-    password: Option<Arc<[u8]>>,
+    password: Option<PasswordCheck>,
     /// True after `AUTH`, or if no password is set.
     is_authenticated: bool,
     version: Version,
@@ -38,7 +40,7 @@ pub struct Connection {
 
 impl Connection {
     /// The state of a new connection. With a password, it must authenticate first.
-    pub fn new(server: ServerInfo, password: Option<Arc<[u8]>>) -> Self {
+    pub fn new(server: ServerInfo, password: Option<PasswordCheck>) -> Self {
         Self {
             server,
             is_authenticated: password.is_none(),
@@ -119,7 +121,7 @@ impl Connection {
 
     fn log_in(&mut self, user: &[u8], given: &[u8]) -> Result<(), ErrorReply> {
         let password = self.password.as_deref();
-        if user != b"default" || !password.is_none_or(|it| password_matches(given, it)) {
+        if user != b"default" || !password.is_none_or(|accepts| accepts(given)) {
             return Err("WRONGPASS invalid username-password pair or user is disabled.");
         }
         self.is_authenticated = true;

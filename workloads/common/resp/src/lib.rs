@@ -10,12 +10,10 @@ pub mod glob;
 mod inline;
 mod number;
 mod parser;
-mod password;
 mod reply;
 
 pub use args::{Args, Request, Span};
-pub use connection::{Connection, ServerInfo};
+pub use connection::{Connection, PasswordCheck, ServerInfo};
 pub use number::{Decimal, integer};
 pub use parser::{Limits, Parser, ProtocolError};
-pub use password::password_matches;
 pub use reply::{Reply, Version};

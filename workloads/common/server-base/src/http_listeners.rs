@@ -12,6 +12,7 @@ use crate::accept::MAX_OVERFLOW_CONNECTIONS;
 use crate::conn::ClientAuth;
 use crate::http::metrics::HttpMetrics;
 use crate::http::origin_policy::OriginPolicy;
+use crate::patterns::Patterns;
 use crate::serve::{ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 
@@ -70,7 +71,7 @@ impl HttpListeners {
             name: "health",
             listener,
             client_auth: ClientAuth::Disabled,
-            origin_policy: OriginPolicy::default(),
+            origin_policy: OriginPolicy::any_host(Patterns::default()),
             max_connections: ADMIN_MAX_CONNECTIONS,
             routes,
         };

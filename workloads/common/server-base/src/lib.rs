@@ -3,6 +3,7 @@
 
 pub mod accept;
 pub mod address;
+pub mod auth;
 pub mod config;
 pub mod conn;
 pub mod dial;
@@ -14,7 +15,6 @@ pub mod http_listeners;
 pub mod listen;
 pub mod member_info;
 pub mod metrics;
-pub mod password;
 pub mod patterns;
 pub mod program;
 pub mod resolve;

@@ -36,6 +36,11 @@ impl Serialize for Patterns {
 }
 
 impl Patterns {
+    /// Whether the list has no pattern.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether any pattern matches `text`, which must be in lower case.
     pub fn matches(&self, text: &str) -> bool {
         self.0.iter().any(|pattern| pattern_matches(pattern, text))

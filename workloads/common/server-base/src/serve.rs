@@ -185,7 +185,7 @@ impl Server {
     /// Wraps the routes in the shared middleware. Rejected requests are counted too, and their bodies are drained.
     fn guarded(&mut self) -> Router {
         let guard = Arc::new(Guard {
-            origin_policy: std::mem::take(&mut self.config.origin_policy),
+            origin_policy: self.config.origin_policy.clone(),
             observer: RequestObserver {
                 listener: self.config.name,
                 metrics: self.requests.clone(),

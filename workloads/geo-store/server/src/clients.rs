@@ -3,14 +3,11 @@
 use std::sync::Arc;
 
 use quorate_geo_store_core::proto::FILE_DESCRIPTOR_SET;
-use quorate_grpc::password::guarded;
 use quorate_grpc::tools::{self, HealthReporter};
-use quorate_member_runtime::Member;
-use quorate_server_base::conn::ClientAuth;
+use quorate_member_runtime::{ClientListener, Member, password_check};
+use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fd_limit::FdLimit;
-use quorate_server_base::http::origin_policy::OriginPolicy;
-use quorate_server_base::http_listeners::{ADMIN_MAX_FDS, HttpListener};
-use quorate_server_base::password;
+use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use tokio::task::JoinHandle;
 
 use crate::data_dir::MAX_OPEN_TABLES;
@@ -25,7 +22,7 @@ const PEER_FDS: usize = 256;
 
 /// The client listeners before they open.
 pub struct ClientListeners {
-    password: Option<Arc<[u8]>>,
+    authenticator: Option<Authenticator>,
     /// The limit per listener.
     max_connections: usize,
 }
@@ -33,11 +30,10 @@ pub struct ClientListeners {
 impl ClientListeners {
     /// Reads the password, and divides the open-file limit.
     pub fn new(settings: &MemberSettings) -> anyhow::Result<Self> {
-        let password = settings.password_file.as_deref().map(password::read);
         let reserved = ADMIN_MAX_FDS + MAX_OPEN_TABLES + PEER_FDS;
         let wanted = settings.max_connections * 2;
         Ok(Self {
-            password: password.transpose()?.map(Arc::from),
+            authenticator: Authenticator::password(settings.password_file.as_deref())?,
             max_connections: FdLimit::raise().max_clients(reserved, wanted)?.div_ceil(2),
         })
     }
@@ -56,14 +52,16 @@ impl ClientListeners {
             HealthReporter::new(),
         );
         let routes = http::router(service.clone()).merge(grpc::router(service));
-        member.http.serve(HttpListener {
-            name: "client",
-            listener: member.bind_public("client", settings.client_port).await?,
-            client_auth: ClientAuth::Disabled,
-            origin_policy: OriginPolicy::default(),
-            max_connections: self.max_connections,
-            routes: guarded(routes, self.password.clone())
-                .merge(tools::routes(&health, FILE_DESCRIPTOR_SET)?),
+        let client = member.bind_public("client", settings.client_port).await?;
+        member.serve_clients(ClientListener {
+            public_routes: Some(tools::routes(&health, FILE_DESCRIPTOR_SET)?),
+            is_host_check_opt_in: true,
+            ..ClientListener::new(
+                client,
+                self.max_connections,
+                routes,
+                self.authenticator.clone(),
+            )
         });
         tokio::spawn(tools::report_health(
             health,
@@ -71,7 +69,7 @@ impl ClientListeners {
             status,
             member.stop.clone(),
         ));
-        let redis = resp::Server::new(handle.clone(), self.password);
+        let redis = resp::Server::new(handle.clone(), self.authenticator.map(password_check));
         let (tls, stop) = (member.info.tls.clone(), member.stop.clone());
         Ok(tokio::spawn(redis.serve(
             listener,

@@ -46,7 +46,7 @@ pub struct MemberSettings {
     /// Port for the operator's backup requests; open only with --backup-file
     #[arg(long, default_value_t = 7072)]
     pub admin_port: u16,
-    /// File with the password that clients must send
+    /// File with the password that clients must send; reloaded when it changes
     #[arg(long)]
     pub password_file: Option<PathBuf>,
 

@@ -88,6 +88,8 @@ impl MemberSettings {
             ("data_dir", self.data_dir.is_some()),
             ("policy_file", self.policy_file.is_some()),
             ("tls_dir", self.common.tls_dir.is_some()),
+            ("allowed_hosts", !self.common.allowed_hosts.is_empty()),
+            ("allowed_origins", !self.common.allowed_origins.is_empty()),
             ("kubernetes", self.kubernetes),
             ("backup_file", self.backup != BackupSettings::default()),
         ];

@@ -2,11 +2,12 @@
 
 use std::future::pending;
 
-use quorate_member_runtime::Member;
 use quorate_member_runtime::backup::{Backups, group_routes};
+use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupStatusSource;
 use quorate_multi_raft::admin::Admin;
 use quorate_multi_raft::lifecycle::{probe_liveness, run_until};
+use quorate_server_base::auth::Authenticator;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
 
@@ -21,6 +22,7 @@ use crate::watches::Watches;
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     let member = Member::start(build.kind(), &settings.common)?;
+    let authenticator = Authenticator::password(settings.password_file.as_deref())?;
     // Bind first, so that a port conflict does not cause an election.
     let client = member.bind_public("client", settings.client_port).await?;
     let peer = member.bind("peer", settings.raft.peer_port).await?;
@@ -35,19 +37,18 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
         group::start(&member, &settings, build, fds, watches.clone(), peer).await?;
 
     let api = Api::new(handle.group(GROUP), settings.clone(), watches);
-    member.http.serve(HttpListener {
-        name: "client",
-        listener: client,
-        client_auth: ClientAuth::Disabled,
-        origin_policy: settings.origin_policy(),
-        max_connections: fds.clients,
-        routes: (build.wrap_routes)(api.routes()),
-    });
+    let routes = (build.wrap_routes)(api.routes());
+    member.serve_clients(ClientListener::new(
+        client,
+        fds.clients,
+        routes,
+        authenticator,
+    ));
     member.http.serve(HttpListener {
         name: "admin",
         listener: admin,
         client_auth: ClientAuth::Required,
-        origin_policy: settings.origin_policy(),
+        origin_policy: settings.common.origin_policy(),
         max_connections: ADMIN_MAX_CONNECTIONS,
         routes: Admin::new(handle.group(GROUP), settings.request_timeout() * 2)
             .routes()

@@ -6,8 +6,6 @@ use std::time::Duration;
 use quorate_member_runtime::backup::BackupSettings;
 use quorate_member_runtime::{CommonSettings, RaftSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
-use quorate_server_base::http::origin_policy::OriginPolicy;
-use quorate_server_base::patterns::Patterns;
 use quorate_wire::raft_cluster as limits;
 use serde::Serialize;
 
@@ -37,13 +35,9 @@ pub struct MemberSettings {
     /// Port of the HTTP API for clients
     #[arg(long, default_value_t = 7070)]
     pub client_port: u16,
-
-    /// Host names accepted without TLS, in addition to the member's own: name,*.name,...
-    #[arg(long, default_value = "")]
-    pub allowed_hosts: Patterns,
-    /// Origins whose web pages may write: https://name,...
-    #[arg(long, default_value = "")]
-    pub allowed_origins: Patterns,
+    /// File with the password that clients must send; reloaded when it changes
+    #[arg(long)]
+    pub password_file: Option<PathBuf>,
 
     /// Time in milliseconds without a leader before a member starts an election; randomized up to twice this value
     #[arg(long, default_value_t = limits::ELECTION_TIMEOUT_MS.default as u64)]
@@ -114,12 +108,6 @@ impl MemberSettings {
             .saturating_add(self.max_key_bytes + COMMAND_OVERHEAD_BYTES)
     }
 
-    /// The accepted hosts and origins. Without TLS, only the member's own names and `allowed_hosts` are accepted.
-    pub fn origin_policy(&self) -> OriginPolicy {
-        let origins = self.allowed_origins.clone();
-        self.common.origin_policy(&self.allowed_hosts, origins)
-    }
-
     /// The request timeout.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.request_timeout_ms)
@@ -135,12 +123,6 @@ impl Settings for MemberSettings {
         ];
         self.common.check(&ports, errors);
         self.common.check_peer_address(errors);
-        if let Some(error) = self.allowed_hosts.host_error() {
-            errors.add("allowed_hosts", error);
-        }
-        if let Some(error) = self.allowed_origins.origin_error() {
-            errors.add("allowed_origins", error);
-        }
         if self.rebuild_from.is_some() && self.survivor().is_none() {
             errors.add("rebuild_from", "must be a member ID: 16 hexadecimal digits");
         }

@@ -3,15 +3,12 @@
 use std::sync::Arc;
 
 use axum::Router;
-use quorate_grpc::password::{Password, guarded};
 use quorate_grpc::tools::HealthReporter;
-use quorate_member_runtime::Member;
-use quorate_server_base::conn::ClientAuth;
+use quorate_member_runtime::{ClientListener, Member, password_check};
+use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::admission::Admission;
-use quorate_server_base::http::origin_policy::OriginPolicy;
-use quorate_server_base::http_listeners::{ADMIN_MAX_FDS, HttpListener};
-use quorate_server_base::password;
+use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use tokio::task::JoinHandle;
 
 use crate::envoy::Envoy;
@@ -26,7 +23,7 @@ use crate::settings::{MemberSettings, Mode};
 pub struct ClientListeners {
     /// The state of the gRPC health service.
     pub health: HealthReporter,
-    password: Option<Password>,
+    authenticator: Option<Authenticator>,
     /// The limit per listener.
     max_connections: usize,
 }
@@ -34,7 +31,6 @@ pub struct ClientListeners {
 impl ClientListeners {
     /// Reads the password, and divides the open-file limit.
     pub fn new(settings: &MemberSettings) -> anyhow::Result<Self> {
-        let password = settings.password_file.as_deref().map(password::read);
         let reserved = match settings.mode {
             Mode::Cluster => ADMIN_MAX_FDS + CLUSTER_FDS,
             Mode::Standalone => ADMIN_MAX_FDS,
@@ -42,7 +38,7 @@ impl ClientListeners {
         let wanted = settings.max_connections.saturating_mul(2);
         Ok(Self {
             health: HealthReporter::new(),
-            password: password.transpose()?.map(Password::from),
+            authenticator: Authenticator::password(settings.password_file.as_deref())?,
             max_connections: FdLimit::raise().max_clients(reserved, wanted)?.div_ceil(2),
         })
     }
@@ -55,20 +51,22 @@ impl ClientListeners {
         limiter: Arc<Limiter>,
     ) -> anyhow::Result<JoinHandle<()>> {
         let listener = member.bind_public("redis", settings.redis_port).await?;
-        member.http.serve(HttpListener {
-            name: "client",
-            listener: member.bind_public("client", settings.client_port).await?,
-            client_auth: ClientAuth::Disabled,
-            // Envoy sends the name of its upstream cluster as the host, so any host is accepted.
-            origin_policy: OriginPolicy::default(),
-            max_connections: self.max_connections,
-            routes: guarded(routes(settings, &limiter), self.password.clone())
-                .merge(grpc::tool_routes(&self.health)?),
+        let routes = routes(settings, &limiter);
+        let client = member.bind_public("client", settings.client_port).await?;
+        member.serve_clients(ClientListener {
+            public_routes: Some(grpc::tool_routes(&self.health)?),
+            is_host_check_opt_in: true,
+            ..ClientListener::new(
+                client,
+                self.max_connections,
+                routes,
+                self.authenticator.clone(),
+            )
         });
         let redis = Redis {
             limiter,
             tls: member.info.tls.clone(),
-            password: self.password,
+            password: self.authenticator.map(password_check),
             max_connections: self.max_connections,
             max_request_bytes: settings.max_request_bytes,
         };

@@ -5,9 +5,8 @@ pub mod commands;
 
 use std::sync::Arc;
 
-use quorate_grpc::password::Password;
 use quorate_member_runtime::resp::RespListener;
-use quorate_resp::Limits;
+use quorate_resp::{Limits, PasswordCheck};
 use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -26,8 +25,8 @@ pub struct Redis {
     pub limiter: Arc<Limiter>,
     /// With certificates clients speak TLS.
     pub tls: Option<Arc<Tls>>,
-    /// The password for `AUTH`, if one is required.
-    pub password: Option<Password>,
+    /// Checks the password of `AUTH`, if one is required.
+    pub password: Option<PasswordCheck>,
     /// Connections at a time.
     pub max_connections: usize,
     /// The largest request.
@@ -47,7 +46,7 @@ impl Redis {
                 request: self.max_request_bytes,
             },
         };
-        let session = || Session::new(&self.limiter, self.password.as_deref());
+        let session = || Session::new(&self.limiter, self.password.clone());
         listener.serve(stop, session).await;
     }
 }

@@ -31,7 +31,7 @@ pub struct MemberSettings {
     /// Directory for Raft state and for checkpoints of counters with windows longer than an hour
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// File with the password that clients must send
+    /// File with the password that clients must send; reloaded when it changes
     #[arg(long)]
     pub password_file: Option<PathBuf>,
 

@@ -14,6 +14,7 @@ use quorate_api::{RaftCluster, RaftClusterStatus, Status};
 use quorate_wire::GroupRequest;
 use serde_json::Value;
 
+use crate::common::auth::{export, password_flag, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
@@ -68,7 +69,9 @@ impl Kind for RaftClusters {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
+        let program = with_password(program, valid.auth.as_ref());
         vec![Pool {
+            flags: Vec::from_iter(valid.auth.is_some().then(password_flag)),
             survivor: valid.survivor.clone(),
             ..Pool::new(&valid.common, POOL, valid.members, program)
         }]
@@ -118,16 +121,22 @@ impl Kind for RaftClusters {
 
     /// A write and a read, by curl.
     fn example_commands(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
-        let (curl, url) = curl(
+        let (mut curl, url) = curl(
             legacy::names_of(resource),
             POOL,
             &resource.metadata,
             endpoint,
         );
-        vec![
+        let mut lines = Vec::new();
+        if let Some(auth) = &resource.spec.auth {
+            lines.push(export("PASSWORD", auth, &resource.metadata));
+            curl += r#" --oauth2-bearer "$PASSWORD""#;
+        }
+        lines.extend([
             format!("{curl} -X PUT --data 'hello' {url}/kv/greeting"),
             format!("{curl} {url}/kv/greeting"),
-        ]
+        ]);
+        lines
     }
 }
 

@@ -7,7 +7,6 @@ use quorate_api::spec::KindSpec;
 use super::constants::POOL;
 use super::legacy;
 use crate::common::backup::BackupPlan;
-use crate::common::canonical;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::client_names;
 use crate::common::rules::Rules;
@@ -24,6 +23,7 @@ pub struct ValidRaftCluster {
     pub(super) timing: Checked<api::RaftClusterTiming>,
     pub(super) snapshots: Checked<api::RaftClusterSnapshots>,
     pub(super) limits: Checked<api::RaftClusterLimits>,
+    pub(super) auth: Option<api::Auth>,
     pub(super) allowed_hosts: Vec<String>,
     pub(super) allowed_origins: Vec<String>,
     /// Whether the first release created it; see [`legacy`].
@@ -38,9 +38,11 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
     let spec = &resource.spec;
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     let (names, storage) = (legacy::names_of(resource), Some(&spec.storage));
-    let common = CommonSpec::checked(names, resource, spec.common(), storage, env, &mut errors);
+    let mut common = CommonSpec::checked(names, resource, spec.common(), storage, env, &mut errors);
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
-    allowed_hosts.extend(canonical::set(&spec.allowed_hosts));
+    // These two were released in the configuration file. As flags they would restart existing pods.
+    allowed_hosts.extend(common.allowed_hosts.take().into_iter().flatten());
+    let allowed_origins = std::mem::take(&mut common.allowed_origins);
     let status = resource
         .status
         .as_ref()
@@ -66,7 +68,8 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         snapshots: Checked::new(spec.snapshots.clone()),
         limits: Checked::new(spec.limits.clone()),
         allowed_hosts,
-        allowed_origins: canonical::set(&spec.allowed_origins),
+        allowed_origins,
+        auth: spec.auth.clone(),
         is_legacy: legacy::is_legacy(resource),
     };
     errors.into_result(valid)

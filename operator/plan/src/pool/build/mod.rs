@@ -6,6 +6,7 @@ mod backup;
 mod certificate;
 mod config;
 mod disruption_budget;
+mod flags;
 mod network;
 mod services;
 mod statefulset;

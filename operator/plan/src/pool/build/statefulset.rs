@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::{allowed_peers, backup, config, tokens};
+use super::{allowed_peers, backup, config, flags, tokens};
 use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -176,6 +176,7 @@ fn container(pool: &Pool, release: &Release, env: &Env) -> Container {
         image_pull_policy: Some("IfNotPresent".into()),
         // One image holds the binaries of all kinds.
         command: Some(vec![pool.program.binary.into()]),
+        args: flags::args(pool, env),
         ports: Some(ports.collect()),
         env: Some(environment(pool, env)),
         resources: Some(pods::requirements(&pool.resources)),

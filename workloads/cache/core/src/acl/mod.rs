@@ -89,6 +89,16 @@ impl Acl {
         self.users.insert(name.into(), user);
     }
 
+    /// Replaces the default user's passwords and keeps its permissions, as `requirepass` does.
+    pub fn set_password(&mut self, password: &[u8]) {
+        let configured = User::unrestricted(Some(password));
+        let mut user = self.users[DEFAULT_USER].clone();
+        user.needs_no_password = false;
+        user.password_hashes.clone_from(&configured.password_hashes);
+        self.set(DEFAULT_USER, user);
+        self.password_user = Some(configured);
+    }
+
     pub fn remove(&mut self, name: &str) -> bool {
         self.users.remove(name).is_some()
     }

@@ -1,7 +1,8 @@
 //! An ACL user: its passwords, and the commands, keys and channels that it may use. The rules have Redis's syntax.
 
-use quorate_resp::{glob, password_matches};
+use quorate_resp::glob;
 use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
 
 /// Redis's command categories. Some have no command here, and are accepted so that existing ACL files load.
 pub(crate) const CATEGORIES: [&str; 21] = [
@@ -194,7 +195,7 @@ impl User {
                 || self
                     .password_hashes
                     .iter()
-                    .any(|own| password_matches(given.as_bytes(), own.as_bytes())))
+                    .any(|own| given.as_bytes().ct_eq(own.as_bytes()).into()))
     }
 
     pub fn allows_command(

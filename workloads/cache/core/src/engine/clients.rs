@@ -35,6 +35,11 @@ impl Engine {
         self.services.acl.load(file, command::is_command)
     }
 
+    /// Replaces the default user's password. Authenticated connections stay open.
+    pub fn set_password(&mut self, password: &[u8]) {
+        self.services.acl.set_password(password);
+    }
+
     /// Whether an ACL user exists.
     pub fn has_user(&self, name: &str) -> bool {
         self.services.acl.users().contains_key(name)

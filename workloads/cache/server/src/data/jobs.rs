@@ -99,7 +99,7 @@ impl JobContext<'_> {
         reservation: &mut Reservation,
         more: usize,
     ) -> Result<(), ReserveError> {
-        if self.server.needs_auth(&self.session) {
+        if self.needs_auth() {
             return Err(ReserveError("NOAUTH Authentication required"));
         }
         self.server.reserve(reservation, more)?;
@@ -140,6 +140,16 @@ impl JobContext<'_> {
     /// The file is invalid.
     pub fn load_acl(&mut self, file: &str) -> Result<(), String> {
         self.server.engine.load_acl(file)
+    }
+
+    /// Replaces the default user's password. Authenticated connections stay open.
+    pub fn set_password(&mut self, password: &[u8]) {
+        self.server.engine.set_password(password);
+    }
+
+    /// Whether the job still has to authenticate.
+    pub fn needs_auth(&self) -> bool {
+        self.server.needs_auth(&self.session)
     }
 
     /// Sets the requests per second from which a key is hot.

@@ -1,6 +1,7 @@
 //! The Cache's HTTP API, for clients without a Redis library. Each request runs Redis commands on the data thread, which owns the
 //! keys.
 
+mod auth;
 mod batch;
 mod body;
 mod error;
@@ -12,14 +13,11 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::header::AUTHORIZATION;
 use ::http::{HeaderMap, Uri};
 use axum::Router;
 use axum::routing::{get, post};
-use bytes::Bytes;
 use quorate_resp::Request;
 use quorate_server_base::http::admission::Admission;
-use quorate_server_base::http::base64;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
@@ -27,6 +25,8 @@ use quorate_server_base::http::problem::{
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+pub use self::auth::authenticated;
+use self::auth::credentials;
 use self::error::{JobError, checked, outcome_unknown};
 use crate::cluster::NodeStatus;
 use crate::data::{DataHandle, JobContext, Limits, RespValue};
@@ -151,29 +151,6 @@ impl Api {
         let result = result.ok_or_else(outcome_unknown)?;
         result.map_err(|stop| self.to_http_error(stop, uri))
     }
-}
-
-/// The user and password of a Basic `Authorization` header.
-fn credentials(headers: &HeaderMap) -> Result<Option<(Bytes, Bytes)>, ApiError> {
-    let Some(header) = headers.get(AUTHORIZATION) else {
-        return Ok(None);
-    };
-    let given = header.to_str().ok().and_then(|text| {
-        let (scheme, given) = text.split_once(' ')?;
-        let given =
-            base64::decode(given.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-        let colon = given.iter().position(|byte| *byte == b':')?;
-        Some((given.slice(..colon), given.slice(colon + 1..)))
-    });
-    let Some((user, password)) = given else {
-        let message = "Give `Basic` and, in base64, `default:` and the password, as `curl -u default:PASSWORD` does.";
-        return Err(bad_request(AUTHORIZATION.as_str(), message));
-    };
-    let user = match user.is_empty() {
-        true => Bytes::from_static(b"default"),
-        false => user,
-    };
-    Ok(Some((user, password)))
 }
 
 /// Parses a positive number of milliseconds.

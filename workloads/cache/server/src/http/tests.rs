@@ -249,7 +249,9 @@ async fn requests_require_the_password() {
         ("Basic ZGVmYXVsdDpzZXNhbWU=", 204),
         ("Basic OnNlc2FtZQ==", 204),
         ("Basic ZGVmYXVsdDp3cm9uZw==", 401),
-        ("Bearer sesame", 400),
+        ("Bearer sesame", 204),
+        ("Bearer wrong", 401),
+        ("Digest sesame", 400),
     ] {
         let actual = member
             .status("PUT", "/cache/a", &[("authorization", authorization)], "1")

@@ -44,10 +44,9 @@ impl Broker {
         self.clients.muted_until(client)
     }
 
-    /// The permissions of an HTTP client with this user and password; `None` if it is not authenticated.
-    pub fn log_in(&self, credentials: Option<(String, Vec<u8>)>) -> Option<Access> {
-        let user = credentials
-            .and_then(|(user, password)| self.users.verify(&user, &password).then_some(user));
+    /// The permissions of an HTTP client that has authenticated as `user`; `None` if it needed to
+    /// authenticate and has not.
+    pub fn log_in(&self, user: Option<String>) -> Option<Access> {
         (self.policy.is_none() || user.is_some()).then(|| {
             self.access(Arc::new(Identity {
                 user,

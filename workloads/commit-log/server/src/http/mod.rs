@@ -26,6 +26,7 @@ use quorate_server_base::http::problem::{
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+pub use self::auth::CHALLENGE;
 use self::error::unavailable;
 use crate::data::BrokerHandle;
 

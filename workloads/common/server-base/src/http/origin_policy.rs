@@ -14,14 +14,14 @@ use http::uri::Authority;
 use http::{HeaderMap, Method, StatusCode};
 
 use super::problem::ApiError;
-use super::strict;
+use super::{grpc, strict};
 use crate::patterns::Patterns;
 
 /// The header in which a browser reports how a request's origin relates to its target (W3C Fetch Metadata).
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
 /// The hosts and origins that a listener accepts.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct OriginPolicy {
     /// The listener's own host names. `None` accepts any host.
     names: Option<BTreeSet<String>>,
@@ -59,6 +59,10 @@ impl OriginPolicy {
             Ok(authority) => authority,
             Err(invalid) => return Some(invalid.into_response()),
         };
+        // gRPC clients choose the authority freely: Envoy sends the name of its upstream cluster.
+        if grpc::is_call(request) && !request.headers().contains_key(ORIGIN) {
+            return None;
+        }
         let checked = self.check(request.method(), authority.as_ref(), request.headers());
         checked.err().map(IntoResponse::into_response)
     }
@@ -194,6 +198,24 @@ mod tests {
         }
         let any = OriginPolicy::any_host(Patterns::default());
         assert_eq!(rejected_field(&any, Method::PUT, "evil.example", &[]), None);
+    }
+
+    #[test]
+    fn grpc_is_exempt_but_its_content_type_alone_is_not() {
+        for (version, served) in [
+            (http::Version::HTTP_2, true),
+            (http::Version::HTTP_11, false),
+        ] {
+            let request = Request::post("http://upstream/a.B/C")
+                .version(version)
+                .header("host", "upstream")
+                .header("content-type", "application/grpc");
+            let rejection = callers().rejection(&request.body(axum::body::Body::empty()).unwrap());
+            assert_eq!(
+                rejection.map(|it| it.status().as_u16()),
+                (!served).then_some(403)
+            );
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ async fn start(
         name: "client",
         listener,
         client_auth: ClientAuth::Disabled,
-        origin_policy: OriginPolicy::default(),
+        origin_policy: OriginPolicy::any_host(Default::default()),
         max_connections,
         routes,
     };

@@ -21,7 +21,7 @@ mod tests;
 use std::sync::Arc;
 
 use quorate_member_runtime::resp::RespListener;
-use quorate_resp::{Connection, Limits, ServerInfo};
+use quorate_resp::{Connection, Limits, PasswordCheck, ServerInfo};
 use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -39,14 +39,14 @@ const SERVER: ServerInfo = ServerInfo {
 /// The state that all Redis connections share.
 pub struct Server {
     handle: Handle,
-    password: Option<Arc<[u8]>>,
+    password: Option<PasswordCheck>,
     cursors: Arc<Cursors>,
     last_client_id: i64,
 }
 
 impl Server {
     /// Creates the server. With a password, clients must send `AUTH` first.
-    pub fn new(handle: Handle, password: Option<Arc<[u8]>>) -> Self {
+    pub fn new(handle: Handle, password: Option<PasswordCheck>) -> Self {
         Self {
             handle,
             password,

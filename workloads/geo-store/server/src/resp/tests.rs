@@ -19,9 +19,11 @@ struct TestClient {
 }
 
 impl TestClient {
-    async fn connect(password: Option<&str>) -> Self {
+    async fn connect(password: Option<&'static str>) -> Self {
         let member = TestMember::start().await;
-        let password = password.map(|it| it.as_bytes().into());
+        let password = password.map(|it| -> quorate_resp::PasswordCheck {
+            std::sync::Arc::new(move |given| given == it.as_bytes())
+        });
         Self {
             session: Server::new(member.handle.clone(), password).session(),
             parser: Parser::new(Limits::UNAUTHENTICATED),

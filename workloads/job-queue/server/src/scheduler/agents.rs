@@ -1,43 +1,42 @@
 //! The gRPC service for worker agents.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use quorate_job_queue_core::controller::{Call, Reply};
 use quorate_job_queue_core::error::Error;
 use quorate_job_queue_core::proto::{SyncRequest, SyncResponse};
-use tonic::service::interceptor::InterceptedService;
+use quorate_server_base::auth::{Authenticator, Challenge, authenticated};
 use tonic::{Request, Response, Status};
 
 use super::handle::Handle;
-use super::tokens::Principal;
+use super::tokens::{CHALLENGE, Role};
 use crate::transport::MAX_MESSAGE_BYTES;
 use crate::transport::agent_server::{Agent, AgentServer};
 
-pub(super) fn routes(handle: Arc<Handle>) -> Router {
-    let server = AgentServer::from_arc(handle.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    // An interceptor runs before the message is read.
-    let authenticate = move |mut request: Request<()>| {
-        let principal = handle
-            .tokens
-            .borrow()
-            .authenticate(request.metadata().as_ref());
-        request.extensions_mut().insert(
-            principal
-                .ok_or_else(|| Status::unauthenticated("the pool's token is missing or wrong"))?,
-        );
-        Ok(request)
+/// How long a pool's replaced token stays valid. The kubelet may update a worker's copy a minute or
+/// two after the scheduler's, and the worker's leases would expire in between.
+const TOKEN_GRACE_PERIOD: Duration = Duration::from_secs(180);
+
+pub(super) fn routes(handle: Arc<Handle>, tokens: Authenticator) -> Router {
+    let server = AgentServer::from_arc(handle).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let routes = Router::new().route_service("/quorate.jobqueue.v1.Agent/Sync", server);
+    let challenge = Challenge {
+        hint: "the pool's token is missing or wrong",
+        ..CHALLENGE
     };
-    Router::new().route_service(
-        "/quorate.jobqueue.v1.Agent/Sync",
-        InterceptedService::new(server, authenticate),
+    authenticated(
+        routes,
+        tokens.with_grace_period(TOKEN_GRACE_PERIOD),
+        challenge,
     )
 }
 
 #[tonic::async_trait]
 impl Agent for Handle {
     async fn sync(&self, request: Request<SyncRequest>) -> Result<Response<SyncResponse>, Status> {
-        if request.extensions().get() != Some(&Principal::Pool(request.get_ref().pool.clone())) {
+        if Role::of(request.extensions()) != Some(Role::Pool(request.get_ref().pool.clone())) {
             return Err(Status::permission_denied(
                 "the token does not belong to this pool",
             ));

@@ -17,8 +17,6 @@ use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::tokens::Tokens;
-
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Short, so that an agent's call never waits behind many others.
 const QUEUE_CAPACITY: usize = 256;
@@ -32,7 +30,6 @@ pub(super) struct Handle {
     pub group: GroupHandle,
     pub events: mpsc::Sender<Event<ReplyTo>>,
     pub policy: watch::Sender<Arc<Policy>>,
-    pub tokens: watch::Sender<Tokens>,
     /// Present while this scheduler leads.
     pub report: watch::Sender<Option<Report>>,
     pub commits: watch::Sender<()>,
@@ -55,7 +52,6 @@ impl Handle {
             group,
             events,
             policy: watch::Sender::new(policy),
-            tokens: watch::Sender::default(),
             report: watch::Sender::default(),
             commits: watch::Sender::default(),
             problems: watch::Sender::default(),

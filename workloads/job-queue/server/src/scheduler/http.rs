@@ -18,7 +18,7 @@ use super::forward::{Forwarder, to_leader};
 use super::handle::Handle;
 use super::problems::problem;
 use super::query::{Query, document, idempotency_key};
-use super::tokens::Principal;
+use super::tokens::{CHALLENGE, Role};
 use super::{csv, streams};
 
 type Shared = State<Arc<Handle>>;
@@ -82,15 +82,13 @@ pub(super) fn routes(handle: &Arc<Handle>, forwarder: Option<Arc<Forwarder>>) ->
 }
 
 async fn authenticate(State(handle): Shared, mut request: HttpRequest, next: Next) -> Response {
-    let principal = handle.tokens.borrow().authenticate(request.headers());
-    request.extensions_mut().insert(match principal {
-        Some(Principal::Admin) => Caller::Admin(None),
-        Some(Principal::Tenant(name)) if handle.policy.borrow().tenant(&name).is_some() => Caller::Tenant(name),
-        _ => {
-            let detail = "send a tenant's token as `Authorization: Bearer TOKEN`; it is in the Secret NAME-job-tenant-TENANT";
-            let error = ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", "Unauthorized", detail);
-            return ([(header::WWW_AUTHENTICATE, "Bearer")], error).into_response();
+    let role = Role::of(request.extensions());
+    request.extensions_mut().insert(match role {
+        Some(Role::Admin) => Caller::Admin(None),
+        Some(Role::Tenant(name)) if handle.policy.borrow().tenant(&name).is_some() => {
+            Caller::Tenant(name)
         }
+        _ => return CHALLENGE.into_response(),
     });
     next.run(request).await
 }

@@ -21,11 +21,12 @@ use anyhow::Context;
 use quorate_job_queue_core::controller::{Event, JobController, Output};
 use quorate_job_queue_core::machine::JobMachine;
 use quorate_job_queue_core::state::Rows;
-use quorate_member_runtime::Member;
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupAccess;
 use quorate_rocks::RocksOptions;
+use quorate_server_base::auth::authenticated;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::origin_policy::OriginPolicy;
@@ -38,6 +39,7 @@ use crate::transport::CONNECT_TIMEOUT;
 use forward::Forwarder;
 use handle::{Handle, ReplyTo};
 use metrics::Metrics;
+use tokens::CHALLENGE;
 
 const MAX_CONNECTIONS: usize = 4096;
 /// The Raft log makes the state durable. Reads are rare, because the leader has the rows in memory.
@@ -71,7 +73,7 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
     )
     .await?;
     let (handle, events) = Handle::new(group.handle(), policy.clone(), member.stop.clone());
-    reload::tokens(&handle, &settings.token_dir).await;
+    let tokens = tokens::authenticator(&settings.token_dir);
 
     let started = Instant::now();
     let controller = JobController::new(
@@ -91,7 +93,7 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
     tokio::spawn(reload::run(
         handle.clone(),
         policy_file,
-        settings.token_dir.clone(),
+        tokens.clone(),
         member.heartbeat.clone(),
     ));
     if settings.kubernetes {
@@ -103,24 +105,24 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         member.info.name.clone(),
         member.peer_config(settings.bus_port, CONNECT_TIMEOUT),
     );
+    let routes = http::routes(&handle, Some(forwarder));
+    member.serve_clients(ClientListener {
+        challenge: CHALLENGE,
+        is_host_check_opt_in: true,
+        ..ClientListener::new(client, max_connections, routes, Some(tokens.clone()))
+    });
     for (name, listener, client_auth, routes) in [
-        (
-            "client",
-            client,
-            ClientAuth::Disabled,
-            http::routes(&handle, Some(forwarder)),
-        ),
         (
             "bus",
             bus,
             ClientAuth::Required,
-            http::routes(&handle, None),
+            authenticated(http::routes(&handle, None), tokens.clone(), CHALLENGE),
         ),
         (
             "agent",
             agent,
             ClientAuth::Disabled,
-            agents::routes(handle.clone()),
+            agents::routes(handle.clone(), tokens),
         ),
     ] {
         // Every request needs a token, so DNS rebinding gains nothing.

@@ -1,16 +1,15 @@
-//! Keeps the policy, the tokens and the controller's wall clock current.
+//! Keeps the policy, the tokens' status and the controller's wall clock current.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_job_queue_core::controller::Event;
+use quorate_server_base::auth::Authenticator;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::job_queue::Policy;
 
 use super::handle::Handle;
-use super::tokens::Tokens;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -28,27 +27,11 @@ pub(super) async fn next_policy(file: &mut WatchedFile) -> Result<Arc<Policy>, S
         .map_err(|error| format!("cannot load {}: {error}", file.path().display()))
 }
 
-pub(super) async fn tokens(handle: &Handle, dir: &Path) {
-    let path = dir.to_owned();
-    let read = tokio::task::spawn_blocking(move || Tokens::read(&path)).await;
-    let problem = match read.unwrap_or_else(|error| Err(error.into())) {
-        Ok((tokens, problem)) => {
-            handle.tokens.send_replace(tokens);
-            problem
-        }
-        Err(error) => Some(format!(
-            "cannot read the tokens in {}: {error}",
-            dir.display()
-        )),
-    };
-    handle.set_problem("BadToken", problem);
-}
-
 /// Liveness fails if the controller stops taking events.
 pub(super) async fn run(
     handle: Arc<Handle>,
     mut policy_file: WatchedFile,
-    token_dir: PathBuf,
+    tokens: Authenticator,
     heartbeat: Heartbeat,
 ) {
     let policies = async {
@@ -65,8 +48,8 @@ pub(super) async fn run(
         while let Ok(permit) = handle.events.reserve().await {
             permit.send(Event::WallClock(wall_clock()));
             heartbeat.touch();
+            handle.set_problem("BadToken", tokens.problem());
             tokio::time::sleep(POLL_INTERVAL).await;
-            tokens(&handle, &token_dir).await;
         }
     };
     tokio::select! {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_member_runtime::resp::Handler;
 use quorate_rate_limiter_core::{Action, Algorithm, DecisionMode, Descriptor, Quota, Unit, Window};
-use quorate_resp::{Args, Connection, Parser, ServerInfo, integer};
+use quorate_resp::{Args, Connection, Parser, PasswordCheck, ServerInfo, integer};
 
 use crate::headers::seconds;
 use crate::limiter::{Limiter, MAX_CONCURRENT_CHECKS};
@@ -65,10 +65,10 @@ impl Handler for Session {
 }
 
 impl Session {
-    pub fn new(limiter: &Arc<Limiter>, password: Option<&[u8]>) -> Self {
+    pub fn new(limiter: &Arc<Limiter>, password: Option<PasswordCheck>) -> Self {
         Self {
             limiter: Arc::clone(limiter),
-            connection: Connection::new(SERVER, password.map(Arc::from)),
+            connection: Connection::new(SERVER, password),
         }
     }
 

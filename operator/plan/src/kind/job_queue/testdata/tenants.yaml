@@ -4,6 +4,8 @@ metadata:
   name: batch
   namespace: default
 spec:
+  allowedHosts: [jobs.example.com]
+  allowedOrigins: ["https://panel.example.com"]
   tls: { secretName: certificates }
   tenants:
     - { name: ml, weight: 3, namespace: ml, quota: { gpu: 4 } }

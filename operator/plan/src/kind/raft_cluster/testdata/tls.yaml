@@ -6,6 +6,7 @@ metadata:
   namespace: default
   uid: 11111111-2222-3333-4444-555555555555
 spec:
+  auth: { secretName: password }
   members: 3
   tls:
     secretName: demo-certificates

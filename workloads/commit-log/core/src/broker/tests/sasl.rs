@@ -91,20 +91,11 @@ fn tokens_have_no_header_after_handshake_v0() {
 }
 
 #[test]
-fn an_http_login_needs_the_current_password() {
+fn an_http_client_needs_a_user_if_authentication_is_required() {
     assert!(Harness::new().broker.log_in(None).is_some());
-    let mut lab = with_alice();
-    lab.broker.set_users(
-        lab.broker
-            .users
-            .with_passwords(&[("alice".into(), "new".into())].into()),
-    );
-    let found = [None, Some("right"), Some("new")].map(|password| {
-        lab.broker
-            .log_in(password.map(|it| ("alice".into(), it.into())))
-            .is_some()
-    });
-    assert_eq!(found, [false, false, true]);
+    let lab = with_alice();
+    assert!(lab.broker.log_in(None).is_none());
+    assert!(lab.broker.log_in(Some("alice".into())).is_some());
 }
 
 #[test]

@@ -1,0 +1,95 @@
+//! The client listener: the middleware stack around a kind's HTTP and gRPC routes.
+
+use std::sync::Arc;
+
+use axum::Router;
+use quorate_resp::PasswordCheck;
+use quorate_server_base::auth::{Authenticator, Challenge, authenticated};
+use quorate_server_base::conn::ClientAuth;
+use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::http_listeners::HttpListener;
+use tokio::net::TcpListener;
+
+use crate::lifecycle::Member;
+
+/// A port for HTTP and gRPC clients. A request passes, in order: the connection limit, TLS, metrics
+/// and tracing, the host and origin checks, and authentication.
+pub struct ClientListener {
+    /// The name in logs and metrics.
+    pub name: &'static str,
+    /// The open port.
+    pub listener: TcpListener,
+    /// The limit on concurrent connections.
+    pub max_connections: usize,
+    /// The kind's API.
+    pub routes: Router,
+    /// Routes that need no credentials, such as gRPC health checks.
+    pub public_routes: Option<Router>,
+    /// Without it, requests reach the routes with no principal.
+    pub authenticator: Option<Authenticator>,
+    /// The response to missing or wrong credentials.
+    pub challenge: Challenge,
+    /// Whether `Host` is checked only if `allowed-hosts` is set. For kinds released without the check.
+    pub is_host_check_opt_in: bool,
+    /// Whether connections use small buffers, which limits request headers to 16 KiB.
+    pub is_low_memory: bool,
+}
+
+impl ClientListener {
+    /// The listener `client`, with every check on.
+    pub fn new(
+        listener: TcpListener,
+        max_connections: usize,
+        routes: Router,
+        authenticator: Option<Authenticator>,
+    ) -> Self {
+        Self {
+            name: "client",
+            listener,
+            max_connections,
+            routes,
+            public_routes: None,
+            authenticator,
+            challenge: Challenge::PASSWORD,
+            is_host_check_opt_in: false,
+            is_low_memory: false,
+        }
+    }
+}
+
+impl Member {
+    /// Serves clients until shutdown.
+    pub fn serve_clients(&self, clients: ClientListener) {
+        let mut routes = clients.routes;
+        if let Some(authenticator) = clients.authenticator {
+            routes = authenticated(routes, authenticator, clients.challenge);
+        }
+        if let Some(public) = clients.public_routes {
+            routes = routes.merge(public);
+        }
+        let origin_policy =
+            if clients.is_host_check_opt_in && self.settings.allowed_hosts.is_empty() {
+                OriginPolicy::any_host(self.settings.allowed_origins.clone())
+            } else {
+                self.settings.origin_policy()
+            };
+        let config = HttpListener {
+            name: clients.name,
+            listener: clients.listener,
+            client_auth: ClientAuth::Disabled,
+            origin_policy,
+            max_connections: clients.max_connections,
+            routes,
+        };
+        if clients.is_low_memory {
+            self.http.serve_low_memory(config);
+        } else {
+            self.http.serve(config);
+        }
+    }
+}
+
+/// Adapts an authenticator to `AUTH` and `HELLO` on a Redis protocol port.
+pub fn password_check(authenticator: Authenticator) -> PasswordCheck {
+    Arc::new(move |password| authenticator.authenticate(None, password).is_some())
+}

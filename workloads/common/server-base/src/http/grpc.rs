@@ -1,0 +1,27 @@
+//! Recognizes and refuses gRPC calls on a port that also serves HTTP.
+
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use http::header::CONTENT_TYPE;
+use http::{Method, Version};
+
+const GRPC: &str = "application/grpc";
+
+/// Whether a request is a gRPC call. A web page can set the content type, but browsers do not speak
+/// HTTP/2 without TLS.
+pub fn is_call(request: &Request) -> bool {
+    request.version() == Version::HTTP_2
+        && request.method() == Method::POST
+        && (request.headers().get(CONTENT_TYPE))
+            .is_some_and(|it| it.as_bytes().starts_with(GRPC.as_bytes()))
+}
+
+/// A Trailers-Only response with the status UNAUTHENTICATED.
+pub fn unauthenticated(message: &'static str) -> Response {
+    [
+        ("content-type", GRPC),
+        ("grpc-status", "16"),
+        ("grpc-message", message),
+    ]
+    .into_response()
+}
