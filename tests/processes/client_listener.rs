@@ -208,7 +208,7 @@ fn every_kind_needs_credentials_and_reloads_them() -> Result<()> {
     let get = format!("quorate kv --at {} get greeting", host.endpoints()?[0]);
     host.fails(&get, "set QUORATE_KV_PASSWORD")?;
     ensure!(host.sh(&format!("QUORATE_KV_PASSWORD={NEW} {get}"))? == "hello");
-    host.sh("timeout 90 quorate jobs submit --wait -- true")?;
+    host.sh("timeout 90 quorate jobs submit -- true")?;
 
     rotate("")?;
     for target in &targets {
