@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_testkit::Up;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -23,23 +24,26 @@ pub struct LocalHost {
 impl LocalHost {
     pub fn start(kind: &'static str) -> Result<Self> {
         let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
-        // `up` refuses to start without a resource.
-        let placeholder = json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter", "metadata": { "name": "placeholder" }, "spec": { "paused": true } });
         let up = Up::start(
             &quorate(),
             &folder.path().join("state"),
-            &["-f", &write_documents(folder.path(), &[placeholder])?],
+            &["-f", &write_documents(folder.path(), &[placeholder()])?],
         )?;
-        up.wait("up responds", DEADLINE, || {
-            up.run(&["delete", "ratelimiter", "placeholder"])
-                .map(|_| true)
-        })?;
+        delete_placeholder(&up)?;
         Ok(Self {
             up,
             folder,
             kind,
             _lock,
         })
+    }
+
+    /// Restarts `up`, so that changes of its arguments and environment apply.
+    pub fn restart(&mut self) -> Result<()> {
+        self.up.stop(Signal::TERM, DEADLINE)?;
+        write_documents(self.folder.path(), &[placeholder()])?;
+        self.up.start_again()?;
+        delete_placeholder(&self.up)
     }
 
     /// The trimmed output of a shell command.
@@ -98,4 +102,16 @@ impl LocalHost {
         self.sh("quorate get pvc -o name | xargs -r quorate delete")
             .map(drop)
     }
+}
+
+/// `up` refuses to start without a resource.
+fn placeholder() -> Value {
+    json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter", "metadata": { "name": "placeholder" }, "spec": { "paused": true } })
+}
+
+fn delete_placeholder(up: &Up) -> Result<()> {
+    up.wait("up responds", DEADLINE, || {
+        up.run(&["delete", "ratelimiter", "placeholder"])
+            .map(|_| true)
+    })
 }

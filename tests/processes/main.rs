@@ -25,3 +25,4 @@ mod rollouts;
 mod shared_ca;
 mod shell;
 mod test_lock;
+mod traces;

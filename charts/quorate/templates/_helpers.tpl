@@ -55,6 +55,9 @@
 {{- with .Values.prometheusTokenSecret }}
 {{- $secrets = append $secrets (dict "secret" . "volume" "prometheus-token" "key" "token" "variable" "QUORATE_PROMETHEUS_TOKEN_FILE") }}
 {{- end }}
+{{- with (.Values.tracing).caSecretName }}
+{{- $secrets = append $secrets (dict "secret" . "volume" "tracing-ca" "key" "ca.crt" "variable" "OTEL_EXPORTER_OTLP_CERTIFICATE") }}
+{{- end }}
 {{- toJson $secrets }}
 {{- end }}
 
@@ -75,13 +78,25 @@
 {{- toJson $mounts }}
 {{- end }}
 
-{{- /* The variables after the fixed ones: the paths of mounted Secrets, then the value `env`. */}}
+{{- /* The variables after the fixed ones: the paths of mounted Secrets, tracing, then the value `env`. */}}
 {{- define "quorate.env" }}
 {{- $env := list }}
 {{- $own := include "quorate.ownEnv" . | fromJsonArray }}
 {{- range include "quorate.secrets" . | fromJsonArray }}
 {{- $env = append $env (dict "name" .variable "value" (print "/etc/quorate/" .volume "/" .key)) }}
-{{- $own = append $own .variable }}
+{{- end }}
+{{- with (.Values.tracing).endpoint }}
+{{- $env = append $env (dict "name" "OTEL_EXPORTER_OTLP_ENDPOINT" "value" .) }}
+{{- end }}
+{{- with (.Values.tracing).sampling }}
+{{- $env = append $env (dict "name" "OTEL_TRACES_SAMPLER" "value" "parentbased_traceidratio") }}
+{{- $env = append $env (dict "name" "OTEL_TRACES_SAMPLER_ARG" "value" (replace "%" "e-2" .)) }}
+{{- end }}
+{{- with (.Values.tracing).headersSecretName }}
+{{- $env = append $env (dict "name" "OTEL_EXPORTER_OTLP_HEADERS" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" "headers"))) }}
+{{- end }}
+{{- range $env }}
+{{- $own = append $own .name }}
 {{- end }}
 {{- range .Values.env }}
 {{- if has .name $own }}

@@ -17,8 +17,11 @@ pub struct Up {
     quorate: PathBuf,
     state: PathBuf,
     log: PathBuf,
-    arguments: Vec<String>,
+    /// The arguments of `up`, for [`Up::start_again`].
+    pub arguments: Vec<String>,
     child: Option<Child>,
+    /// More environment variables, for [`Up::start_again`].
+    pub env: Vec<(&'static str, String)>,
 }
 
 /// A member as `quorate get pods` and the resource's status show it.
@@ -43,6 +46,7 @@ impl Up {
             log,
             arguments,
             child: None,
+            env: Vec::new(),
         };
         up.start_again()?;
         Ok(up)
@@ -55,6 +59,7 @@ impl Up {
         let child = Command::new(&self.quorate)
             .arg("up")
             .args(&self.arguments)
+            .envs(self.env.clone())
             .env("QUORATE_STATE_DIR", &self.state)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

@@ -4,7 +4,7 @@ use schemars::Schema;
 
 use crate::common::{
     Logging, Monitoring, NetworkPolicy, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo,
-    Tls,
+    Tls, Tracing,
 };
 
 /// Declares a kind's spec and its custom resource. The struct lists the kind's own attributes and fields, and the macro adds
@@ -90,6 +90,9 @@ macro_rules! custom_resource {
             /// Log format and filter.
             #[serde(default)]
             pub logging: $crate::Logging,
+            /// OpenTelemetry trace export. Off if absent.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub tracing: Option<$crate::Tracing>,
             /// Canary steps and rollback policy. If absent, members are updated one at a time.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub rollout: Option<$crate::RolloutSpec>,
@@ -119,6 +122,7 @@ macro_rules! custom_resource {
                     monitoring: &self.monitoring,
                     slo: &self.slo,
                     logging: &self.logging,
+                    tracing: self.tracing.as_ref(),
                     rollout: self.rollout.as_ref(),
                     paused: self.paused,
                     pods: &self.pods,
@@ -151,6 +155,7 @@ pub struct CommonFields<'a> {
     pub monitoring: &'a Monitoring,
     pub slo: &'a Slo,
     pub logging: &'a Logging,
+    pub tracing: Option<&'a Tracing>,
     pub rollout: Option<&'a RolloutSpec>,
     pub paused: bool,
     pub pods: &'a Pods,

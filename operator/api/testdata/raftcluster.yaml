@@ -209,6 +209,26 @@
 - case: a log filter that is none
   spec: { logging: { filter: "foo=bar=baz" } }
   error: logging.filter must be levels by module
+- case: tracing with every field
+  spec: { tracing: { endpoint: "https://[fd00::1]:4318/otlp", sampling: 0.5%, headersSecretName: a, caSecretName: b } }
+- case: tracing over gRPC
+  spec: { tracing: { endpoint: "grpc://otel:4317" } }
+  error: gRPC is not supported
+- case: sampling above 100%
+  spec: { tracing: { endpoint: "http://otel:4318", sampling: 101% } }
+  error: tracing.sampling must be
+- case: a collector port out of range
+  spec: { tracing: { endpoint: "http://otel:70000" } }
+  error: invalid host or port
+  by: Guard
+- case: a collector CA without https
+  spec: { tracing: { endpoint: "http://otel", caSecretName: ca } }
+  error: needs an https endpoint
+  by: Guard
+- case: an external collector without egress
+  spec: { tracing: { endpoint: "https://otel.example.com" }, networkPolicy: { egress: [] } }
+  error: needs a rule for the collector
+  by: Guard
 - case: a log filter with a space
   spec: { logging: { filter: "info, quorate_multi_raft=debug" } }
   error: logging.filter must be levels by module

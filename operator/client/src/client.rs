@@ -182,9 +182,12 @@ impl Client {
             }
             None => Bytes::new(),
         };
-        let request = request
+        let mut request = request
             .body(Full::new(body))
             .map_err(|_| Error::BadUrl(url.to_owned()))?;
+        if request.method() != Method::GET {
+            quorate_telemetry::inject(request.headers_mut());
+        }
         with_timeout(timeout, url, async {
             let response = self.http.request(request).await;
             let response = response.map_err(|error| Error::unreachable(url, &error))?;

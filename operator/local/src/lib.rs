@@ -41,6 +41,7 @@ mod start_time;
 mod state_dir;
 mod store;
 mod supervisor;
+mod telemetry;
 mod up;
 
 pub use admission::Applied;

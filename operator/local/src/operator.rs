@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
 use quorate_plan::AnyKind;
+use quorate_telemetry::Span;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -157,7 +158,20 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
         objects.mark_unchanged();
         members.mark_unchanged();
         let started_at = Instant::now();
-        let pause = match reconcile(&mut host, kind, &key, &mut expectations).await {
+        let mut span = Span::reconcile(&kind.names().kind, &key.namespace, &key.name);
+        let result = span
+            .scope(reconcile(&mut host, kind, &key, &mut expectations))
+            .await;
+        match &result {
+            Ok(ReconcileOutcome::Done { actions, .. }) if !actions.is_empty() => {
+                span.set("quorate.actions", actions.join(","))
+            }
+            Ok(ReconcileOutcome::Rejected(_)) => span.fail("the spec is invalid"),
+            Ok(_) => {}
+            Err(failure) => span.fail(failure),
+        }
+        drop(span);
+        let pause = match result {
             Ok(ReconcileOutcome::Gone) => return,
             Ok(ReconcileOutcome::Rejected(message)) => {
                 node.notify_once(format!("{}: {message}", key.name));

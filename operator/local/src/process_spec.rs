@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, Container, KeyToPath, Pod, Secret, SecretVolumeSource, Volume,
+    ConfigMap, Container, KeyToPath, Pod, Secret, SecretKeySelector, SecretVolumeSource, Volume,
 };
 
 use crate::launch::{Launch, PodFiles, write_mounted};
@@ -78,7 +78,17 @@ pub(crate) fn prepare_process(
         "QUORATE_HOSTS_FILE".to_owned(),
         dir.hosts_file().display().to_string(),
     );
+    env.extend(inherited_otel_variables(container));
     for variable in container.env.iter().flatten() {
+        if let Some(selector) = variable
+            .value_from
+            .as_ref()
+            .and_then(|from| from.secret_key_ref.as_ref())
+        {
+            let value = secret_value(pod, selector, store)?;
+            env.extend(value.map(|value| (variable.name.clone(), value)));
+            continue;
+        }
         let value = match (
             &variable.value,
             variable
@@ -127,6 +137,39 @@ pub(crate) fn prepare_process(
         liveness: probe(&container.liveness_probe)?,
         readiness: probe(&container.readiness_probe)?,
     })
+}
+
+/// The `OTEL_*` variables of `up`, without its service name. A container with its own endpoint
+/// inherits none, so that one collector never gets the credentials of another.
+fn inherited_otel_variables(container: &Container) -> impl Iterator<Item = (String, String)> {
+    let mut own = container.env.iter().flatten();
+    let inherits = !own.any(|it| it.name.starts_with("OTEL_") && it.name.ends_with("_ENDPOINT"));
+    std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+        .filter(move |(name, _)| {
+            inherits && name.starts_with("OTEL_") && name != "OTEL_SERVICE_NAME"
+        })
+}
+
+/// The value of a `secretKeyRef`; `None` if it is optional and missing.
+fn secret_value(
+    pod: &Pod,
+    selector: &SecretKeySelector,
+    store: &Store,
+) -> anyhow::Result<Option<String>> {
+    let SecretKeySelector {
+        name,
+        key,
+        optional,
+    } = selector;
+    let namespace = pod.metadata.namespace.as_deref().unwrap_or("default");
+    let secret: Option<Secret> = store.get_as("secrets", namespace, name);
+    let value = secret.and_then(|secret| secret.data?.remove(key));
+    anyhow::ensure!(
+        value.is_some() || *optional == Some(true),
+        "there is no Secret `{name}` with the key `{key}` in namespace {namespace}; add it with `quorate apply -f FILE`"
+    );
+    Ok(value.map(|value| String::from_utf8_lossy(&value.0).into_owned()))
 }
 
 /// `$(NAME)` as Kubernetes expands it: `$$` is one `$`, an unknown name stays as it is written.

@@ -86,6 +86,7 @@ impl Up {
         let subnet = claim_subnet(&dir)?;
         let (notices, received) = mpsc::unbounded_channel();
         let node = Arc::new(Node::new(dir, types, images, launcher, subnet, notices)?);
+        crate::telemetry::init(&node)?;
         for warning in node.store.load_warnings() {
             node.notify(warning.clone());
         }
@@ -153,6 +154,7 @@ impl Up {
     /// If the operator task panicked.
     pub async fn wait(&mut self) -> anyhow::Result<()> {
         (&mut self.operator).await?;
+        quorate_telemetry::shutdown();
         if self.moved_error().is_none() {
             let _ = std::fs::remove_file(self.node.dir.control_socket());
         }

@@ -15,6 +15,7 @@ use kube::runtime::controller::{self, Action, Config, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
 use quorate_engine::{Expectations, HostError, Key, ReconcileOutcome, reconcile};
 use quorate_plan::{AnyKind, Argo, Registry, kinds};
+use quorate_telemetry::Span;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tower::layer::layer_fn;
 use tower::{BoxError, Service};
+use tracing::Instrument;
 
 use crate::budgets::ErrorBudgets;
 use crate::caches::{Caches, ChangedOwners, resources};
@@ -69,7 +71,15 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
         return check(settings.namespace(), kinds(), &client).await;
     }
     raise_fd_limit();
-    run_with(settings, kinds(), client).await
+    let service = quorate_telemetry::Service {
+        name: "quorate-operator",
+        instance: &settings.identity,
+        version: env!("CARGO_PKG_VERSION"),
+    };
+    quorate_telemetry::init(service, |message| tracing::warn!("{message}"))?;
+    let ended = run_with(settings, kinds(), client).await;
+    quorate_telemetry::shutdown();
+    ended
 }
 
 /// Raises the soft limit of open files to the hard limit. The operator keeps one socket per member, and the soft limit may be
@@ -361,8 +371,19 @@ impl KindController {
             *delay = expectations.next_delay(*delay, Timestamp::now());
             return Ok(Action::requeue(batched(jittered(*delay), Timestamp::now())));
         }
+        let mut span = Span::reconcile(kind, &key.namespace, &key.name);
         // Boxed, because the future is large and most calls return above.
-        let result = Box::pin(reconcile(host, kind_controller.kind, &key, expectations)).await;
+        let work = Box::pin(reconcile(host, kind_controller.kind, &key, expectations));
+        let result = span.scope(work).instrument(span.log_span()).await;
+        let _logged = span.log_span().entered();
+        match &result {
+            Ok(ReconcileOutcome::Done { actions, .. }) if !actions.is_empty() => {
+                span.set("quorate.actions", actions.join(","))
+            }
+            Ok(ReconcileOutcome::Rejected(_)) => span.fail("the spec is invalid"),
+            Ok(_) => {}
+            Err(failure) => span.fail(failure),
+        }
         host.end_reconcile();
         metrics.observe_reconcile(kind, result_label(&result), started_at.elapsed());
         match result {

@@ -58,6 +58,33 @@ fn allowed_peers(desired: &dyn AnyDesired) -> Value {
 }
 
 #[test]
+fn members_reach_the_trace_collector_and_workers_do_not() {
+    let namespace = |name| json!({ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": name } } });
+    for (endpoint, peer, port) in [
+        ("http://otel:4318", namespace("shop"), 4318),
+        ("https://otel.ops.svc/otlp", namespace("ops"), 443),
+        (
+            "http://[fd00::1]",
+            json!({ "ipBlock": { "cidr": "fd00::1/128" } }),
+            80,
+        ),
+    ] {
+        let spec =
+            json!({ "tracing": { "endpoint": endpoint }, "networkPolicy": { "egress": [] } });
+        let rule = json!({ "to": [peer], "ports": [{ "port": port, "protocol": "TCP" }] });
+        for kind in kinds() {
+            let desired = desired(*kind, spec.clone(), Value::Null);
+            let sets = built(&*desired, "StatefulSet");
+            for (policy, set) in built(&*desired, "NetworkPolicy").iter().zip(sets) {
+                let exports = set["metadata"]["name"] != "demo-job-worker";
+                assert_eq!(policy["spec"]["egress"][2] == rule, exports, "{policy}");
+                assert_eq!(set.to_string().contains("OTEL_"), exports, "{set}");
+            }
+        }
+    }
+}
+
+#[test]
 fn clients_narrow_every_port_and_the_operator_keeps_its_access() {
     let app = json!({ "podSelector": { "matchLabels": { "app": "web" } } });
     for &kind in kinds() {

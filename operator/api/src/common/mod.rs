@@ -13,6 +13,7 @@ mod slo;
 mod status;
 mod storage;
 mod tls;
+mod tracing;
 
 pub use auth::Auth;
 pub use backup::{
@@ -35,3 +36,4 @@ pub use status::{
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer};
+pub use tracing::Tracing;

@@ -18,3 +18,4 @@ pub(crate) mod rules;
 pub(crate) mod short_name;
 pub(crate) mod storage;
 pub(crate) mod tls;
+pub(crate) mod tracing;

@@ -16,6 +16,7 @@ use crate::common::hosts::pod_host;
 use crate::common::names::{KindNames, PoolName, Port};
 use crate::common::overrides::Overrides;
 use crate::common::owner::Owner;
+use crate::common::tracing::Tracing;
 use crate::common::{canonical, network_policy, pods, tls};
 use crate::{Env, PoolStage, Template};
 
@@ -41,6 +42,7 @@ pub struct CommonSpec {
     pub(crate) monitoring: api::Monitoring,
     pub(crate) slo: api::Slo,
     pub(crate) logging: api::Logging,
+    pub(crate) tracing: Option<Tracing>,
     /// `spec.rollout`.
     pub(crate) rollout: Option<api::RolloutSpec>,
     /// `spec.paused`.
@@ -117,6 +119,9 @@ impl CommonSpec {
             monitoring: raw.monitoring.clone(),
             slo: raw.slo.clone(),
             logging: raw.logging.clone(),
+            tracing: raw
+                .tracing
+                .and_then(|spec| Tracing::checked(spec, raw.network_policy, errors)),
             rollout: raw.rollout.cloned(),
             paused: raw.paused,
             pods: pods::checked(raw.pods, errors),

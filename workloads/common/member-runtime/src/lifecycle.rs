@@ -28,7 +28,7 @@ use quorate_server_base::patterns::Patterns;
 use quorate_server_base::resolve::Resolver;
 use quorate_server_base::shutdown::{drain, on_signal};
 use quorate_server_base::tls::{self, Tls};
-use quorate_server_base::{metrics, telemetry};
+use quorate_server_base::{metrics, telemetry, trace};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -73,6 +73,12 @@ impl Member {
     /// Sets up the process. Call it once, in a tokio runtime.
     pub fn start(kind: Kind, settings: &CommonSettings) -> anyhow::Result<Self> {
         telemetry::init(settings.log_format, &settings.log_filter)?;
+        let service = trace::Service {
+            name: kind.name,
+            instance: &settings.name,
+            version: kind.version,
+        };
+        trace::init(service, |message| tracing::warn!("{message}"))?;
         let stop = on_signal().context("cannot install signal handlers")?;
         let host = settings.peer_host();
         let names = (kind.requires_peer_name && !host.is_empty()).then_some(host);

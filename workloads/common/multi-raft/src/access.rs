@@ -1,8 +1,10 @@
 //! Access to one Raft group for a member's client and admin listeners.
 
 use std::time::Duration;
+use std::time::SystemTime;
 
 use quorate_multi_raft_core::{GroupId, Refused, Reply, Request, read_state};
+use quorate_server_base::trace::TraceContext;
 use quorate_store::{Read, StateError};
 use quorate_wire::{ConfiguredMember, GroupStatus};
 
@@ -55,6 +57,12 @@ impl Handle {
 }
 
 impl GroupHandle {
+    /// Adds the commit and apply spans of this process's latest write to a trace, unless it was
+    /// proposed before `since`. For a controller that batches many calls into one write at a time.
+    pub fn trace_last_write(&self, parent: TraceContext, since: SystemTime) {
+        self.groups.trace_last_write(parent, since);
+    }
+
     /// Reports that the machine's state could not be read. State that this build does not understand ends the member with
     /// [`crate::Fatal::Unsupported`]; any other error marks it as damaged.
     pub fn read_failed(&self, error: &StateError) {

@@ -259,12 +259,11 @@ impl Driver {
         }
     }
 
-    fn handle_call(&mut self, call: Call, now: Now, effects: &mut Vec<Effect>) {
+    fn handle_call(&mut self, mut call: Call, now: Now, effects: &mut Vec<Effect>) {
         if self.state.shutdown.is_some() {
             return refuse(call);
         }
         let correlation_id = self.state.new_correlation_id();
-        self.state.pending.insert(correlation_id, call.pending);
         let input = Input::Request {
             correlation_id,
             group: call.group,
@@ -275,7 +274,9 @@ impl Driver {
             && let Some((to, id)) = self.groups.forwarded(call.group, correlation_id)
         {
             self.state.spans.forwarded(to, id, trace);
+            call.pending.timed = None;
         }
+        self.state.pending.insert(correlation_id, call.pending);
     }
 
     /// Transfers leadership of every group that this member leads, and refuses new requests.
@@ -398,6 +399,7 @@ impl Driver {
 
     fn start(&mut self, group: GroupId, task: Task) -> Result<(), Fatal> {
         if let Task::Apply(entries) = &task {
+            self.state.spans.committed(group, entries);
             self.state.latencies.committed(
                 group,
                 entries,
@@ -438,7 +440,10 @@ impl Driver {
                 .request_seconds
                 .observe(pending.started.elapsed().as_secs_f64());
         }
-        let _ = pending.reply.send(reply);
+        let times = pending
+            .timed
+            .and_then(|(group, proposed)| self.state.spans.write_times(group, &reply, proposed));
+        let _ = pending.reply.send((reply, times));
     }
 
     /// Closes unused peer connections and updates the queue depth metrics.
@@ -479,10 +484,6 @@ fn fill<T>(items: &mut Vec<T>, max: usize, mut next: impl FnMut() -> Option<T>) 
 }
 
 fn refuse(call: Call) {
-    let _ = call
-        .pending
-        .reply
-        .send(Reply::Refused(Refused::OutOfService(
-            "this member is stopping".into(),
-        )));
+    let refused = Refused::OutOfService("this member is stopping".into());
+    let _ = call.pending.reply.send((Reply::Refused(refused), None));
 }

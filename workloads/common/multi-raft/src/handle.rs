@@ -1,11 +1,11 @@
 //! The handle through which a workload sends requests to its Raft groups, from any task.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
 
 use quorate_multi_raft_core::{GroupId, Input, Refused, Reply, Request, StateMachine};
 use quorate_raft::Now;
-use quorate_server_base::trace::{self, TraceContext};
+use quorate_server_base::trace::{self, SpanKind, TraceContext};
 use quorate_store::{StateError, StateStore};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -15,7 +15,7 @@ use crate::budget::{Permit, RequestBudget};
 use crate::events::{Event, Events};
 use crate::fatal::Fatal;
 use crate::options::Options;
-use crate::spans::outcome;
+use crate::spans::{WriteTimes, outcome};
 use crate::status::GroupsStatus;
 
 /// A request on its way to the driver.
@@ -23,7 +23,7 @@ use crate::status::GroupsStatus;
 pub(crate) struct Call {
     pub(crate) group: GroupId,
     pub(crate) request: Request,
-    /// Set when a span is recorded.
+    /// Set if the request belongs to a trace.
     pub(crate) trace: Option<TraceContext>,
     pub(crate) pending: Pending,
 }
@@ -31,7 +31,9 @@ pub(crate) struct Call {
 /// The state kept until a request is answered.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    pub(crate) reply: oneshot::Sender<Reply>,
+    pub(crate) reply: oneshot::Sender<(Reply, Option<WriteTimes>)>,
+    /// The group and the start time, if this member exports the commit and apply spans.
+    pub(crate) timed: Option<(GroupId, SystemTime)>,
     pub(crate) started: Instant,
     pub(crate) kind: &'static str,
     pub(crate) _permit: Permit,
@@ -50,6 +52,8 @@ pub struct Handle {
     pub(crate) options: Arc<Options>,
     pub(crate) origin: Instant,
     pub(crate) stopped: CancellationToken,
+    /// The latest write of this process, while it exports spans.
+    pub(crate) last_write: Arc<Mutex<Option<WriteTimes>>>,
 }
 
 impl Handle {
@@ -70,10 +74,12 @@ impl Handle {
             Err(full) => return Reply::Refused(Refused::Busy(full)),
         };
         let span = tracing::debug_span!("request", group, trace = tracing::field::Empty);
-        let trace = join_trace(&span);
+        let mut exported = trace::Span::child("raft.request", SpanKind::Internal);
+        let trace = join_trace(&span, exported.context());
         let (reply_sender, reply_receiver) = oneshot::channel();
         let pending = Pending {
             reply: reply_sender,
+            timed: trace::is_exporting().then(|| (group, SystemTime::now())),
             started: Instant::now(),
             kind: kind(&request),
             _permit: permit,
@@ -90,12 +96,33 @@ impl Handle {
         {
             return Reply::Refused(Refused::OutOfService("this member is stopping".into()));
         }
-        let reply = reply_receiver
+        let (reply, times) = reply_receiver
             .instrument(span.clone())
             .await
-            .unwrap_or(Reply::Unknown);
+            .unwrap_or((Reply::Unknown, None));
+        exported.set("quorate.outcome", outcome(&reply));
+        if let Some(times) = times {
+            *self
+                .last_write
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Some(times);
+            if let Some(parent) = trace {
+                times.export(parent);
+            }
+        }
         span.in_scope(|| tracing::debug!(outcome = outcome(&reply), "answered"));
         reply
+    }
+
+    /// See [`crate::GroupHandle::trace_last_write`].
+    pub(crate) fn trace_last_write(&self, parent: TraceContext, since: SystemTime) {
+        let last = *self
+            .last_write
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if let Some(times) = last.filter(|times| times.proposed >= since) {
+            times.export(parent);
+        }
     }
 
     /// The state of all groups: read a group's with [`quorate_multi_raft_core::read_state`], after `Reply::Ready`.
@@ -143,11 +170,11 @@ impl std::fmt::Debug for Handle {
     }
 }
 
-fn join_trace(span: &Span) -> Option<TraceContext> {
+fn join_trace(span: &Span, context: Option<TraceContext>) -> Option<TraceContext> {
     if span.is_disabled() {
-        return None;
+        return context;
     }
-    let trace = trace::current().unwrap_or_else(TraceContext::root).child();
+    let trace = context.unwrap_or_else(TraceContext::root);
     span.record("trace", tracing::field::display(trace));
     Some(trace)
 }

@@ -170,6 +170,7 @@ pub async fn start(
         stopped.clone().drop_guard(),
     ));
     let handle = Handle {
+        last_write: Arc::default(),
         calls,
         events,
         budget,

@@ -23,6 +23,7 @@ pub mod shutdown;
 pub mod telemetry;
 pub mod test_settings;
 pub mod tls;
-pub mod trace;
 pub mod watched_file;
 pub mod write_timeout;
+
+pub use quorate_telemetry as trace;

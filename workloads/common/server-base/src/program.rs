@@ -39,7 +39,9 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     };
     let threads = std::thread::available_parallelism()
         .map_or(min_threads, |cores| cores.get().max(min_threads));
-    match block_on(threads, || run(settings)) {
+    let ended = block_on(threads, || run(settings));
+    quorate_telemetry::shutdown();
+    match ended {
         Ok(()) => {
             tracing::info!("stopped");
             ExitCode::SUCCESS

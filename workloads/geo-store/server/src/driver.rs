@@ -19,6 +19,7 @@ use crate::inbox::{Event, Receivers, Submission};
 use crate::node_metrics::NodeMetrics;
 use crate::pending::Pending;
 use crate::shared::{Shared, Snapshot};
+use crate::spans::Spans;
 use crate::transport::Transport;
 
 /// The most inputs that a round takes from one queue.
@@ -40,6 +41,8 @@ pub struct Driver {
     pub receivers: Receivers,
     /// The requests that await their response.
     pub pending: Pending,
+    /// The spans of the traced ones.
+    pub spans: Spans,
     /// The connections to peers.
     pub transport: Transport,
     /// The topology and disk state that the state machine has been given. Its status is that of the last tick.
@@ -111,6 +114,7 @@ impl Driver {
                     self.snapshot.topology = Arc::new(topology.clone());
                 }
                 Input::DiskFull(is_full) => self.snapshot.is_disk_full = *is_full,
+                Input::Message(message) => self.spans.on_receive(message),
                 _ => {}
             }
             self.node.step(event.input, self.clock.now())?;
@@ -127,6 +131,7 @@ impl Driver {
         {
             let Submission {
                 requests,
+                trace,
                 reply,
                 permit,
             } = submission;
@@ -134,6 +139,9 @@ impl Driver {
             let first = self.pending.insert(requests.len(), reply, permit);
             let now = self.clock.now();
             for (id, request) in (first..).zip(requests) {
+                if let Some(parent) = trace {
+                    self.spans.on_request(id, parent);
+                }
                 self.node.step(Input::Request(id, request), now)?;
             }
         }
@@ -143,14 +151,20 @@ impl Driver {
     /// Makes the round's writes durable, then carries out its effects.
     fn commit(&mut self) -> Result<(), StateError> {
         let ready = self.node.ready(self.clock.now())?;
+        let (applied, mut synced) = (self.spans.now(), None);
         if !ready.batch.writes.is_empty() {
             self.store.write(ready.batch)?;
             self.store.flush()?;
+            synced = self.spans.now();
         }
         for effect in ready.effects {
             match effect {
-                Effect::Respond(id, result) => self.pending.complete(id, result),
+                Effect::Respond(id, result) => {
+                    self.spans.on_response(id);
+                    self.pending.complete(id, result);
+                }
                 Effect::Send(to, message) => {
+                    let message = self.spans.on_send(&self.node, message);
                     self.transport.send(&self.snapshot.topology, to, message)
                 }
                 Effect::Conflict(conflict) => {
@@ -158,6 +172,9 @@ impl Driver {
                     self.shared.conflicts.record(conflict);
                 }
             }
+        }
+        if let Some(applied) = applied {
+            self.spans.end_round(applied, synced);
         }
         self.shared.watches.notify(&ready.changed_keys);
         Ok(())

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_geo_store_core::api::{Error, Request, Response};
 use quorate_geo_store_core::node::Input;
+use quorate_server_base::trace::{self, TraceContext};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The memory for client requests, from queueing until their response.
@@ -23,6 +24,8 @@ pub type Results = Vec<Result<Response, Error>>;
 pub struct Submission {
     /// The requests; at least one.
     pub requests: Vec<Request>,
+    /// The client's trace.
+    pub trace: Option<TraceContext>,
     /// Receives all results at once.
     pub reply: oneshot::Sender<Results>,
     /// Its part of the clients' budget.
@@ -73,6 +76,7 @@ impl Inbox {
         let (reply, results) = oneshot::channel();
         let submission = |permit| Submission {
             requests,
+            trace: trace::current(),
             reply,
             permit,
         };

@@ -24,6 +24,7 @@ mod runtime;
 mod service;
 mod settings;
 mod shared;
+mod spans;
 mod status;
 #[cfg(test)]
 mod testing;

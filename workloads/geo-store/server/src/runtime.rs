@@ -95,6 +95,7 @@ impl Runtime {
             clock,
             receivers,
             pending: Pending::default(),
+            spans: Default::default(),
             transport: Transport::new(peers, inbox.clone(), &registry)?,
             snapshot: Snapshot {
                 topology: Arc::new(topology.clone()),

@@ -126,6 +126,21 @@ pub fn settings() -> Vec<Setting> {
             json!({ "type": "string", "minLength": 1 }),
         ),
         setting(
+            "tracing",
+            "Exports the operator's reconciles over OTLP/HTTP. It has the fields of a resource's spec.tracing: endpoint, sampling, headersSecretName and caSecretName.",
+            &[],
+            json!({
+                "type": "object", "additionalProperties": false, "default": {},
+                "properties": {
+                    "endpoint": { "type": "string", "pattern": "^https?://[^@?# ]+$" },
+                    "sampling": { "type": "string", "pattern": "^(100|[0-9]{1,2}([.][0-9]+)?)%$" },
+                    "headersSecretName": { "type": "string" },
+                    "caSecretName": { "type": "string" },
+                },
+                "dependencies": { "sampling": ["endpoint"], "headersSecretName": ["endpoint"], "caSecretName": ["endpoint"] },
+            }),
+        ),
+        setting(
             "resources",
             "Of each operator.",
             &[Field("/spec/template/spec/containers/0/resources")],

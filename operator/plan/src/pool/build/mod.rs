@@ -11,6 +11,7 @@ mod network;
 mod services;
 mod statefulset;
 mod tokens;
+mod tracing;
 
 use std::collections::BTreeMap;
 

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer,
+    IPBlock, NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer,
     NetworkPolicyPort, NetworkPolicySpec,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
+use super::tracing;
 use crate::common::owner::matching;
+use crate::common::tracing::CollectorHost;
 use crate::pool::{Audience, Pool};
 use crate::{Env, Platform};
 
@@ -89,7 +91,8 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
         .collect()
 }
 
-/// The spec's rules, after those for the resource's own pods and for DNS. `None` leaves egress alone.
+/// The spec's rules, after those for the resource's own pods, DNS and the trace collector.
+/// `None` leaves egress alone.
 fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
     let specified = pool.network_policy.egress.as_deref()?;
     let own = NetworkPolicyEgressRule {
@@ -112,7 +115,32 @@ fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
         to: None,
         ports: Some(ports.collect()),
     };
-    Some([&[own, dns], specified].concat())
+    Some([&[own, dns], collector(pool).as_slice(), specified].concat())
+}
+
+/// The rule for the trace collector. A name outside the cluster gets none, because the rule would
+/// open its port to every address.
+fn collector(pool: &Pool) -> Option<NetworkPolicyEgressRule> {
+    let tracing = tracing::of(pool)?;
+    let mut peer = NetworkPolicyPeer::default();
+    let namespace = |name: &str| Some(matching([(NAMESPACE.into(), name.into())].into()));
+    match &tracing.host {
+        CollectorHost::Loopback | CollectorHost::Unknown => return None,
+        CollectorHost::OwnNamespace => peer.namespace_selector = namespace(pool.owner.namespace()),
+        CollectorHost::Namespace(name) => peer.namespace_selector = namespace(name),
+        CollectorHost::Address(address) => {
+            let cidr = ipnet::IpNet::from(*address).to_string();
+            peer.ip_block = Some(IPBlock { cidr, except: None });
+        }
+    }
+    Some(NetworkPolicyEgressRule {
+        to: Some(vec![peer]),
+        ports: Some(vec![NetworkPolicyPort {
+            port: Some(IntOrString::Int(tracing.port.into())),
+            protocol: Some("TCP".into()),
+            end_port: None,
+        }]),
+    })
 }
 
 fn pods(labels: BTreeMap<String, String>) -> NetworkPolicyPeer {

@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::{allowed_peers, backup, config, flags, tokens};
+use super::{allowed_peers, backup, config, flags, tokens, tracing};
 use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -95,6 +95,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     spec.automount_service_account_token = Some(pool.credentials.uses_api_server);
     spec.containers = vec![container(pool, release, env)];
     spec.volumes = Some(volumes(pool, config, env));
+    tracing::add_to(&mut spec, pool);
     backup::add_to(&mut spec, &pool.backup, CONFIG);
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {

@@ -10,6 +10,7 @@ use std::time::Instant;
 use quorate_cache_core::cluster::member::{Barrier, Release};
 use quorate_cache_core::{IoMode, Millis, Session};
 use quorate_resp::Request;
+use quorate_server_base::trace::{self, Span, SpanKind};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 
@@ -50,10 +51,18 @@ impl DataHandle {
         job: impl FnOnce(&mut JobContext<'_>) -> T + Send + 'static,
     ) -> Result<T, OutcomeUnknown> {
         let (sender, receiver) = oneshot::channel();
+        let parent = trace::current();
         let job: Job = Box::new(move |context| {
+            let apply = Span::child_of(parent, "cache.apply", SpanKind::Internal);
             let result = job(context);
-            // The caller may have been cancelled.
-            Box::new(move || drop(sender.send(result)))
+            drop(apply);
+            let parent = parent.filter(|_| context.barrier != Barrier::default());
+            let commit = Span::child_of(parent, "cache.commit", SpanKind::Internal);
+            Box::new(move || {
+                drop(commit);
+                // The caller may have been cancelled.
+                drop(sender.send(result));
+            })
         });
         self.0.send(job).await.map_err(|_| OutcomeUnknown)?;
         receiver.await.map_err(|_| OutcomeUnknown)

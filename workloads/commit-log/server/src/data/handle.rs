@@ -6,10 +6,11 @@ use std::rc::Rc;
 use bytes::Bytes;
 use quorate_commit_log_core::{Broker, Identity, Users};
 use quorate_kafka::{Reader, Request, encode_request, read_response};
+use quorate_server_base::trace::{Span, SpanKind};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::now;
 use super::shard::Shard;
+use super::{now, trace_tag};
 
 /// Capacity of the job queue. Callers wait when it is full.
 const QUEUE_CAPACITY: usize = 64;
@@ -46,7 +47,13 @@ impl BrokerHandle {
         version: i16,
         request: &R,
     ) -> Option<R::Response> {
-        let frame = Bytes::from(encode_request(0, version, "http", request).concat()).slice(4..);
+        let mut frame =
+            Bytes::from(encode_request(0, version, "http", request).concat()).slice(4..);
+        let mut span = Span::child("commit_log.relay", SpanKind::Client);
+        span.set("quorate.broker", i64::from(to));
+        if let Some(trace) = span.context().filter(|_| span.is_recording()) {
+            frame = trace_tag::attach(frame, trace);
+        }
         let (sender, receiver) = oneshot::channel();
         let then = Box::new(move |frame| drop(sender.send(frame)));
         self.run(move |broker| broker.relay(to, identity, frame, then, now()))

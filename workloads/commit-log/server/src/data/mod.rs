@@ -15,6 +15,7 @@ mod scrub;
 mod shard;
 #[cfg(test)]
 pub(crate) mod tests;
+mod trace_tag;
 mod transport;
 
 use std::cell::RefCell;

@@ -38,6 +38,7 @@ pub fn connect(shard: &Rc<RefCell<Shard>>, links: ClusterLinks, broker_id: i32) 
         broker_id,
         prefix,
         bus,
+        spans: Default::default(),
         controller,
     }));
     let shard = Rc::clone(shard);

@@ -3,10 +3,13 @@
 use std::io;
 
 use bytes::Bytes;
-use quorate_commit_log_core::cluster::Envelope;
+use quorate_commit_log_core::cluster::{Envelope, Message};
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
 use quorate_member_runtime::bus::Bus;
+use quorate_server_base::trace::{OpenSpans, Span, SpanKind};
 use tokio::sync::mpsc;
+
+use super::trace_tag;
 
 /// The broker's message transport.
 pub enum Transport {
@@ -26,6 +29,8 @@ pub struct ClusterTransport {
     pub bus: Bus,
     /// The local controller's inbox.
     pub controller: mpsc::Sender<Envelope>,
+    /// The spans of relayed writes, by sender and request number.
+    pub spans: OpenSpans<(i32, i64)>,
 }
 
 impl Transport {
@@ -55,6 +60,9 @@ impl ClusterTransport {
                 return;
             }
             for (to, envelope) in messages {
+                if let Message::RelayResponse(response) = &envelope.message {
+                    self.spans.end(&(to, response.number));
+                }
                 if to == self.broker_id {
                     self.deliver(envelope, broker, now);
                 } else {
@@ -66,6 +74,14 @@ impl ClusterTransport {
     }
 
     fn deliver(&mut self, envelope: Envelope, broker: &mut Broker, now: Millis) {
+        if let Message::RelayRequest(request) = &envelope.message {
+            let span = Span::child_of(
+                trace_tag::extract(&request.frame),
+                "commit_log.commit",
+                SpanKind::Server,
+            );
+            self.spans.insert((envelope.from, request.number), span);
+        }
         match envelope.message.is_for_controller() {
             // If the controller's queue is full, drop the message: brokers retry.
             true => drop(self.controller.try_send(envelope)),

@@ -10,7 +10,7 @@ use crate::replica::{KeyRange, Page};
 /// Shorter messages are not compressed.
 const MIN_COMPRESSED_BYTES: usize = 128;
 
-/// The outermost layer.
+/// The outermost layer. Tag 3 is the trace context of `forward_trace`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Frame {
     /// An [`Envelope`].

@@ -16,6 +16,7 @@ use quorate_multi_raft_core::Refused;
 use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::ApiError;
+use quorate_server_base::trace::{self, Span, SpanKind};
 use tokio::sync::Mutex;
 
 use super::handle::Handle;
@@ -58,11 +59,9 @@ impl Forwarder {
         let response = match leader.name == self.name {
             true => next.run(request).await,
             false => {
-                self.send(
-                    &format!("{}{}:{}", leader.name, self.peers.domain, self.peers.port),
-                    request,
-                )
-                .await?
+                let address = format!("{}{}:{}", leader.name, self.peers.domain, self.peers.port);
+                let span = Span::child("job_queue.forward", SpanKind::Client);
+                span.scope(self.send(&address, request)).await?
             }
         };
         match response.status() {
@@ -92,9 +91,10 @@ impl Forwarder {
         } else {
             self.shared(address).await?
         };
-        let forwarded = forwarded
+        let mut forwarded = forwarded
             .body(request.into_body())
             .map_err(|_| Error::NotLeader)?;
+        trace::inject(forwarded.headers_mut());
         let (mut parts, body) = sender
             .send_request(forwarded)
             .await

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
 use quorate_job_queue_core::api::{Caller, Request};
@@ -11,6 +11,7 @@ use quorate_job_queue_core::error::{Error, Result};
 use quorate_job_queue_core::pods::{PodAssignment, PodSync};
 use quorate_job_queue_core::state::Report;
 use quorate_multi_raft::{GroupAccess, GroupHandle};
+use quorate_server_base::trace;
 use quorate_store::{Read, StateError};
 use quorate_wire::job_queue::Policy;
 use serde_json::Value;
@@ -78,7 +79,12 @@ impl Handle {
         let permit = tokio::time::timeout(CALL_TIMEOUT, self.api_calls.acquire()).await;
         let _permit =
             permit.map_err(|_| Error::LimitReached("the scheduler is overloaded".into()))?;
-        match self.call(Call::Api(caller.clone(), request)).await? {
+        let traced = trace::current().map(|parent| (parent, SystemTime::now()));
+        let reply = self.call(Call::Api(caller.clone(), request)).await?;
+        if let Some((parent, started)) = traced {
+            self.group.trace_last_write(parent, started);
+        }
+        match reply {
             Reply::Api(document) => Ok(document),
             _ => Err(Error::OutcomeUnknown),
         }

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Notification, Ring};
 use quorate_rate_limiter_core::{CounterOp, DecisionMode, OpResult};
+use quorate_server_base::trace::{self, Span, SpanKind, TraceContext};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use super::LIMITS;
+use super::{LIMITS, trace_frame};
 
 /// Messages queued per peer. Further requests fail at once.
 const QUEUE_CAPACITY: usize = 4096;
@@ -46,6 +47,7 @@ struct PendingRequest {
     version: u64,
     ops: Vec<CounterOp>,
     mode: DecisionMode,
+    trace: Option<TraceContext>,
     response: oneshot::Sender<Result<Vec<OpResult>, Ring>>,
 }
 
@@ -66,10 +68,12 @@ impl PeerConnection {
         mode: DecisionMode,
     ) -> ForwardResult {
         let (reply, response_receiver) = oneshot::channel();
+        let span = Span::child("rate_limiter.forward", SpanKind::Client);
         let pending = PendingRequest {
             version,
             ops,
             mode,
+            trace: span.context().filter(|_| span.is_recording()),
             response: reply,
         };
         if self.queue.try_send(Outbound::Request(pending)).is_err() {
@@ -158,6 +162,10 @@ async fn discard_queued(queue: &mut mpsc::Receiver<Outbound>) {
 /// Sends queued messages and dispatches responses, until all handles are gone or the connection fails.
 async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) -> io::Result<()> {
     let (mut waiting, mut last) = (HashMap::new(), 0_u64);
+    let mut accepts_traces = false;
+    if trace::is_exporting() {
+        stream.send(&trace_frame::PROBE.encode()).await?;
+    }
     loop {
         tokio::select! {
             first = queue.recv() => {
@@ -169,6 +177,9 @@ async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) 
                     let frame = match said {
                         Outbound::Notification(notice) => notice,
                         Outbound::Request(asked) => {
+                            if let Some(trace) = asked.trace.filter(|_| accepts_traces) {
+                                stream.feed(&trace_frame::encode(trace)).await?;
+                            }
                             last += 1;
                             waiting.insert(last, asked.response);
                             let question = DecideRequest {
@@ -187,6 +198,7 @@ async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) 
             }
             frame = stream.recv() => {
                 let answer = DecideResponse::decode(&frame?).map_err(io::Error::other)?;
+                accepts_traces |= answer.number == trace_frame::SUPPORTED;
                 if let Some(asked) = waiting.remove(&answer.number) {
                     // The caller may have timed out.
                     let _ = asked.send(answer.results);

@@ -13,6 +13,7 @@ use quorate_rate_limiter_core::{
     CounterOp, Decision, DecisionMode, OpResult, Sharing, TwoPhaseReservation,
     decide_local_fallback,
 };
+use quorate_server_base::trace::{Span, SpanKind};
 use tokio::time::timeout;
 
 use super::connection::{ForwardResult, PeerConnection};
@@ -198,6 +199,7 @@ impl Peers {
     ) -> ForwardResult {
         match by {
             Decider::Local => {
+                let _span = Span::child("rate_limiter.apply", SpanKind::Internal);
                 let found = self.decide_as_owner(ops, mode, None);
                 found.map_err(Some)
             }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use quorate_member_runtime::Incoming;
 use quorate_rate_limiter_core::ring::{DecideResponse, Message};
+use quorate_server_base::trace::{Span, SpanKind};
 use tokio::net::TcpListener;
 
-use super::{LIMITS, Peers, non_voter};
+use super::{LIMITS, Peers, non_voter, trace_frame};
 
 /// Serves peer connections until the server exits.
 pub async fn serve_peers(peers: Arc<Peers>, listener: TcpListener, max_connections: usize) {
@@ -18,17 +19,27 @@ pub async fn serve_peers(peers: Arc<Peers>, listener: TcpListener, max_connectio
 
 pub(super) async fn serve_connection(peers: Arc<Peers>, incoming: Incoming) -> io::Result<()> {
     let mut stream = peers.config.handshake(incoming, LIMITS).await?;
+    let mut parent = None;
     loop {
         let frame = stream.recv().await?;
         if frame.first() == Some(&non_voter::KIND) {
             stream.send(&peers.serve_forwarded(&frame).await?).await?;
             continue;
         }
+        if let Some(trace) = trace_frame::decode(&frame) {
+            parent = Some(trace);
+            continue;
+        }
         match Message::decode(&frame).map_err(io::Error::other)? {
             Message::Notification(notification) => peers.on_notification(notification),
             Message::Request(request) => {
+                let _span = Span::child_of(parent.take(), "rate_limiter.apply", SpanKind::Server);
                 let response = DecideResponse {
-                    number: request.number,
+                    number: if request == trace_frame::PROBE {
+                        trace_frame::SUPPORTED
+                    } else {
+                        request.number
+                    },
                     results: peers.decide_as_owner(
                         &request.ops,
                         request.mode,

@@ -15,6 +15,7 @@ mod notifications;
 mod replication;
 #[cfg(test)]
 mod tests;
+mod trace_frame;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,0 +1,5 @@
+//! Tests of distributed tracing.
+
+mod collector;
+mod failures;
+mod kinds;
