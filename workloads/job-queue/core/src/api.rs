@@ -1,5 +1,7 @@
 //! The requests of tenants and administrators.
 
+use utoipa::ToSchema;
+
 use crate::job::JobState;
 use crate::spec::{CronSpec, JobSpec, WorkflowSpec};
 
@@ -27,7 +29,8 @@ impl Caller {
 }
 
 /// A change to a job, or to all jobs of a workflow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString, ToSchema)]
+#[schema(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum Verb {
     /// Ends it for good.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::pods::ExternalPod;
 use crate::scheduler::{JobId, Millis, Requirements};
@@ -27,6 +28,7 @@ pub type WorkflowId = u64;
     strum::Display,
     strum::EnumString,
     strum::VariantNames,
+    ToSchema,
 )]
 #[strum(ascii_case_insensitive)]
 pub enum JobState {
@@ -65,7 +67,17 @@ impl JobState {
 
 /// How an attempt ended.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    ToSchema,
 )]
 pub enum Outcome {
     /// All ranks exited with 0.

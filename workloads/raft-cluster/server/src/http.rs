@@ -7,6 +7,7 @@ mod outcome;
 mod pages;
 mod problems;
 mod read;
+mod schemas;
 mod session;
 mod sessions;
 #[cfg(test)]
@@ -19,15 +20,18 @@ use std::time::Duration;
 
 use ::http::{HeaderName, Uri};
 use axum::Router;
-use axum::routing::{get, post};
 use bytes::Bytes;
 use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft_core::{Refused, Reply, Request};
 use quorate_server_base::http::admission::Admission;
 use quorate_server_base::http::body;
+use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
+use quorate_server_base::http::route_table::RouteTable;
 use quorate_server_base::resolve::{Resolver, split};
 use tokio::sync::Semaphore;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::settings::MemberSettings;
 use crate::watches::Watches;
@@ -68,21 +72,8 @@ impl<G: GroupAccess> Api<G> {
 
     /// The routes of the client listener.
     pub fn routes(self) -> Router {
-        let keys = || {
-            get(keys::get::<G>)
-                .put(keys::put::<G>)
-                .delete(keys::delete::<G>)
-        };
-        Router::new()
-            .route("/kv", get(pages::page::<G>))
-            .route("/kv/", keys())
-            .route("/kv/{*key}", keys())
-            .route("/kv:batch", post(batch::batch::<G>))
-            .route("/sessions", post(sessions::open::<G>))
-            .route(
-                "/sessions/{id}",
-                axum::routing::delete(sessions::close::<G>),
-            )
+        table::<G>()
+            .into_router()
             .fallback(path_fallback)
             .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
@@ -135,4 +126,19 @@ fn max_concurrent_scans() -> usize {
 
 async fn path_fallback(uri: Uri) -> ApiError {
     no_such_path(uri.path(), "/kv/{key}, /kv, /kv:batch and /sessions")
+}
+
+/// The routes of the HTTP API.
+pub fn table<G: GroupAccess>() -> RouteTable<Arc<Api<G>>> {
+    let api = OpenApiRouter::default()
+        .routes(routes!(pages::page))
+        .routes(routes!(keys::get, keys::put, keys::delete))
+        .routes(routes!(batch::batch))
+        .routes(routes!(sessions::open))
+        .routes(routes!(sessions::close));
+    openapi::publish("RaftCluster", Security::OptionalBearer, api)
+        // A wildcard does not match the empty key, which has its own error.
+        .get("/kv/", keys::get)
+        .put("/kv/", keys::put)
+        .delete("/kv/", keys::delete)
 }

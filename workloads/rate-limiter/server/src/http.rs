@@ -8,16 +8,20 @@ use ::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
 use axum::{Json, Router};
 use futures::future::join_all;
 use quorate_grpc::unary::BODY_TIMEOUT;
 use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
 use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use quorate_server_base::http::body::{self, Object, object};
+use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
+use quorate_server_base::http::route_table::RouteTable;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::headers::{Headers, LEGACY_HEADERS, POLICY, RATE_LIMIT, legacy_values};
 use crate::limiter::{Limiter, MAX_CONCURRENT_CHECKS};
@@ -35,7 +39,7 @@ pub struct Api {
     pub max_request_bytes: usize,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct CheckRequest {
     #[serde(default)]
@@ -43,16 +47,18 @@ struct CheckRequest {
     #[serde(default)]
     descriptor: BTreeMap<String, String>,
     #[serde(default = "one")]
+    #[schema(default = 1)]
     cost: u32,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct BatchRequest {
+    #[schema(value_type = Vec<CheckRequest>)]
     checks: Vec<Object<CheckRequest>>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct CheckResponse {
     allowed: bool,
@@ -62,7 +68,7 @@ struct CheckResponse {
     rules: Vec<RuleResponse>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct RuleResponse {
     name: String,
@@ -77,7 +83,7 @@ struct RuleResponse {
     retry_after_ms: Option<u64>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ExplainResponse {
     allowed: bool,
@@ -86,26 +92,29 @@ struct ExplainResponse {
     rules: Vec<RuleExplanation>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct RuleExplanation {
     #[serde(flatten)]
     answer: RuleResponse,
-    /// How the members enforce this limit together.
+    /// How the members enforce this limit together: `Owner`, `Lease` or `Gossip`.
+    #[schema(value_type = String)]
     sharing: Sharing,
     /// The member that decided.
     decided_by: String,
     /// The age of the quota lease or gossip state used. 0 when the owner decided.
     age_ms: u64,
-    /// The fallback that applied because peers were unreachable or usage was lost.
+    /// The fallback that applied because peers were unreachable or usage was lost: `Local`,
+    /// `Deny` or `Allow`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     on_partition: Option<OnPartition>,
     /// How long lost usage may still count.
     #[serde(skip_serializing_if = "is_zero")]
     in_doubt_ms: u64,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct BatchResponse {
     results: Vec<CheckResponse>,
 }
@@ -118,13 +127,20 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+/// The routes of the HTTP API.
+pub fn table() -> RouteTable<Arc<Api>> {
+    let api = OpenApiRouter::default()
+        .routes(routes!(check))
+        .routes(routes!(batch))
+        .routes(routes!(explain));
+    openapi::publish("RateLimiter", Security::OptionalBearer, api)
+}
+
 impl Api {
     /// The routes of the client listener that are not gRPC's.
     pub fn routes(self) -> Router {
-        Router::new()
-            .route("/api/v1/check", post(check))
-            .route("/api/v1/check:batch", post(batch))
-            .route("/api/v1/explain", post(explain))
+        table()
+            .into_router()
             .fallback(|uri: Uri| async move {
                 no_such_path(
                     uri.path(),
@@ -198,6 +214,22 @@ fn wants_legacy_headers(uri: &Uri) -> Result<bool, ApiError> {
     }
 }
 
+/// Checks a request against the rules, and consumes its cost if it is allowed.
+#[utoipa::path(
+    post, path = "/api/v1/check",
+    params(
+        ("headers" = Option<String>, Query,
+            description = "`X-RateLimit` adds the `X-RateLimit-*` headers"),
+    ),
+    request_body = CheckRequest,
+    responses(
+        (status = 200, description = "Allowed",
+            body = CheckResponse,
+            headers(("RateLimit" = String), ("RateLimit-Policy" = String))),
+        (status = 429, description = "Over a limit, or the member is busy",
+            headers(("RateLimit" = String), ("RateLimit-Policy" = String))),
+    ),
+)]
 async fn check(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -231,6 +263,12 @@ async fn check(
     Ok(response)
 }
 
+/// Runs many independent checks.
+#[utoipa::path(
+    post, path = "/api/v1/check:batch",
+    request_body = BatchRequest,
+    responses((status = 200, description = "One result per check", body = BatchResponse)),
+)]
 async fn batch(
     State(api): State<Arc<Api>>,
     headers: HeaderMap,
@@ -249,6 +287,12 @@ async fn batch(
     Ok(Json(BatchResponse { results }))
 }
 
+/// Shows how a check would be decided, and consumes nothing.
+#[utoipa::path(
+    post, path = "/api/v1/explain",
+    request_body = CheckRequest,
+    responses((status = 200, description = "The decision", body = ExplainResponse)),
+)]
 async fn explain(
     State(api): State<Arc<Api>>,
     headers: HeaderMap,

@@ -14,10 +14,12 @@ use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::base64::Base64;
 use quorate_server_base::http::body::{Object, object};
 use quorate_server_base::http::keys::check_key;
+use quorate_server_base::http::openapi::ProblemSchema;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, internal, too_large};
 use quorate_wire::Problem;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::Api;
 use super::body::BodyLimits;
@@ -32,27 +34,30 @@ const COPIES_OF_VALUE: usize = 3;
 /// A redirect contains the key in up to four copies, with three bytes per key byte when percent-encoded.
 const COPIES_OF_KEY: usize = 12;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct BatchBody {
     operations: Vec<OperationBody>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 enum OperationBody {
+    #[schema(value_type = KeyBody)]
     Get(Object<KeyBody>),
+    #[schema(value_type = PutBody)]
     Put(Object<PutBody>),
+    #[schema(value_type = KeyBody)]
     Delete(Object<KeyBody>),
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct KeyBody {
     key: Base64,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct PutBody {
     key: Base64,
@@ -60,13 +65,13 @@ struct PutBody {
     ttl_ms: Option<usize>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct BatchResponse {
     results: Vec<ResultBody>,
 }
 
 /// The response that a request for this key alone would get.
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ResultBody {
     status: u16,
@@ -78,6 +83,7 @@ struct ResultBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     location: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ProblemSchema>)]
     problem: Option<Box<Problem>>,
 }
 
@@ -106,7 +112,16 @@ struct Operation {
     request: Option<Request>,
 }
 
-/// `POST /cache:batch`
+/// Runs many operations. Each succeeds or fails independently.
+#[utoipa::path(
+    post, path = "/cache:batch",
+    request_body = BatchBody,
+    responses(
+        (status = 200, description = "One result per operation", body = BatchResponse),
+        (status = 414, description = "A key is too long"),
+        (status = 507, description = "The memory limit is reached"),
+    ),
+)]
 pub async fn batch(
     State(api): State<Arc<Api>>,
     uri: Uri,

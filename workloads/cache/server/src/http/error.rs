@@ -3,6 +3,7 @@
 use ::http::header::{LOCATION, WWW_AUTHENTICATE};
 use ::http::{HeaderName, StatusCode, Uri};
 use quorate_server_base::http::problem::{ApiError, HttpError};
+use utoipa::IntoResponses;
 
 use super::Api;
 use crate::data::{ReserveError, RespValue};
@@ -113,4 +114,28 @@ impl Api {
             header: Some((LOCATION, location)),
         }
     }
+}
+
+/// The errors of a request for one key, for the OpenAPI document.
+#[derive(IntoResponses)]
+#[expect(dead_code, reason = "it only describes the API")]
+pub enum KeyErrors {
+    /// Another member serves the key.
+    #[response(status = 307, headers(("Location" = String)))]
+    Moved,
+    /// The value is not a string, or the lease has ended.
+    #[response(status = 409)]
+    Conflict,
+    /// A condition does not hold.
+    #[response(status = 412)]
+    ConditionFailed,
+    /// The key is too long.
+    #[response(status = 414)]
+    KeyTooLong,
+    /// The origin failed.
+    #[response(status = 502)]
+    OriginDown,
+    /// The memory limit is reached.
+    #[response(status = 507)]
+    OutOfMemory,
 }

@@ -8,9 +8,11 @@ use axum::extract::State;
 use quorate_cache_core::cluster::{ClusterMap, Shard};
 use quorate_resp::Request;
 use quorate_server_base::http::base64::Base64;
+use quorate_server_base::http::openapi::Document;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::Api;
 use super::error::checked;
@@ -19,12 +21,12 @@ use crate::data::{JobContext, RespValue};
 /// The default number of hot keys.
 const DEFAULT_COUNT: usize = 16;
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct HotKeys {
     keys: Vec<HotKey>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct HotKey {
     key: Base64,
@@ -54,7 +56,15 @@ impl HotKey {
     }
 }
 
-/// `GET /hot-keys?count=&requests=`: this member's hottest keys with at least `requests` per second.
+/// Lists this member's hottest keys.
+#[utoipa::path(
+    get, path = "/hot-keys",
+    params(
+        ("count" = Option<usize>, Query, description = "The most keys to list"),
+        ("requests" = Option<usize>, Query, description = "The minimum rate per second"),
+    ),
+    responses((status = 200, description = "The keys", body = HotKeys)),
+)]
 pub async fn hot_keys(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -72,7 +82,7 @@ pub async fn hot_keys(
     Ok(Json(HotKeys { keys }))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Cluster {
     /// Increases with every change.
@@ -82,7 +92,7 @@ pub struct Cluster {
     shards: Vec<ShardBody>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ShardBody {
     /// The first and last slot of each range.
@@ -92,7 +102,7 @@ struct ShardBody {
     members: Vec<MemberBody>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct MemberBody {
     name: String,
@@ -120,7 +130,11 @@ impl ShardBody {
     }
 }
 
-/// `GET /cluster`: the map as this member knows it.
+/// Returns the cluster map as this member knows it.
+#[utoipa::path(
+    get, path = "/cluster",
+    responses((status = 200, description = "The map", body = Cluster)),
+)]
 pub async fn cluster(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -145,4 +159,17 @@ pub async fn cluster(
             .map(|shard| ShardBody::of(&map, shard))
             .collect(),
     }))
+}
+
+/// `GET /openapi.json`
+pub async fn openapi(
+    State(api): State<Arc<Api>>,
+    uri: Uri,
+    headers: HeaderMap,
+    document: Document,
+) -> Result<Document, HttpError> {
+    // PING enforces authentication.
+    let job = |context: &mut JobContext<'_>| checked(context.command([b"PING"]));
+    api.run(&uri, &headers, job).await?;
+    Ok(document)
 }

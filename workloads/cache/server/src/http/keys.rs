@@ -13,12 +13,13 @@ use quorate_resp::Request;
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::etags::{Conditions, ReadOutcome};
 use quorate_server_base::http::keys::key;
+use quorate_server_base::http::openapi::{ConditionHeaders, RawBytes};
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, internal};
 use siphasher::sip128::SipHasher13;
 
 use super::body::BodyLimits;
-use super::error::{JobError, checked, no_such_key};
+use super::error::{JobError, KeyErrors, checked, no_such_key};
 use super::{Api, millis};
 use crate::data::{JobContext, RespValue};
 
@@ -80,7 +81,18 @@ fn check_preconditions(
     forbidden.map_or(Ok(()), |header| Err(JobError::Precondition(header)))
 }
 
-/// `PUT /cache/{key}?ttlMs=&lease=`
+/// Writes a value.
+#[utoipa::path(
+    put, path = "/cache/{*key}", operation_id = "put_key",
+    params(
+        ("key" = String, Path),
+        ("ttlMs" = Option<u64>, Query, description = "The time to live"),
+        ("lease" = Option<String>, Query, description = "The `Quorate-Lease` of a read"),
+        ConditionHeaders,
+    ),
+    request_body(content((inline(RawBytes) = "application/octet-stream"))),
+    responses((status = 204, description = "Written", headers(("ETag" = String))), KeyErrors),
+)]
 pub async fn put(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -133,7 +145,12 @@ fn lease_ended() -> ApiError {
     ApiError::new(status, "lease-ended", "Lease ended", detail).field(TOKEN)
 }
 
-/// `DELETE /cache/{key}`
+/// Deletes a key.
+#[utoipa::path(
+    delete, path = "/cache/{*key}", operation_id = "delete_key",
+    params(("key" = String, Path), ConditionHeaders),
+    responses((status = 204, description = "Deleted"), KeyErrors),
+)]
 pub async fn delete(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -230,7 +247,29 @@ fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, ApiErro
     Ok(Some(request))
 }
 
-/// `GET /cache/{key}?leaseMs=&earlyMs=&costMs=`. axum derives HEAD from it.
+/// Reads a value.
+#[utoipa::path(
+    get, path = "/cache/{*key}", operation_id = "get_key",
+    params(
+        ("key" = String, Path),
+        ("leaseMs" = Option<u64>, Query, description = "Takes a lease of this length on a miss"),
+        ("earlyMs" = Option<u64>, Query, description = "`EARLY` of the LEASE command"),
+        ("costMs" = Option<u64>, Query, description = "`COST` of the LEASE command"),
+        ConditionHeaders,
+    ),
+    responses(
+        (status = 200, description = "The value",
+            content((inline(RawBytes) = "application/octet-stream")),
+            headers(("ETag" = String),
+                ("Quorate-Ttl-Ms" = u64),
+                ("Quorate-Lease" = String),
+                ("Quorate-Lease-Wait-Ms" = u64))),
+        (status = 304, description = "Not modified"),
+        (status = 404, description = "A miss",
+            headers(("Quorate-Lease" = String), ("Quorate-Lease-Wait-Ms" = u64))),
+        KeyErrors,
+    ),
+)]
 pub async fn get(
     State(api): State<Arc<Api>>,
     uri: Uri,

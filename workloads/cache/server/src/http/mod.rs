@@ -15,15 +15,18 @@ use std::time::Duration;
 
 use ::http::{HeaderMap, Uri};
 use axum::Router;
-use axum::routing::{get, post};
 use quorate_resp::Request;
 use quorate_server_base::http::admission::Admission;
+use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
 };
+use quorate_server_base::http::route_table::RouteTable;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 pub use self::auth::authenticated;
 use self::auth::credentials;
@@ -115,13 +118,8 @@ impl Api {
 
     /// The routes of the listener.
     pub fn routes(self) -> Router {
-        let keys = || get(keys::get).put(keys::put).delete(keys::delete);
-        Router::new()
-            .route("/cache/", keys())
-            .route("/cache/{*key}", keys())
-            .route("/cache:batch", post(batch::batch))
-            .route("/hot-keys", get(inspect::hot_keys))
-            .route("/cluster", get(inspect::cluster))
+        table()
+            .into_router()
             .fallback(|uri: Uri| async move {
                 let api = "/cache/{key}, /cache:batch, /hot-keys and /cluster";
                 no_such_path(uri.path(), api)
@@ -159,4 +157,22 @@ fn millis(parameters: &Parameters, name: &str) -> Result<Option<usize>, ApiError
         Some(0) => Err(bad_request(name, "It must be at least 1.")),
         given => Ok(given),
     }
+}
+
+/// The routes of the HTTP API.
+pub fn table() -> RouteTable<Arc<Api>> {
+    let api = OpenApiRouter::default()
+        .routes(routes!(keys::get, keys::put, keys::delete))
+        .routes(routes!(batch::batch))
+        .routes(routes!(inspect::hot_keys))
+        .routes(routes!(inspect::cluster));
+    let (table, document) = openapi::split("Cache", Security::OptionalBasic, api);
+    table
+        .get(openapi::PATH, move |api, uri, headers| {
+            inspect::openapi(api, uri, headers, document)
+        })
+        // A wildcard does not match the empty key, which has its own error.
+        .get("/cache/", keys::get)
+        .put("/cache/", keys::put)
+        .delete("/cache/", keys::delete)
 }

@@ -11,12 +11,13 @@ use quorate_commit_log_core::{Access, Broker, ConsumerPosition, ErrorCode, Group
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::HttpError;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::auth::require;
 use super::error::{moved, not_found, unavailable};
 use super::{Api, Name, name};
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Groups {
     groups: Vec<Group>,
@@ -25,28 +26,33 @@ pub struct Groups {
     more_at: Vec<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct Group {
     name: String,
     state: String,
     members: usize,
     /// The total lag, over the partitions that have a replica on this broker.
+    #[schema(value_type = i64)]
     lag: Offset,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     partitions: Vec<Partition>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = GroupPartition)]
 struct Partition {
     topic: String,
     partition: i32,
     /// The committed offset, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<i64>)]
     next: Option<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<i64>)]
     end: Option<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<i64>)]
     lag: Option<Offset>,
     /// The assigned member; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,7 +103,11 @@ impl Partition {
     }
 }
 
-/// `GET /groups`: the groups that this broker coordinates.
+/// Lists the consumer groups that this broker coordinates.
+#[utoipa::path(
+    get, path = "/groups", operation_id = "list_groups",
+    responses((status = 200, description = "The groups", body = Groups)),
+)]
 pub async fn list(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,
@@ -128,7 +138,15 @@ pub async fn list(
     }))
 }
 
-/// `GET /groups/{group}`
+/// Returns a consumer group's offsets and lag.
+#[utoipa::path(
+    get, path = "/groups/{group}", operation_id = "describe_group",
+    params(("group" = String, Path)),
+    responses(
+        (status = 200, description = "The group", body = Group),
+        (status = 307, description = "Another broker has the data", headers(("Location" = String))),
+    ),
+)]
 pub async fn describe(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,

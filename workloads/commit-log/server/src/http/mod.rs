@@ -17,14 +17,17 @@ use ::http::Uri;
 use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request};
-use axum::routing::get;
 use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::ClusterMetadata;
+use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
 };
+use quorate_server_base::http::route_table::RouteTable;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 pub use self::auth::CHALLENGE;
 use self::error::unavailable;
@@ -67,13 +70,9 @@ impl Api {
     /// The routes of the listener.
     pub fn routes(self) -> Router {
         let api = Arc::new(self);
-        let routes = Router::new()
-            .route("/topics", get(topics::list))
-            .route("/topics/{topic}", get(topics::describe))
-            .route("/topics/{topic}/records", get(records::records).post(produce::produce))
-            .route("/groups", get(groups::list))
-            .route("/groups/{group}", get(groups::describe))
-            .merge(crate::registry::routes(api.broker.clone()))
+        let routes = table()
+            .into_router()
+            .layer(crate::registry::extensions(api.broker.clone()))
             .fallback(|uri: Uri| async move {
                 let api = "/topics, /topics/{topic}, /topics/{topic}/records, /groups, /groups/{group} and /subjects";
                 no_such_path(uri.path(), api)
@@ -127,4 +126,16 @@ async fn trim_trailing_slash(mut request: Request) -> Request {
 fn name(name: Name, field: &str) -> Result<String, ApiError> {
     let name = name.map_err(|error| bad_request(field, error.body_text()))?;
     Ok(name.0)
+}
+
+/// The routes of the HTTP API.
+pub fn table() -> RouteTable<Arc<Api>> {
+    let api = OpenApiRouter::default()
+        .routes(routes!(topics::list))
+        .routes(routes!(topics::describe))
+        .routes(routes!(records::records, produce::produce))
+        .routes(routes!(groups::list))
+        .routes(routes!(groups::describe))
+        .merge(crate::registry::routes());
+    openapi::publish("CommitLog", Security::OptionalBasic, api)
 }

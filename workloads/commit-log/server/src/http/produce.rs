@@ -14,6 +14,7 @@ use quorate_server_base::http::body;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::auth::require;
 use super::error::unavailable;
@@ -26,27 +27,36 @@ const MAX_BODY_BYTES: usize = 1 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 const ACK_TIMEOUT_MS: i32 = 5000;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+#[schema(as = ProduceBody)]
 struct Body {
     partition: Option<usize>,
     records: Vec<Record>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+#[schema(as = NewRecord)]
 struct Record {
     key: Option<Payload>,
     value: Option<Payload>,
 }
 
 /// The position of the first record.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct Produced {
     partition: usize,
     offset: i64,
 }
 
+/// Appends records to one partition, all or none.
+#[utoipa::path(
+    post, path = "/topics/{topic}/records",
+    params(("topic" = String, Path)),
+    request_body = Body,
+    responses((status = 200, description = "All in-sync replicas have them", body = Produced)),
+)]
 pub async fn produce(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,

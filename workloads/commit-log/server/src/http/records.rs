@@ -14,6 +14,7 @@ use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy, internal};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
+use utoipa::ToSchema;
 
 use super::auth::require;
 use super::error::{moved, unavailable};
@@ -32,35 +33,41 @@ const MAX_BYTES: usize = 1 << 20;
 /// A longer key or value is truncated.
 const MAX_SHOWN_BYTES: usize = 64 << 10;
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct Records {
     topic: String,
     /// The partitions that were read, in order, until the limit was reached.
     partitions: Vec<Partition>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(untagged)]
+#[schema(as = PartitionRecords)]
 enum Partition {
     Here(LocalPartition),
     Elsewhere(RemotePartition),
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct LocalPartition {
     partition: usize,
     /// The committed offset range.
+    #[schema(value_type = i64)]
     start: Offset,
+    #[schema(value_type = i64)]
     end: Offset,
     records: Vec<Record>,
     /// The offset to continue from.
+    #[schema(value_type = i64)]
     next: Offset,
     /// Records skipped because they cannot be decompressed.
     #[serde(skip_serializing_if = "is_zero")]
     unreadable: usize,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+// Without this, a local partition would match both schemas.
+#[serde(deny_unknown_fields)]
 struct RemotePartition {
     partition: usize,
     /// The URL on the leader; absent if there is none.
@@ -68,10 +75,12 @@ struct RemotePartition {
     at: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct Record {
+    #[schema(value_type = i64)]
     offset: Offset,
+    #[schema(value_type = i64)]
     timestamp: Millis,
     key: Option<Payload>,
     value: Option<Payload>,
@@ -81,7 +90,7 @@ struct Record {
 }
 
 /// A key or a value.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(
     untagged,
     expecting = "a key or value must be a string, or an object with the field base64"
@@ -217,7 +226,20 @@ impl Query {
     }
 }
 
-/// `GET /topics/{topic}/records?partition=&from=&limit=`: reads one or all partitions, from an offset or else their last records.
+/// Reads one or all partitions, from an offset or else their last records.
+#[utoipa::path(
+    get, path = "/topics/{topic}/records", operation_id = "read_records",
+    params(
+        ("topic" = String, Path),
+        ("partition" = Option<usize>, Query),
+        ("from" = Option<u64>, Query, description = "The first offset"),
+        ("limit" = Option<usize>, Query, minimum = 1, maximum = 1000),
+    ),
+    responses(
+        (status = 200, description = "The records", body = Records),
+        (status = 307, description = "Another broker has the data", headers(("Location" = String))),
+    ),
+)]
 pub async fn records(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,

@@ -13,17 +13,18 @@ use quorate_commit_log_core::{Access, Broker, Offset};
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::auth::require;
 use super::error::not_found;
 use super::{Api, Name, name};
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct Topics {
     topics: Vec<TopicSummary>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct TopicSummary {
     name: String,
@@ -51,7 +52,11 @@ impl TopicSummary {
     }
 }
 
-/// `GET /topics`
+/// Lists the topics.
+#[utoipa::path(
+    get, path = "/topics", operation_id = "list_topics",
+    responses((status = 200, description = "The topics", body = Topics)),
+)]
 pub async fn list(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,
@@ -69,7 +74,7 @@ pub async fn list(
     }))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct TopicDetails {
     name: String,
     /// The topic's config overrides.
@@ -77,8 +82,9 @@ pub struct TopicDetails {
     partitions: Vec<Partition>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = TopicPartition)]
 struct Partition {
     partition: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -87,15 +93,22 @@ struct Partition {
     in_sync: BTreeSet<i32>,
     /// The log start offset and the end of the committed records, if this broker has a replica.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<i64>)]
     start: Option<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<i64>)]
     end: Option<Offset>,
     /// The URL on the leader, if this broker has no usable replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     at: Option<String>,
 }
 
-/// `GET /topics/{topic}`
+/// Returns a topic's settings and partitions.
+#[utoipa::path(
+    get, path = "/topics/{topic}", operation_id = "describe_topic",
+    params(("topic" = String, Path)),
+    responses((status = 200, description = "The topic", body = TopicDetails)),
+)]
 pub async fn describe(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,

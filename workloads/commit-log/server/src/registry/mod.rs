@@ -11,6 +11,7 @@
 mod body;
 mod error;
 mod formats;
+mod openapi;
 mod routes;
 mod state;
 mod store;
@@ -18,4 +19,4 @@ mod subjects;
 #[cfg(test)]
 mod tests;
 
-pub use routes::routes;
+pub use routes::{extensions, routes};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use ::http::header::CONTENT_TYPE;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
-use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use quorate_commit_log_core::Access;
 use quorate_commit_log_core::cluster::acls::Operation::{
     self, AlterConfigs, Delete, Describe, Write,
@@ -14,10 +13,17 @@ use quorate_commit_log_core::cluster::acls::Operation::{
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::sync::OwnedSemaphorePermit;
+use utoipa::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use super::body::BodyBudget;
 use super::error::{Code, Error, Result};
 use super::formats::{Encoding, Equality};
+use super::openapi::{
+    Compatibility, Components, ConfigUpdate, Deleted, Errors, Formatting, Mode, Paging,
+    SubjectPath, SubjectVersion, VersionPath,
+};
 use super::state::{Config, Key, Level, Record, Schema, State, Version};
 use super::store::Store;
 use crate::data::BrokerHandle;
@@ -33,47 +39,42 @@ const UNSUPPORTED_FIELDS: [&str; 4] = [
 
 type Reply = Result<Json<Value>>;
 
-/// The routes. They need the client's `Access` as an extension.
-pub fn routes<S: Clone + Send + Sync + 'static>(broker: BrokerHandle) -> Router<S> {
-    Router::new()
-        .route("/", get(root))
-        .route("/subjects", get(subjects))
-        .route("/subjects/{subject}", post(look_up).delete(delete))
-        .route("/subjects/{subject}/versions", get(versions).post(register))
-        .route(
-            "/subjects/{subject}/versions/{version}",
-            get(version).delete(delete),
-        )
-        .route(
-            "/subjects/{subject}/versions/{version}/schema",
-            get(version_text),
-        )
-        .route(
-            "/subjects/{subject}/versions/{version}/referencedby",
-            get(referrers),
-        )
-        .route("/schemas/types", get(types))
-        .route("/schemas/ids/{id}", get(by_id))
-        .route("/schemas/ids/{id}/schema", get(text_by_id))
-        .route("/schemas/ids/{id}/subjects", get(subjects_by_id))
-        .route("/schemas/ids/{id}/versions", get(versions_by_id))
-        .route(
-            "/compatibility/subjects/{subject}/versions",
-            post(compatibility),
-        )
-        .route(
-            "/compatibility/subjects/{subject}/versions/{version}",
-            post(compatibility),
-        )
-        .route("/config", get(config).put(set_config).delete(delete_config))
-        .route(
-            "/config/{subject}",
-            get(config).put(set_config).delete(delete_config),
-        )
-        .route("/mode", get(mode))
-        .route("/mode/{subject}", get(mode))
-        .layer(Extension(BodyBudget::default()))
-        .layer(Extension(Arc::new(Store::new(broker))))
+/// The routes. They need [`extensions`], and the client's `Access` as another.
+pub fn routes<S: Clone + Send + Sync + 'static>() -> OpenApiRouter<S> {
+    OpenApiRouter::with_openapi(Components::openapi())
+        .routes(routes!(root))
+        .routes(routes!(subjects))
+        .routes(routes!(look_up))
+        .routes(routes!(delete))
+        .routes(routes!(versions))
+        .routes(routes!(register))
+        .routes(routes!(version))
+        .routes(routes!(delete_version))
+        .routes(routes!(version_text))
+        .routes(routes!(referrers))
+        .routes(routes!(types))
+        .routes(routes!(by_id))
+        .routes(routes!(text_by_id))
+        .routes(routes!(subjects_by_id))
+        .routes(routes!(versions_by_id))
+        .routes(routes!(compatibility))
+        .routes(routes!(version_compatibility))
+        .routes(routes!(config))
+        .routes(routes!(set_config))
+        .routes(routes!(delete_config))
+        .routes(routes!(mode))
+        .routes(routes!(subject_config))
+        .routes(routes!(set_subject_config))
+        .routes(routes!(delete_subject_config))
+        .routes(routes!(subject_mode))
+}
+
+/// The layer that gives the routes their state.
+pub fn extensions(broker: BrokerHandle) -> (Extension<BodyBudget>, Extension<Arc<Store>>) {
+    (
+        Extension(BodyBudget::default()),
+        Extension(Arc::new(Store::new(broker))),
+    )
 }
 
 #[derive(Default, Deserialize)]
@@ -104,7 +105,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             .map_err(|why| Code::BadRequest.with(why))?;
         let Query(query) =
             Query::try_from_uri(&head.uri).map_err(|why| Code::BadRequest.with(why))?;
-        let budget: BodyBudget = head.extensions.remove().expect("`routes` adds it");
+        let budget: BodyBudget = head.extensions.remove().expect("`extensions` adds it");
         let (bytes, permit) = budget.read(content).await?;
         let mut body = Map::new();
         if !bytes.is_empty() {
@@ -261,19 +262,44 @@ fn text(Json(found): Json<Value>) -> String {
     found["schema"].as_str().unwrap_or_default().into()
 }
 
-/// Clients use it as a health check.
+/// Returns an empty object. Clients use it as a health check.
+#[utoipa::path(
+    get, path = "/", operation_id = "registry_health",
+    responses((status = 200, description = "OK", body = Object)),
+)]
 async fn root() -> Json<Value> {
     Json(json!({}))
 }
 
+/// Lists the supported formats.
+#[utoipa::path(
+    get, path = "/schemas/types", operation_id = "schema_types",
+    responses((status = 200, description = "OK", body = Vec<String>)),
+)]
 async fn types() -> Json<Value> {
     Json(json!(["AVRO", "JSON", "PROTOBUF"]))
 }
 
+/// Returns the global mode, which is always `READWRITE`.
+#[utoipa::path(
+    get, path = "/mode",
+    responses((status = 200, description = "OK", body = Mode)),
+)]
 async fn mode() -> Json<Value> {
     Json(json!({ "mode": "READWRITE" }))
 }
 
+/// Lists the subjects.
+#[utoipa::path(
+    get, path = "/subjects", operation_id = "list_subjects",
+    params(
+        ("subjectPrefix" = Option<String>, Query),
+        ("deletedOnly" = Option<bool>, Query),
+        Deleted,
+        Paging,
+    ),
+    responses((status = 200, description = "OK", body = Vec<String>), Errors),
+)]
 async fn subjects(call: Call) -> Reply {
     call.read(|call, state| {
         let prefix = call.parameter("subjectPrefix").trim_start_matches(":*:");
@@ -293,6 +319,12 @@ async fn subjects(call: Call) -> Reply {
     .await
 }
 
+/// Lists a subject's version numbers.
+#[utoipa::path(
+    get, path = "/subjects/{subject}/versions", operation_id = "list_versions",
+    params(SubjectPath, ("deletedOnly" = Option<bool>, Query), Deleted, Paging),
+    responses((status = 200, description = "OK", body = Vec<i32>), Errors),
+)]
 async fn versions(call: Call) -> Reply {
     call.read(|call, state| {
         let only_deleted = call.flag("deletedOnly");
@@ -306,15 +338,33 @@ async fn versions(call: Call) -> Reply {
     .await
 }
 
+/// Returns a version.
+#[utoipa::path(
+    get, path = "/subjects/{subject}/versions/{version}", operation_id = "get_version",
+    params(VersionPath, Deleted, Formatting),
+    responses((status = 200, description = "OK", body = Version), Errors),
+)]
 async fn version(call: Call) -> Reply {
     call.read(|call, state| Ok(json!(call.formatted(state, call.version(state)?)?)))
         .await
 }
 
+/// Returns the text of a version's schema.
+#[utoipa::path(
+    get, path = "/subjects/{subject}/versions/{version}/schema",
+    params(VersionPath, Deleted, Formatting),
+    responses((status = 200, description = "OK", body = String), Errors),
+)]
 async fn version_text(call: Call) -> Result<String> {
     version(call).await.map(text)
 }
 
+/// Lists the ids of the schemas that refer to a version.
+#[utoipa::path(
+    get, path = "/subjects/{subject}/versions/{version}/referencedby",
+    params(VersionPath, Deleted, Paging),
+    responses((status = 200, description = "OK", body = Vec<i32>), Errors),
+)]
 async fn referrers(call: Call) -> Reply {
     call.read(|call, state| {
         let version = call.version(state)?.version;
@@ -326,6 +376,13 @@ async fn referrers(call: Call) -> Reply {
     .await
 }
 
+/// Finds the version that has this schema.
+#[utoipa::path(
+    post, path = "/subjects/{subject}", operation_id = "look_up_schema",
+    params(SubjectPath, ("normalize" = Option<bool>, Query), Deleted, Formatting),
+    request_body = Schema,
+    responses((status = 200, description = "OK", body = Version), Errors),
+)]
 async fn look_up(call: Call) -> Reply {
     call.read(|call, state| {
         Ok(json!(call.formatted(
@@ -341,6 +398,13 @@ async fn look_up(call: Call) -> Reply {
     .await
 }
 
+/// Registers a schema, unless the subject has it.
+#[utoipa::path(
+    post, path = "/subjects/{subject}/versions", operation_id = "register_schema",
+    params(SubjectPath, ("normalize" = Option<bool>, Query), Formatting),
+    request_body = Schema,
+    responses((status = 200, description = "OK", body = Version), Errors),
+)]
 async fn register(call: Call) -> Reply {
     call.write(Write, |call, state| {
         let (version, records) =
@@ -357,6 +421,12 @@ async fn register(call: Call) -> Reply {
     .await
 }
 
+/// Deletes a subject, and returns its version numbers.
+#[utoipa::path(
+    delete, path = "/subjects/{subject}", operation_id = "delete_subject",
+    params(SubjectPath, ("permanent" = Option<bool>, Query)),
+    responses((status = 200, description = "OK", body = Vec<i32>), Errors),
+)]
 async fn delete(call: Call) -> Reply {
     call.write(Delete, |call, state| {
         state.delete(
@@ -368,6 +438,12 @@ async fn delete(call: Call) -> Reply {
     .await
 }
 
+/// Returns a schema.
+#[utoipa::path(
+    get, path = "/schemas/ids/{id}", operation_id = "get_schema",
+    params(("id" = i32, Path), Formatting),
+    responses((status = 200, description = "OK", body = Schema), Errors),
+)]
 async fn by_id(call: Call) -> Reply {
     call.read(|call, state| {
         Ok(json!(
@@ -377,10 +453,22 @@ async fn by_id(call: Call) -> Reply {
     .await
 }
 
+/// Returns a schema's text.
+#[utoipa::path(
+    get, path = "/schemas/ids/{id}/schema",
+    params(("id" = i32, Path), Formatting),
+    responses((status = 200, description = "OK", body = String), Errors),
+)]
 async fn text_by_id(call: Call) -> Result<String> {
     by_id(call).await.map(text)
 }
 
+/// Lists the subjects that have a schema.
+#[utoipa::path(
+    get, path = "/schemas/ids/{id}/subjects",
+    params(("id" = i32, Path), Deleted, Paging),
+    responses((status = 200, description = "OK", body = Vec<String>), Errors),
+)]
 async fn subjects_by_id(call: Call) -> Reply {
     call.read(|call, state| {
         let found = call
@@ -392,6 +480,12 @@ async fn subjects_by_id(call: Call) -> Reply {
     .await
 }
 
+/// Lists the versions that have a schema.
+#[utoipa::path(
+    get, path = "/schemas/ids/{id}/versions",
+    params(("id" = i32, Path), Deleted, Paging),
+    responses((status = 200, description = "OK", body = Vec<SubjectVersion>), Errors),
+)]
 async fn versions_by_id(call: Call) -> Reply {
     call.read(|call, state| {
         let found = call
@@ -403,6 +497,13 @@ async fn versions_by_id(call: Call) -> Reply {
     .await
 }
 
+/// Checks a schema against a subject's versions.
+#[utoipa::path(
+    post, path = "/compatibility/subjects/{subject}/versions",
+    params(SubjectPath),
+    request_body = Schema,
+    responses((status = 200, description = "OK", body = Compatibility), Errors),
+)]
 async fn compatibility(call: Call) -> Reply {
     call.read(|call, state| {
         let versions = match call.target.version.as_deref() {
@@ -416,6 +517,11 @@ async fn compatibility(call: Call) -> Reply {
     .await
 }
 
+/// Returns the global settings.
+#[utoipa::path(
+    get, path = "/config",
+    responses((status = 200, description = "OK", body = Config), Errors),
+)]
 async fn config(call: Call) -> Reply {
     call.read(|call, state| {
         let subject = &call.target.subject;
@@ -430,6 +536,12 @@ async fn config(call: Call) -> Reply {
     .await
 }
 
+/// Changes the global settings.
+#[utoipa::path(
+    put, path = "/config",
+    request_body = ConfigUpdate,
+    responses((status = 200, description = "OK", body = ConfigUpdate), Errors),
+)]
 async fn set_config(call: Call) -> Reply {
     call.write(AlterConfigs, |call, state| {
         call.refuse_fields(|field| !["compatibility", "normalize"].contains(&field))?;
@@ -455,6 +567,11 @@ async fn set_config(call: Call) -> Reply {
     .await
 }
 
+/// Resets the global settings, and returns the previous ones.
+#[utoipa::path(
+    delete, path = "/config",
+    responses((status = 200, description = "OK", body = Config), Errors),
+)]
 async fn delete_config(call: Call) -> Reply {
     call.write(AlterConfigs, |call, state| {
         let subject = call.target.subject.clone();
@@ -464,4 +581,69 @@ async fn delete_config(call: Call) -> Reply {
         ))
     })
     .await
+}
+
+/// Deletes a version, and returns its number.
+#[utoipa::path(
+    delete, path = "/subjects/{subject}/versions/{version}",
+    params(VersionPath, ("permanent" = Option<bool>, Query)),
+    responses(
+        (status = 200, description = "OK", body = i32, content_type = "application/json"),
+        Errors,
+    ),
+)]
+async fn delete_version(call: Call) -> Reply {
+    delete(call).await
+}
+
+/// Checks a schema against one version.
+#[utoipa::path(
+    post, path = "/compatibility/subjects/{subject}/versions/{version}",
+    params(VersionPath),
+    request_body = Schema,
+    responses((status = 200, description = "OK", body = Compatibility), Errors),
+)]
+async fn version_compatibility(call: Call) -> Reply {
+    compatibility(call).await
+}
+
+/// Returns a subject's settings.
+#[utoipa::path(
+    get, path = "/config/{subject}",
+    params(SubjectPath, ("defaultToGlobal" = Option<bool>, Query)),
+    responses((status = 200, description = "OK", body = Config), Errors),
+)]
+async fn subject_config(call: Call) -> Reply {
+    config(call).await
+}
+
+/// Changes a subject's settings.
+#[utoipa::path(
+    put, path = "/config/{subject}",
+    params(SubjectPath),
+    request_body = ConfigUpdate,
+    responses((status = 200, description = "OK", body = ConfigUpdate), Errors),
+)]
+async fn set_subject_config(call: Call) -> Reply {
+    set_config(call).await
+}
+
+/// Resets a subject's settings, and returns the previous ones.
+#[utoipa::path(
+    delete, path = "/config/{subject}",
+    params(SubjectPath),
+    responses((status = 200, description = "OK", body = Config), Errors),
+)]
+async fn delete_subject_config(call: Call) -> Reply {
+    delete_config(call).await
+}
+
+/// Returns a subject's mode, which is always `READWRITE`.
+#[utoipa::path(
+    get, path = "/mode/{subject}",
+    params(SubjectPath),
+    responses((status = 200, description = "OK", body = Mode)),
+)]
+async fn subject_mode() -> Json<Value> {
+    mode().await
 }

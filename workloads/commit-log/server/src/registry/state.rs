@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
 use super::error::{Code, Result};
 use super::formats::Format;
 
 /// A schema as clients send it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Schema {
     #[serde(rename = "schemaType", default)]
     pub format: Format,
@@ -23,7 +24,7 @@ pub struct Schema {
 }
 
 /// The registered schema that a name or an import stands for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct Reference {
     pub name: String,
     pub subject: String,
@@ -31,7 +32,7 @@ pub struct Reference {
 }
 
 /// One version of a subject.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Version {
     pub subject: String,
     pub version: i32,
@@ -55,7 +56,7 @@ pub enum Origin {
 }
 
 /// The settings of a subject, or the global ones.
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
 pub struct Config {
     #[serde(rename = "compatibilityLevel", skip_serializing_if = "Option::is_none")]
     pub level: Option<Level>,
@@ -74,7 +75,7 @@ impl Config {
 }
 
 /// A compatibility level.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Level {
     None,

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
 
 /// Decodes base64. Returns `None` if the text is invalid.
 pub fn decode(text: &str) -> Option<Bytes> {
@@ -11,7 +12,8 @@ pub fn decode(text: &str) -> Option<Bytes> {
 }
 
 /// Bytes as a JSON string in base64 (RFC 4648, section 4).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, ToSchema)]
+#[schema(value_type = String, format = Byte)]
 pub struct Base64(pub Bytes);
 
 impl Serialize for Base64 {

@@ -19,6 +19,10 @@ use super::fields::{Fields, List};
 use super::operation::{self, Op, Target};
 use super::output;
 use super::problem::from_error;
+use super::schemas::{
+    BatchBody, BatchResponse, Conflicts, Divergence, KeyPage, Outcome, ReadLevel, ReadQuery,
+    SessionHeader, WriteLevel,
+};
 use crate::service::{Batch, MAX_BATCH_OPERATIONS, Service};
 
 const READ_PARAMETERS: &[&str] = &["read", "field", "type", "after", "limit"];
@@ -48,7 +52,21 @@ pub async fn key(service: Arc<Service>, op: Op, request: Request) -> Result<Resp
     Ok(call.respond(&service, output::outcome(tokens, &target, outcomes.first())))
 }
 
-/// `POST /v1/batch`. If an entry is malformed, none runs.
+/// Runs operations in order. If an entry is malformed, none runs.
+#[utoipa::path(
+    post, path = "/v1/batch",
+    params(
+        ("write" = inline(Option<WriteLevel>), Query),
+        ("read" = inline(Option<ReadLevel>), Query),
+        SessionHeader,
+    ),
+    request_body = BatchBody,
+    responses(
+        (status = 200, description = "One result per operation",
+            body = BatchResponse,
+            headers(("Quorate-Session" = String))),
+    ),
+)]
 pub async fn batch(
     State(service): State<Arc<Service>>,
     head: Parts,
@@ -81,7 +99,21 @@ pub async fn batch(
     Ok(call.respond(&service, Ok(json)))
 }
 
-/// `GET /v1/keys`.
+/// Lists a page of keys.
+#[utoipa::path(
+    get, path = "/v1/keys",
+    params(
+        ("read" = inline(Option<ReadLevel>), Query),
+        ("cursor" = Option<u16>, Query, description = "From the previous page"),
+        ("limit" = Option<usize>, Query),
+        SessionHeader,
+    ),
+    responses(
+        (status = 200, description = "A page",
+            body = KeyPage,
+            headers(("Quorate-Session" = String))),
+    ),
+)]
 pub async fn scan(State(service): State<Arc<Service>>, head: Parts) -> Result<Response, ApiError> {
     let mut call = Call::new(&service, head, &["read", "cursor", "limit"])?;
     let cursor = call.parameters.number("cursor")?.unwrap_or(0).try_into();
@@ -92,7 +124,17 @@ pub async fn scan(State(service): State<Arc<Service>>, head: Parts) -> Result<Re
     Ok(call.respond(&service, Ok(output::keys(&keys, cursor))))
 }
 
-/// `GET /v1/keys/KEY/watch`: one JSON line per value.
+/// Streams a key's values.
+#[utoipa::path(
+    get, path = "/v1/keys/{key}/watch",
+    params(("key" = String, Path), ReadQuery, SessionHeader),
+    responses(
+        (status = 200, description = "One JSON line per value",
+            content((Outcome = "application/x-ndjson")),
+            headers(("Quorate-Session" = String))),
+        (status = 409, description = "The operation does not fit the stored value"),
+    ),
+)]
 pub async fn watch(State(service): State<Arc<Service>>, head: Parts) -> Result<Response, ApiError> {
     let call = Call::new(&service, head, READ_PARAMETERS)?;
     let target = call.target()?;
@@ -117,7 +159,11 @@ pub async fn watch(State(service): State<Arc<Service>>, head: Parts) -> Result<R
     Ok((headers, Body::from_stream(lines)).into_response())
 }
 
-/// `GET /divergence`.
+/// Reports the replication lag between regions.
+#[utoipa::path(
+    get, path = "/divergence",
+    responses((status = 200, description = "The lag of each pair", body = Divergence)),
+)]
 pub async fn divergence(
     State(service): State<Arc<Service>>,
     head: Parts,
@@ -127,7 +173,11 @@ pub async fn divergence(
     Ok(call.respond(&service, Ok(output::encode(&pairs))))
 }
 
-/// `GET /v1/conflicts`.
+/// Returns this member's conflict log.
+#[utoipa::path(
+    get, path = "/v1/conflicts",
+    responses((status = 200, description = "The recent conflicts", body = Conflicts)),
+)]
 pub async fn conflicts(
     State(service): State<Arc<Service>>,
     head: Parts,

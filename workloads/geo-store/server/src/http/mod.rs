@@ -3,22 +3,25 @@
 mod call;
 mod fields;
 mod handlers;
+mod keys;
 mod operation;
 mod output;
 mod problem;
+mod schemas;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Request, State};
 use axum::http::Uri;
 use axum::middleware::from_fn_with_state;
-use axum::routing::{get, post};
+use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::problem::{method_not_allowed, no_such_path};
+use quorate_server_base::http::route_table::RouteTable;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use self::operation::Op;
 use crate::service::Service;
 
 const PATHS: &str = "/v1/keys, /v1/keys/KEY (write a `/` in a key as %2F), /v1/keys/KEY/{increment,add,remove,expire,watch}, \
@@ -26,23 +29,26 @@ const PATHS: &str = "/v1/keys, /v1/keys/KEY (write a `/` in a key as %2F), /v1/k
 
 /// The routes of the JSON API, with the client port's fallback.
 pub fn router(service: Arc<Service>) -> Router {
-    let run = |op| move |State(service), request: Request| handlers::key(service, op, request);
-    Router::new()
-        .route("/v1/keys", get(handlers::scan))
-        .route(
-            "/v1/keys/{key}",
-            get(run(Op::Get)).put(run(Op::Put)).delete(run(Op::Delete)),
-        )
-        .route("/v1/keys/{key}/increment", post(run(Op::Increment)))
-        .route("/v1/keys/{key}/add", post(run(Op::Add)))
-        .route("/v1/keys/{key}/remove", post(run(Op::Remove)))
-        .route("/v1/keys/{key}/expire", post(run(Op::Expire)))
-        .route("/v1/keys/{key}/watch", get(handlers::watch))
-        .route("/v1/batch", post(handlers::batch))
-        .route("/v1/conflicts", get(handlers::conflicts))
-        .route("/divergence", get(handlers::divergence))
+    table()
+        .into_router()
         .fallback(|uri: Uri| async move { no_such_path(uri.path(), PATHS) })
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(Arc::clone(&service), call::keep_session))
         .with_state(service)
+}
+
+/// The routes of the HTTP API.
+pub fn table() -> RouteTable<Arc<Service>> {
+    let api = OpenApiRouter::default()
+        .routes(routes!(handlers::scan))
+        .routes(routes!(keys::get_key, keys::put_key, keys::delete_key))
+        .routes(routes!(keys::increment))
+        .routes(routes!(keys::add))
+        .routes(routes!(keys::remove))
+        .routes(routes!(keys::expire))
+        .routes(routes!(handlers::watch))
+        .routes(routes!(handlers::batch))
+        .routes(routes!(handlers::conflicts))
+        .routes(routes!(handlers::divergence));
+    openapi::publish("GeoStore", Security::OptionalBearer, api)
 }

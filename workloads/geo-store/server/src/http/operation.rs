@@ -13,12 +13,13 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use strum::VariantArray;
+use utoipa::ToSchema;
 
 use super::fields::{Fields, List, Text};
 use super::problem::from_error;
 
 /// An operation's name: the `op` of a batch entry.
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Op {
     Get,

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use quorate_wire::job_queue::Amounts;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::accounts::AccountId;
 use super::class::{Class, JobId, Millis, NEVER};
@@ -16,7 +17,7 @@ use super::snapshot::Snapshot;
 use crate::resources::Resources;
 
 /// What keeps a job from starting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Blocker {
     /// The limit of its queue or tenant.

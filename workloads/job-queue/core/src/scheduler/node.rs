@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_wire::job_queue::WorkerPool;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::resources::Resources;
 
@@ -69,7 +70,7 @@ impl Node {
 }
 
 /// A taint, as in Kubernetes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[expect(missing_docs, reason = "Kubernetes defines the fields")]
 pub struct Taint {
     pub key: String,
@@ -78,7 +79,9 @@ pub struct Taint {
 }
 
 /// Tolerates the taints that equal it in every field that it has.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
+)]
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the fields of a taint")]
 pub struct Toleration {
@@ -101,7 +104,7 @@ impl Toleration {
 }
 
 /// A node selector requirement, as in Kubernetes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "Kubernetes defines the fields")]
 pub struct Expression {
@@ -113,7 +116,17 @@ pub struct Expression {
 
 /// The operator of an [`Expression`].
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::EnumString,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::EnumString,
+    ToSchema,
 )]
 #[expect(missing_docs, reason = "Kubernetes defines the operators")]
 pub enum Operator {

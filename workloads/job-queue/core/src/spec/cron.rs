@@ -3,6 +3,7 @@
 use chrono::DateTime;
 use croner::Cron;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::job::JobSpec;
 use crate::error::{Error, Result, require};
@@ -11,7 +12,7 @@ use crate::scheduler::Millis;
 const MAX_SCHEDULE_BYTES: usize = 256;
 
 /// A job that is submitted on a schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CronSpec {
     /// A cron expression in UTC. With six fields, the first is the second.
@@ -24,7 +25,7 @@ pub struct CronSpec {
 }
 
 /// As in a Kubernetes CronJob.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum ConcurrencyPolicy {
     /// The run is skipped.
     #[default]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_wire::job_queue::{CPU, MEMORY, Policy, Tenant};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::error::{Result, require};
 use crate::resources::{Resources, WHOLE_GPU};
@@ -22,7 +23,7 @@ const MAX_SECONDS: u64 = 365 * 86_400;
 const MIN_CPU_MILLIS: u64 = 10;
 
 /// What to run, and under which conditions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct JobSpec {
     /// A name for display. It need not be unique, except within a workflow.
@@ -38,6 +39,7 @@ pub struct JobSpec {
     #[serde(skip_serializing_if = "is_default")]
     pub env: BTreeMap<String, String>,
     /// The request of each replica. The default is one CPU.
+    #[schema(value_type = BTreeMap<String, String>)]
     pub resources: Resources,
     /// The size of the gang.
     #[serde(skip_serializing_if = "is_default")]

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
 
 use super::job::{JobSpec, MAX_OUTPUT_BYTES, check_name};
 use crate::error::{Error, Result, require};
@@ -14,7 +16,7 @@ pub(crate) const MAX_WORKFLOW_JOBS: usize = 10_000;
 const MAX_DEPENDENCIES: usize = 256;
 
 /// A new workflow, or tasks to add to a running one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WorkflowSpec {
     /// A name for display.
@@ -25,7 +27,7 @@ pub struct WorkflowSpec {
 }
 
 /// When a task runs, once its dependencies have finished.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Condition {
     /// If all of them succeeded.
@@ -89,6 +91,26 @@ impl TryFrom<Map<String, Value>> for TaskSpec {
         };
         task.depends_on.extend(task.items_from.clone());
         Ok(task)
+    }
+}
+
+impl ToSchema for TaskSpec {}
+
+/// A derived schema would be an `allOf` with that of a job, which refuses the task's own fields.
+impl PartialSchema for TaskSpec {
+    fn schema() -> RefOr<Schema> {
+        let RefOr::T(Schema::Object(mut task)) = JobSpec::schema() else {
+            unreachable!("the schema of a struct is an object");
+        };
+        task.description = Some("A job, and its place in the workflow.".into());
+        task.required.push("name".into());
+        task.properties.extend([
+            ("dependsOn".into(), Vec::<String>::schema()),
+            ("when".into(), Condition::schema()),
+            ("items".into(), Vec::<String>::schema()),
+            ("itemsFrom".into(), String::schema()),
+        ]);
+        task.into()
     }
 }
 

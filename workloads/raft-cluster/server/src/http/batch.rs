@@ -19,21 +19,24 @@ use quorate_server_base::http::keys::check_key;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request, too_large};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::outcome::WriteKind;
+use super::schemas::{SessionHeaders, WriteErrors};
 use super::{Api, REVISION, session};
 use crate::settings::MemberSettings;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct BatchBody {
     #[serde(default)]
+    #[schema(value_type = Vec<ConditionBody>)]
     conditions: Vec<Object<ConditionBody>>,
     #[serde(default)]
     operations: Vec<OperationBody>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ConditionBody {
     key: Base64,
@@ -41,27 +44,29 @@ struct ConditionBody {
     exists: Option<bool>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 enum OperationBody {
+    #[schema(value_type = PutBody)]
     Put(Object<PutBody>),
+    #[schema(value_type = DeleteBody)]
     Delete(Object<DeleteBody>),
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct PutBody {
     key: Base64,
     value: Base64,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct DeleteBody {
     key: Base64,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct BatchResponse {
     revision: u64,
@@ -69,7 +74,7 @@ struct BatchResponse {
 }
 
 /// The result of one operation: whether the key existed, and its previous revision.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ResultBody {
     existed: bool,
@@ -87,7 +92,18 @@ impl From<OperationResult> for ResultBody {
     }
 }
 
-/// `POST /kv:batch`
+/// Applies all operations atomically, if all conditions hold.
+#[utoipa::path(
+    post, path = "/kv:batch",
+    params(SessionHeaders),
+    request_body = BatchBody,
+    responses(
+        (status = 200, description = "Applied",
+            body = BatchResponse,
+            headers(("Quorate-Revision" = u64))),
+        WriteErrors,
+    ),
+)]
 pub async fn batch<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,

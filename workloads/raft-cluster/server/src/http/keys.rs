@@ -14,12 +14,14 @@ use quorate_raft_cluster_core::{Command, Condition, Operation};
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::etags::{Conditions, ReadOutcome};
 use quorate_server_base::http::keys::key;
+use quorate_server_base::http::openapi::{ConditionHeaders, RawBytes};
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::ApiError;
 
 use super::conditions::{self, tag};
 use super::outcome::{self, WriteKind, WriteResult};
 use super::problems::{condition_failed, no_such_key};
+use super::schemas::{SessionHeaders, WriteErrors};
 use super::{Api, REVISION, read, session};
 
 type HandlerResult = Result<Response, ApiError>;
@@ -27,7 +29,19 @@ type HandlerResult = Result<Response, ApiError>;
 /// The path prefix before a key.
 const KEY_PREFIX: &str = "/kv/";
 
-/// `PUT /kv/{key}`
+/// Writes a value.
+#[utoipa::path(
+    put, path = "/kv/{*key}", operation_id = "put_key",
+    params(("key" = String, Path), ConditionHeaders, SessionHeaders),
+    request_body(content((inline(RawBytes) = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "Replaced",
+            headers(("ETag" = String), ("Quorate-Revision" = u64))),
+        (status = 201, description = "Created",
+            headers(("ETag" = String), ("Quorate-Revision" = u64))),
+        WriteErrors,
+    ),
+)]
 pub async fn put<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
@@ -57,7 +71,15 @@ pub async fn put<G: GroupAccess>(
         .into_response())
 }
 
-/// `DELETE /kv/{key}`
+/// Deletes a key.
+#[utoipa::path(
+    delete, path = "/kv/{*key}", operation_id = "delete_key",
+    params(("key" = String, Path), ConditionHeaders, SessionHeaders),
+    responses(
+        (status = 204, description = "Deleted", headers(("Quorate-Revision" = u64))),
+        WriteErrors,
+    ),
+)]
 pub async fn delete<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
@@ -78,7 +100,23 @@ pub async fn delete<G: GroupAccess>(
     Ok((done.status, [(REVISION, done.revision.to_string())]).into_response())
 }
 
-/// `GET /kv/{key}`. axum derives HEAD from it.
+/// Reads a value.
+#[utoipa::path(
+    get, path = "/kv/{*key}", operation_id = "get_key",
+    params(
+        ("key" = String, Path),
+        ("consistency" = inline(Option<read::Consistency>), Query),
+        ConditionHeaders,
+    ),
+    responses(
+        (status = 200, description = "The value",
+            content((inline(RawBytes) = "application/octet-stream")),
+            headers(("ETag" = String), ("Quorate-Revision" = u64), ("Quorate-Max-Age-Ms" = u64))),
+        (status = 304, description = "Not modified"),
+        (status = 412, description = "A condition does not hold"),
+        (status = 414, description = "A key is too long"),
+    ),
+)]
 pub async fn get<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,

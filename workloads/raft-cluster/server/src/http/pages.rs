@@ -14,8 +14,10 @@ use quorate_server_base::http::keys::key_parameter;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request, internal};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::read::{CONSISTENCY, Consistency};
+use super::schemas::WatchLine;
 use super::{Api, REVISION, watch};
 
 /// The page size if `limit` is not given.
@@ -24,7 +26,7 @@ const DEFAULT_LIMIT: usize = 100;
 const MAX_PAGE_BYTES: usize = 4 << 20;
 
 /// A page as JSON.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct PageBody {
     revision: u64,
@@ -33,7 +35,7 @@ struct PageBody {
     next: Option<Base64>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct EntryBody {
     key: Base64,
@@ -60,7 +62,26 @@ impl From<Page> for PageBody {
     }
 }
 
-/// `GET /kv?prefix=&start=&limit=`
+/// Lists a page of keys with their values, or watches for changes.
+#[utoipa::path(
+    get, path = "/kv", operation_id = "list_keys",
+    params(
+        ("prefix" = Option<String>, Query),
+        ("start" = Option<String>, Query, description = "The first key of the page"),
+        ("limit" = Option<usize>, Query, description = "The page size"),
+        ("consistency" = inline(Option<Consistency>), Query),
+        ("watch" = Option<bool>, Query, description = "`true` streams changes; omit it to list"),
+        ("key" = Option<String>, Query, description = "The only key to watch"),
+        ("from" = Option<u64>, Query, description = "The first revision to watch"),
+    ),
+    responses(
+        (status = 200, description = "A page, or a stream of changes",
+            content((PageBody = "application/json"), (WatchLine = "application/x-ndjson")),
+            headers(("Quorate-Revision" = u64))),
+        (status = 410, description = "The revision is compacted"),
+        (status = 414, description = "A key is too long"),
+    ),
+)]
 pub async fn page<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,

@@ -11,6 +11,7 @@ use quorate_server_base::http::admission::{Admitted, ConnectionUsage};
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request, busy, internal};
 use quorate_store::{Read, StateError};
+use utoipa::ToSchema;
 
 use super::{Api, MAX_AGE, outcome};
 use crate::GROUP;
@@ -19,7 +20,8 @@ use crate::GROUP;
 pub const CONSISTENCY: &str = "consistency";
 
 /// The consistency of a read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ToSchema)]
+#[schema(rename_all = "lowercase")]
 pub enum Consistency {
     /// Sees every write that was acknowledged before the read began.
     #[default]

@@ -17,6 +17,7 @@ use quorate_server_base::http::body::object;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::{Api, REVISION, outcome, session};
 use crate::settings::SESSION_LIFETIMES_MS;
@@ -24,21 +25,28 @@ use crate::settings::SESSION_LIFETIMES_MS;
 /// The size limit of the body that opens a session.
 const MAX_BODY_BYTES: usize = 1024;
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct OpenBody {
     lifetime_ms: Option<u64>,
 }
 
 /// The ID is a string, because JSON numbers may not hold 64 bits.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct OpenResponse {
     id: String,
     lifetime_ms: u64,
 }
 
-/// `POST /sessions`
+/// Opens a session, which deduplicates retried writes.
+#[utoipa::path(
+    post, path = "/sessions", operation_id = "open_session",
+    request_body = OpenBody,
+    responses(
+        (status = 201, description = "Opened", body = OpenResponse, headers(("Location" = String))),
+    ),
+)]
 pub async fn open<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
@@ -67,7 +75,15 @@ pub async fn open<G: GroupAccess>(
         .into_response())
 }
 
-/// `DELETE /sessions/{id}`
+/// Closes a session.
+#[utoipa::path(
+    delete, path = "/sessions/{id}", operation_id = "close_session",
+    params(("id" = String, Path)),
+    responses(
+        (status = 204, description = "Closed"),
+        (status = 410, description = "The session has already ended"),
+    ),
+)]
 pub async fn close<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use avro::AvroSchema;
 use json_schema::JsonSchema;
 use proto_printer::Layout;
+use utoipa::ToSchema;
 
 /// Limit on the opening brackets of a schema and its references. It bounds the parsers' recursion.
 const MAX_BRACKETS: usize = 20_000;
@@ -26,7 +27,7 @@ pub const STACK_BYTES: usize = 256 << 20;
 pub type Imports = BTreeMap<String, String>;
 
 /// A schema type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Format {
     #[default]
