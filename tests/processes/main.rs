@@ -17,6 +17,7 @@ mod job_queue;
 mod known_failures;
 mod local_host;
 mod observed;
+mod openapi;
 mod quick_starts;
 mod raft_cluster;
 mod rate_limiter;

@@ -8,6 +8,7 @@ mod config;
 mod context;
 mod exporter;
 mod http_client;
+pub mod metrics;
 mod span;
 
 pub use context::{TraceContext, current, inject, within};

@@ -6,7 +6,7 @@ use anyhow::Context;
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -27,15 +27,35 @@ pub(crate) struct Health {
 impl Health {
     /// Serves the health endpoints.
     pub async fn serve(self, listener: TcpListener) -> anyhow::Result<()> {
-        let router = Router::new()
-            .route("/livez", get(livez))
-            .route("/readyz", get(readyz))
-            .route("/metrics", get(metrics))
+        let router = routes()
+            .into_iter()
+            .fold(Router::new(), |router, (path, handler)| {
+                router.route(path, handler)
+            })
             .with_state(self);
         axum::serve(listener, router)
             .await
             .context("the health listener ended")
     }
+}
+
+fn routes() -> [(&'static str, MethodRouter<Health>); 3] {
+    [
+        ("/livez", get(livez)),
+        ("/readyz", get(readyz)),
+        ("/metrics", get(metrics)),
+    ]
+}
+
+/// The operator's routes and metrics for the compatibility check, in the form that members print.
+pub fn surface() -> anyhow::Result<Vec<String>> {
+    let routes = routes().map(|(path, _)| format!("route GET {path}"));
+    let metrics = Metrics::new()?.registry.entries();
+    Ok(metrics
+        .iter()
+        .map(|metric| format!("metric {metric}"))
+        .chain(routes)
+        .collect())
 }
 
 /// Checks only that the runtime responds. A restart would not fix an unreachable API server.

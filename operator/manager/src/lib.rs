@@ -33,6 +33,7 @@ mod timeout;
 mod tokens;
 mod zones;
 
+pub use health::surface;
 pub use operator::{run, run_with};
 pub use settings::{FailurePolicy, LogFormat, Settings};
 

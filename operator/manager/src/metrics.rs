@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use prometheus::{
-    Gauge, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
-    TextEncoder,
+    Gauge, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, TextEncoder,
 };
 use quorate_engine::Key;
 use quorate_plan::Refusal;
+use quorate_telemetry::metrics::Registry;
 
 /// Every metric of the operator.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
-    registry: Registry,
+    pub registry: Registry,
     reconcile: HistogramVec,
     refusals: IntCounterVec,
     actions: IntCounterVec,

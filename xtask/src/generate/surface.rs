@@ -4,22 +4,22 @@
 mod alerts;
 mod commands;
 mod index;
-mod metrics;
 mod reasons;
 mod record;
-mod routes;
 mod schemas;
+mod served;
 mod sources;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cargo_metadata::Metadata;
 use quorate_testkit::release::Release;
 use serde_json::Value;
 
+use crate::shipped::Profile;
 use index::Index;
 pub use record::FILE;
 use sources::Sources;
@@ -48,7 +48,10 @@ pub fn text(
 ) -> Result<String> {
     let mut entries = from_generated(generated)?;
     entries.extend(from_sources(workspace)?);
-    entries.extend(commands::entries(workspace)?);
+    // The build ensures that no binary is stale.
+    let binaries = Profile::Fast.build(workspace)?;
+    entries.extend(commands::entries(workspace, &binaries)?);
+    entries.extend(served::entries(&binaries)?);
     check_categories(&entries)?;
     let root = workspace.workspace_root.as_std_path();
     let releases = Release::all(root)?;
@@ -84,28 +87,15 @@ fn from_sources(workspace: &Metadata) -> Result<BTreeSet<String>> {
     let operator = Index::new(&operator);
     entries.extend(reasons::entries(&operator));
     entries.extend(alerts::of_sources(&operator));
-    entries.extend(served("operator", &operator)?);
 
     let wire = sources.with_dependencies(Path::new("libs/wire"));
     entries.extend(status::entries(&wire)?);
 
     for kind in quorate_plan::kinds() {
-        let component = kind.kind_names().app;
-        let modules = sources.with_dependencies(&Path::new("workloads").join(component));
-        entries.extend(served(component, &Index::new(&modules))?);
         let refusals = kind.refusals().iter();
         entries.extend(refusals.map(|refusal| format!("reason {}", refusal.name())));
     }
     Ok(entries)
-}
-
-/// The metrics and routes of the operator or of one kind's members.
-fn served(component: &str, index: &Index<'_>) -> Result<Vec<String>> {
-    let metrics = metrics::entries(component, index).context("cannot list the metrics")?;
-    let routes = routes::entries(component, index).context("cannot list the HTTP routes")?;
-    ensure!(!metrics.is_empty(), "found no metric of {component}");
-    ensure!(!routes.is_empty(), "found no HTTP route of {component}");
-    Ok([metrics, routes].concat())
 }
 
 fn check_categories(entries: &BTreeSet<String>) -> Result<()> {
@@ -133,18 +123,10 @@ mod tests {
     }
 
     #[test]
-    fn a_component_has_the_entries_of_its_dependencies_and_none_of_tests() {
+    fn the_operator_and_the_wire_crate_are_read() {
         let entries = from_sources(&crate::workspace().unwrap()).unwrap();
-        for entry in [
-            "route cache GET /status",
-            "route operator GET /metrics",
-            "metric raft-cluster quorate_group_peer_lag_entries label peer",
-            "reason QuorumAtRisk",
-        ] {
+        for entry in ["member-status .name string", "reason QuorumAtRisk"] {
             assert!(entries.contains(entry), "{entry}");
-        }
-        for entry in ["route operator GET /status", "route cache GET /"] {
-            assert!(!entries.contains(entry), "{entry}");
         }
     }
 }

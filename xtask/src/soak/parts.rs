@@ -221,6 +221,14 @@ pub const PARTS: &[Part] = &[
         )],
     },
     Part {
+        name: "openapi",
+        about: "schemathesis against the HTTP API of every kind",
+        steps: &[
+            BINARIES,
+            Cargo(PROCESSES, &["--ignored", "--nocapture", "openapi::"]),
+        ],
+    },
+    Part {
         name: "processes",
         about: "every fault on processes, each for ten seconds and more",
         steps: &[
@@ -233,6 +241,7 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "--test-threads",
                     "1",
+                    "--skip=openapi::",
                     "--skip=rollouts::",
                     "--skip=commit_log::suites::",
                     "--skip=releases::",

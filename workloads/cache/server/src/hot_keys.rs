@@ -31,9 +31,9 @@ fn parse(text: &str) -> Result<u32, String> {
 mod tests {
     use std::time::Duration;
 
-    use prometheus::Registry;
     use quorate_resp::Request;
     use quorate_server_base::health::Heartbeat;
+    use quorate_server_base::metrics::Registry;
     use tokio::net::TcpListener;
     use tokio::time::sleep;
     use tokio_util::sync::CancellationToken;

@@ -17,12 +17,14 @@ mod member;
 mod password;
 mod settings;
 mod status;
+mod surface;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use quorate_member_runtime::Kind;
 use quorate_server_base::config::Program;
+use quorate_server_base::surface::print_if_requested;
 
 pub use settings::MemberSettings;
 
@@ -41,6 +43,9 @@ const KIND: Kind = Kind {
 
 /// Runs a member with the command line's settings.
 pub fn start() -> ExitCode {
+    if let Some(code) = print_if_requested(surface::describe) {
+        return code;
+    }
     let program = Program {
         name: "quorate-cache",
         version: VERSION,

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use prometheus::{IntGauge, Registry};
+use prometheus::IntGauge;
 use quorate_commit_log_core::PRODUCER_RESERVE;
+use quorate_server_base::metrics::Registry;
 use quorate_store::Disk;
 use quorate_wire::commit_log::PRODUCER_RESERVE_BYTES;
 
@@ -15,9 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts a task that polls the free space.
 pub fn watch(disk: Disk, registry: &Registry) -> Result<(), prometheus::Error> {
-    let help = "Free bytes in the data directory";
-    let free = IntGauge::new("quorate_commit_log_free_bytes", help)?;
-    registry.register(Box::new(free.clone()))?;
+    let free = gauge(registry)?;
     tokio::spawn(async move {
         loop {
             let polled = Arc::clone(&disk);
@@ -30,4 +29,12 @@ pub fn watch(disk: Disk, registry: &Registry) -> Result<(), prometheus::Error> {
         }
     });
     Ok(())
+}
+
+/// Creates and registers the metric.
+pub fn gauge(registry: &Registry) -> prometheus::Result<IntGauge> {
+    let help = "Free bytes in the data directory";
+    let free = IntGauge::new("quorate_commit_log_free_bytes", help)?;
+    registry.register(Box::new(free.clone()))?;
+    Ok(free)
 }

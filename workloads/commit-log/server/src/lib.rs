@@ -16,12 +16,14 @@ mod registry;
 mod reload;
 mod settings;
 mod status;
+mod surface;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use quorate_member_runtime::Kind;
 use quorate_server_base::config::Program;
+use quorate_server_base::surface::print_if_requested;
 
 pub use settings::MemberSettings;
 
@@ -40,6 +42,9 @@ const KIND: Kind = Kind {
 
 /// Parses the command line and runs a broker.
 pub fn start() -> ExitCode {
+    if let Some(code) = print_if_requested(surface::describe) {
+        return code;
+    }
     let program = Program {
         name: "quorate-commit-log",
         version: VERSION,

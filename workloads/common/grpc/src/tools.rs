@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::Router;
 use quorate_server_base::health::StatusSource;
+use quorate_server_base::surface::Surface;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
@@ -16,6 +17,17 @@ const MAX_TOOL_MESSAGE_BYTES: usize = 1024;
 /// How often readiness is copied to the gRPC health service.
 const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+const HEALTH_ROUTE: &str = "/grpc.health.v1.Health/{*method}";
+const REFLECTION_ROUTE: &str = "/grpc.reflection.v1.ServerReflection/{*method}";
+const ALPHA_REFLECTION_ROUTE: &str = "/grpc.reflection.v1alpha.ServerReflection/{*method}";
+
+/// Adds the [`routes`] to `surface`.
+pub fn describe(surface: &mut Surface) {
+    for path in [HEALTH_ROUTE, REFLECTION_ROUTE, ALPHA_REFLECTION_ROUTE] {
+        surface.route("ANY", path);
+    }
+}
+
 /// The health and reflection routes. Older tools know only reflection `v1alpha`.
 pub fn routes(health: &HealthReporter, descriptors: &'static [u8]) -> anyhow::Result<Router> {
     let reflection_builder = || {
@@ -27,15 +39,15 @@ pub fn routes(health: &HealthReporter, descriptors: &'static [u8]) -> anyhow::Re
     let health = tonic_health::pb::health_server::HealthServer::new(health);
     let health = health.max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES);
     Ok(Router::new()
-        .route_service("/grpc.health.v1.Health/{*method}", health)
+        .route_service(HEALTH_ROUTE, health)
         .route_service(
-            "/grpc.reflection.v1.ServerReflection/{*method}",
+            REFLECTION_ROUTE,
             reflection_builder()
                 .build_v1()?
                 .max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES),
         )
         .route_service(
-            "/grpc.reflection.v1alpha.ServerReflection/{*method}",
+            ALPHA_REFLECTION_ROUTE,
             reflection_builder()
                 .build_v1alpha()?
                 .max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES),

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
-use prometheus::Registry;
 use quorate_server_base::address::own_names;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::dial::Dialler;
@@ -24,6 +23,7 @@ use quorate_server_base::http::origin_policy::OriginPolicy;
 use quorate_server_base::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener, HttpListeners};
 use quorate_server_base::listen::{self, BindError};
 use quorate_server_base::member_info::MemberInfo;
+use quorate_server_base::metrics::Registry;
 use quorate_server_base::patterns::Patterns;
 use quorate_server_base::resolve::Resolver;
 use quorate_server_base::shutdown::{drain, on_signal};

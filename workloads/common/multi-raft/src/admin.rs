@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, Path, State};
-use axum::routing::{get, post};
 use axum::{Json, Router};
-use http::{Method, StatusCode, Uri};
+use http::{StatusCode, Uri};
 use quorate_multi_raft_core::{Reply, Request};
 use quorate_raft::{Change, MemberAddress, MemberId};
 use quorate_server_base::address::{name_error, peer_address_error};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{
-    ApiError, bad_request, internal, no_such_method, no_such_path,
+    ApiError, bad_request, internal, method_not_allowed, no_such_path,
 };
+use quorate_server_base::http::route_table::RouteTable;
 use quorate_wire::{
     AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, Quarantine, RaiseLevel,
     TransferLeader,
@@ -68,27 +68,10 @@ impl<G: GroupAccess> Admin<G> {
 
     /// The routes of the admin listener.
     pub fn routes(self) -> Router {
-        let method = |method: Method| async move { no_such_method(method.as_str()) };
-        Router::new()
-            .route("/admin/bootstrap", post(bootstrap::<G>).fallback(method))
-            .route(
-                "/admin/members",
-                get(members::<G>).post(add::<G>).fallback(method),
-            )
-            .route(
-                "/admin/members/{id}/promote",
-                post(promote::<G>).fallback(method),
-            )
-            .route(
-                "/admin/members/{id}/remove",
-                post(remove::<G>).fallback(method),
-            )
-            .route("/admin/leader", post(transfer::<G>).fallback(method))
-            .route("/admin/snapshot", post(snapshot::<G>).fallback(method))
-            .route("/admin/quarantine", post(quarantine::<G>).fallback(method))
-            .route("/admin/set-aside", post(quarantine::<G>).fallback(method))
-            .route("/admin/feature-level", post(raise::<G>).fallback(method))
+        table::<G>()
+            .into_router()
             .fallback(|uri: Uri| async move { no_such_path(uri.path(), API) })
+            .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
 
@@ -131,6 +114,21 @@ impl<G: GroupAccess> Admin<G> {
                 .unwrap_or_default(),
         )
     }
+}
+
+/// The admin routes of a group.
+pub(crate) fn table<G: GroupAccess>() -> RouteTable<Arc<Admin<G>>> {
+    RouteTable::default()
+        .post("/admin/bootstrap", bootstrap::<G>)
+        .get("/admin/members", members::<G>)
+        .post("/admin/members", add::<G>)
+        .post("/admin/members/{id}/promote", promote::<G>)
+        .post("/admin/members/{id}/remove", remove::<G>)
+        .post("/admin/leader", transfer::<G>)
+        .post("/admin/snapshot", snapshot::<G>)
+        .post("/admin/quarantine", quarantine::<G>)
+        .post("/admin/set-aside", quarantine::<G>)
+        .post("/admin/feature-level", raise::<G>)
 }
 
 async fn bootstrap<G: GroupAccess>(

@@ -31,6 +31,7 @@ mod spans;
 mod start;
 mod status;
 mod status_source;
+pub mod surface;
 mod transport;
 mod workers;
 mod writer;

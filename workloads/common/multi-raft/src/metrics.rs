@@ -3,8 +3,9 @@
 use prometheus::core::Collector;
 use prometheus::{
     Error, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
-    Registry, exponential_buckets,
+    exponential_buckets,
 };
+use quorate_server_base::metrics::Registry;
 
 /// The collectors.
 #[derive(Debug)]

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use prometheus::Registry;
 use quorate_multi_raft_core::{Identity, Input, RecoverError, Recovered, StateMachine, recover};
+use quorate_server_base::metrics::Registry;
 use quorate_store::{Disk, StateStore};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;

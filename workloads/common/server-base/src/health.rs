@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use http::{StatusCode, Uri, header};
-use prometheus::Registry;
 use quorate_wire::MemberStatus;
 
 use crate::http::problem::{method_not_allowed, no_such_path};
+use crate::http::route_table::RouteTable;
+use crate::metrics::Registry;
 
 /// Liveness signal: the main loop touches it, and `/livez` checks its age.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ pub trait StatusSource: Send + Sync + 'static {
     fn readiness(&self) -> Result<(), String>;
 }
 
-impl<M: StatusSource> StatusSource for Arc<M> {
+impl<M: StatusSource + ?Sized> StatusSource for Arc<M> {
     fn status(&self) -> MemberStatus {
         (**self).status()
     }
@@ -85,17 +85,23 @@ pub struct Health<M> {
 impl<M: StatusSource> Health<M> {
     /// The routes.
     pub fn router(self) -> Router {
-        Router::new()
-            .route("/livez", get(live))
-            .route("/readyz", get(ready))
-            .route("/metrics", get(metrics))
-            .route("/status", get(status))
+        table::<M>()
+            .into_router()
             .fallback(|uri: Uri| async move {
                 no_such_path(uri.path(), "/livez, /readyz, /metrics and /status")
             })
             .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
+}
+
+/// The routes of the health listener.
+pub(crate) fn table<M: StatusSource>() -> RouteTable<Arc<Health<M>>> {
+    RouteTable::default()
+        .get("/livez", live)
+        .get("/readyz", ready)
+        .get("/metrics", metrics)
+        .get("/status", status)
 }
 
 async fn live<M: StatusSource>(State(health): State<Arc<Health<M>>>) -> Response {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::Router;
-use prometheus::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -13,6 +12,7 @@ use crate::conn::ClientAuth;
 use crate::http::metrics::HttpMetrics;
 use crate::http::origin_policy::OriginPolicy;
 use crate::patterns::Patterns;
+use crate::metrics::Registry;
 use crate::serve::{ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 

@@ -20,6 +20,7 @@ pub mod program;
 pub mod resolve;
 pub mod serve;
 pub mod shutdown;
+pub mod surface;
 pub mod telemetry;
 pub mod test_settings;
 pub mod tls;

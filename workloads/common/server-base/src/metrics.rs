@@ -2,7 +2,8 @@
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGauge, IntGaugeVec, Opts, Registry, TextEncoder};
+use prometheus::{IntGauge, IntGaugeVec, Opts, TextEncoder};
+pub use quorate_telemetry::metrics::Registry;
 
 /// Creates a registry with the build info and resident memory metrics.
 pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error> {

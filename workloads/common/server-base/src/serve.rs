@@ -19,7 +19,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use hyper_util::service::TowerToHyperService;
-use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounterVec, IntGaugeVec, Opts};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +33,7 @@ use crate::http::metrics::HttpMetrics;
 use crate::http::observe::RequestObserver;
 use crate::http::origin_policy::OriginPolicy;
 use crate::http::problem::ApiError;
+use crate::metrics::Registry;
 use crate::tls::Tls;
 use crate::write_timeout::WriteTimeout;
 

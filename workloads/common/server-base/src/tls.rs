@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
+use prometheus::IntGauge;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGauge, Registry};
 use quorate_certificates::{AllowedPeers, Credentials, CredentialsError, Pem};
 use quorate_wire::{BAD_CERTIFICATES, EXPIRED_CERTIFICATES, MemberProblem};
 use rustls::client::Resumption;
@@ -21,6 +21,8 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig, ServerConnection};
 use tokio::sync::watch;
+
+use crate::metrics::Registry;
 
 /// How often [`Tls::watch`] polls the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -324,12 +326,16 @@ pub(crate) fn register_expiry_metric(
     tls: &Arc<Tls>,
     registry: &Registry,
 ) -> Result<(), prometheus::Error> {
-    let gauge = IntGauge::new(
-        "quorate_certificate_remaining_seconds",
-        "Seconds until the certificate in use expires; negative after expiry",
-    )?;
+    let gauge = expiry_gauge()?;
     let tls = Arc::clone(tls);
     registry.register(Box::new(ExpiryCollector { tls, gauge }))
+}
+
+pub(crate) fn expiry_gauge() -> prometheus::Result<IntGauge> {
+    IntGauge::new(
+        "quorate_certificate_remaining_seconds",
+        "Seconds until the certificate in use expires; negative after expiry",
+    )
 }
 
 #[cfg(test)]

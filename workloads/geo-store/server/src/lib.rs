@@ -26,6 +26,7 @@ mod settings;
 mod shared;
 mod spans;
 mod status;
+mod surface;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -37,11 +38,15 @@ mod watches;
 use std::process::ExitCode;
 
 use quorate_server_base::config::Program;
+use quorate_server_base::surface::print_if_requested;
 
 pub use settings::MemberSettings;
 
 /// Runs a member with the settings from the command line.
 pub fn start() -> ExitCode {
+    if let Some(code) = print_if_requested(surface::describe) {
+        return code;
+    }
     let program = Program {
         name: "quorate-geo-store",
         version: env!("CARGO_PKG_VERSION"),

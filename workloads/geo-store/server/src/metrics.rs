@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
-};
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
 use quorate_geo_store_core::api::{Error, Response};
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 
 /// The values of the `protocol` label, by [`Protocol`].
 const PROTOCOLS: [&str; 3] = ["http", "grpc", "resp"];

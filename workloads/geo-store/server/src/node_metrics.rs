@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use prometheus::{Gauge, GaugeVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{Gauge, GaugeVec, IntCounter, IntCounterVec, IntGauge, Opts};
 use quorate_geo_store_core::node::Status;
 use quorate_geo_store_core::replica::ConflictKind;
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 use strum::VariantArray;
 
 /// How often the divergence to each other region is checked against the objective.

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use prometheus::Registry;
 use quorate_geo_store_core::node::{Config, Input};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_rocks::CachedStore;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::metrics::Registry;
 use quorate_store::StateError;
 use tokio::net::TcpListener;
 use tokio::sync::watch;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use prometheus::Registry;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::metrics::Registry;
 use quorate_wire::geo_store::{Region, Topology};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt;
-use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, Opts};
 use quorate_geo_store_core::node::{Input, MAX_MESSAGE_BYTES, MemberId};
 use quorate_member_runtime::bus::read_all;
 use quorate_member_runtime::link::Link;
 use quorate_member_runtime::peer::PeerConfig;
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 use quorate_wire::geo_store::Topology;
 use tokio::net::TcpListener;
 
@@ -45,16 +45,11 @@ struct Peer {
 impl Transport {
     /// Creates a transport that reports failed connections to `inbox`.
     pub fn new(config: PeerConfig, inbox: Inbox, registry: &Registry) -> prometheus::Result<Self> {
-        let help = "Bytes of messages to other members";
-        let sent_bytes = IntCounterVec::new(
-            Opts::new("quorate_geo_store_replication_sent_bytes_total", help),
-            &["to_region"],
-        );
         Ok(Self {
             config,
             inbox,
             peers: HashMap::new(),
-            sent_bytes: register(registry, sent_bytes)?,
+            sent_bytes: sent_bytes(registry)?,
         })
     }
 
@@ -127,4 +122,14 @@ fn may_warn(warned_at: &Mutex<Option<Instant>>) -> bool {
         *warned_at = Some(Instant::now());
     }
     is_due
+}
+
+/// Creates and registers the metric of the transport.
+pub fn sent_bytes(registry: &Registry) -> prometheus::Result<IntCounterVec> {
+    let help = "Bytes of messages to other members";
+    let sent_bytes = IntCounterVec::new(
+        Opts::new("quorate_geo_store_replication_sent_bytes_total", help),
+        &["to_region"],
+    );
+    register(registry, sent_bytes)
 }

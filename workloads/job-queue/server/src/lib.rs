@@ -13,6 +13,7 @@ use quorate_job_queue_core::machine::FORMAT;
 use quorate_member_runtime::{Kind, Member};
 use quorate_multi_raft::{EXIT_CODE, Fatal};
 use quorate_server_base::config::Program;
+use quorate_server_base::surface::print_if_requested;
 
 pub use settings::MemberSettings;
 
@@ -32,6 +33,9 @@ pub fn start() -> ExitCode {
     {
         worker::watchdog::run();
         return ExitCode::SUCCESS;
+    }
+    if let Some(code) = print_if_requested(scheduler::surface::describe) {
+        return code;
     }
     let program = Program {
         name: "quorate-job-queue",

@@ -9,6 +9,7 @@ mod member;
 mod program;
 mod settings;
 mod status;
+mod surface;
 mod watches;
 
 pub use build_variant::Build;

@@ -7,10 +7,10 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
-use axum::routing::post;
 use quorate_grpc::tools::{self, HealthReporter};
 use quorate_grpc::unary::{ReadError, Unary, reply};
 use quorate_server_base::http::admission::{Admission, ConnectionUsage};
+use quorate_server_base::http::route_table::RouteTable;
 
 use crate::batch;
 use crate::envoy::{self, Envoy};
@@ -33,10 +33,14 @@ pub fn rate_limit_routes(
         admission,
         max_request_bytes,
     };
-    Router::new()
-        .route(envoy::ROUTE, post(should_rate_limit))
-        .route(batch::ROUTE, post(should_rate_limit_batch))
-        .with_state(Arc::new((envoy, unary)))
+    table().into_router().with_state(Arc::new((envoy, unary)))
+}
+
+/// The routes of the rate limit services, without their state.
+pub fn table() -> RouteTable<Arc<(Envoy, Unary)>> {
+    RouteTable::default()
+        .post(envoy::ROUTE, should_rate_limit)
+        .post(batch::ROUTE, should_rate_limit_batch)
 }
 
 async fn should_rate_limit(

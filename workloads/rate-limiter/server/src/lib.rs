@@ -24,6 +24,7 @@ mod rules;
 mod rules_record;
 mod settings;
 mod status;
+mod surface;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -33,6 +34,7 @@ use std::time::Duration;
 
 use quorate_member_runtime::Kind;
 use quorate_server_base::config::Program;
+use quorate_server_base::surface::print_if_requested;
 
 pub use settings::MemberSettings;
 
@@ -51,6 +53,9 @@ const KIND: Kind = Kind {
 
 /// Runs a member with the settings from the command line.
 pub fn start() -> ExitCode {
+    if let Some(code) = print_if_requested(surface::describe) {
+        return code;
+    }
     let program = Program {
         name: "quorate-rate-limiter",
         version: VERSION,

@@ -1,9 +1,9 @@
 //! The RateLimiter's Prometheus metrics. The SLO compares `capacity_rejections`, requests refused only because the counter table
 //! was full, with all `decisions`.
 
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
 use quorate_rate_limiter_core::{CounterOp, OpResult, Rule, Source};
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 
 use crate::rules::OVERRIDE_NAME;
 

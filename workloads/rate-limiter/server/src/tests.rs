@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
-use prometheus::Registry;
 use prost::Message;
 use quorate_member_runtime::resp::Handler;
 use quorate_rate_limiter_core::ring::Command;
 use quorate_resp::{Limits, Parser};
+use quorate_server_base::metrics::Registry;
 use quorate_wire::rate_limiter::RuleSet;
 use serde_json::{Value, json};
 use tower::ServiceExt;

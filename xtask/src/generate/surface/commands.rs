@@ -10,11 +10,10 @@ use anyhow::{Context, Result, ensure};
 use cargo_metadata::Metadata;
 
 use super::sources::camel_case;
-use crate::shipped::{self, Profile};
+use crate::shipped;
 
-/// Builds the binaries, so that none is stale, and queries them.
-pub fn entries(workspace: &Metadata) -> Result<Vec<String>> {
-    let folder = Profile::Fast.build(workspace)?;
+/// Queries the binaries in `folder`.
+pub fn entries(workspace: &Metadata, folder: &Path) -> Result<Vec<String>> {
     let mut entries = Vec::new();
     for binary in shipped::binaries(workspace)? {
         entries.extend(of_command(&folder.join(&binary), &[&binary])?);

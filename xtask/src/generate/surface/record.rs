@@ -12,6 +12,35 @@ use crate::tool;
 /// Its path from the repository's root.
 pub const FILE: &str = "docs/reference/surface.txt";
 
+/// Entries in the history of [`FILE`] that no release served: GeoStore has no Raft group.
+const WITHDRAWN: [&str; 10] = [
+    "route geo-store GET /admin/members",
+    "route geo-store POST /admin/bootstrap",
+    "route geo-store POST /admin/feature-level",
+    "route geo-store POST /admin/leader",
+    "route geo-store POST /admin/members",
+    "route geo-store POST /admin/members/{id}/promote",
+    "route geo-store POST /admin/members/{id}/remove",
+    "route geo-store POST /admin/quarantine",
+    "route geo-store POST /admin/set-aside",
+    "route geo-store POST /admin/snapshot",
+];
+
+/// Prefixes of further entries that no release served. They stay in [`FILE`].
+const RESERVED: [&str; 11] = [
+    "metric cache quorate_backup_",
+    "metric commit-log quorate_backup_",
+    "metric geo-store quorate_group_",
+    "metric rate-limiter quorate_backup_",
+    "route cache POST /admin/backup",
+    "route cache POST /admin/restore",
+    "route commit-log POST /admin/backup",
+    "route commit-log POST /admin/restore",
+    "route geo-store POST /admin/restore",
+    "route rate-limiter POST /admin/backup",
+    "route rate-limiter POST /admin/restore",
+];
+
 /// The file's text for these entries. Fails if they lack one that the file has, or had at a protected commit.
 pub fn update(
     root: &Path,
@@ -24,11 +53,12 @@ pub fn update(
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         text => recorded.push(text.with_context(|| format!("cannot read {FILE}"))?),
     }
-    let missing: BTreeSet<&str> = recorded
+    let (reserved, missing): (BTreeSet<&str>, BTreeSet<&str>) = recorded
         .iter()
         .flat_map(|text| text.lines())
         .filter(|line| !line.is_empty() && !line.starts_with('#') && !entries.contains(*line))
-        .collect();
+        .filter(|line| !WITHDRAWN.contains(line))
+        .partition(|line| RESERVED.iter().any(|prefix| line.starts_with(prefix)));
     if !missing.is_empty() {
         bail!(
             "these entries of {FILE} are no longer in the product:\n  {}\n\
@@ -38,6 +68,7 @@ pub fn update(
         );
     }
     let header = format!("# {notice}\n# Entries are only added: see docs/compatibility.md.\n");
+    let entries: BTreeSet<&str> = entries.iter().map(String::as_str).chain(reserved).collect();
     Ok(entries
         .iter()
         .fold(header, |text, entry| text + entry + "\n"))

@@ -1,5 +1,5 @@
 //! Loads and parses the Rust source of the operator and the servers, without test-only code. The backward compatibility check
-//! searches it for public names, such as metrics and HTTP routes.
+//! searches it for public names, such as condition reasons and status fields.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,12 +10,8 @@ use syn::{Attribute, ImplItem, Item};
 
 /// One source file.
 pub struct Module {
-    /// For error messages.
-    pub path: PathBuf,
     /// As in `mod name;`.
     pub name: String,
-    /// The source text.
-    pub text: String,
     /// Its items, with those of inline modules.
     pub items: Vec<Item>,
 }
@@ -28,7 +24,7 @@ struct Crate {
     modules: Vec<Module>,
 }
 
-/// The libraries under `operator/` and `workloads/`.
+/// The libraries under `libs/` and `operator/`.
 pub struct Sources(Vec<Crate>);
 
 impl Sources {
@@ -39,7 +35,7 @@ impl Sources {
             let manifest = package
                 .manifest_path
                 .strip_prefix(&workspace.workspace_root)?;
-            if manifest.starts_with("operator") || manifest.starts_with("workloads") {
+            if manifest.starts_with("operator") || manifest.starts_with("libs") {
                 crates.push(Crate::read(package, manifest.into())?);
             }
         }
@@ -85,7 +81,7 @@ impl Crate {
 fn read_module(path: &Path, name: &str, modules: &mut Vec<Module>) -> Result<()> {
     let context = || format!("cannot read {}", path.display());
     let text = std::fs::read_to_string(path).with_context(context)?;
-    let module = Module::parse(path, name, text).with_context(context)?;
+    let module = Module::parse(name, &text).with_context(context)?;
     let folder = match path.ends_with("lib.rs") || path.ends_with("mod.rs") {
         true => path.with_file_name(""),
         false => path.with_extension(""),
@@ -105,19 +101,17 @@ fn read_module(path: &Path, name: &str, modules: &mut Vec<Module>) -> Result<()>
 }
 
 impl Module {
-    fn parse(path: &Path, name: &str, text: String) -> syn::Result<Self> {
+    fn parse(name: &str, text: &str) -> syn::Result<Self> {
         Ok(Self {
-            path: path.to_owned(),
             name: name.to_owned(),
-            items: shipped(syn::parse_file(&text)?.items),
-            text,
+            items: shipped(syn::parse_file(text)?.items),
         })
     }
 
     /// A module named `sample` with this text.
     #[cfg(test)]
     pub fn of(text: &str) -> Self {
-        Self::parse(Path::new("sample.rs"), "sample", text.to_owned()).unwrap()
+        Self::parse("sample", text).unwrap()
     }
 }
 

@@ -6,7 +6,7 @@ mod tier_file;
 
 use std::sync::Arc;
 
-pub use origin::{OriginClient, OriginError};
+pub use origin::{OriginClient, OriginError, OriginMetrics};
 pub use tier_file::TierFile;
 
 /// The backends that the engine's settings name.

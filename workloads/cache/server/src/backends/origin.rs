@@ -13,9 +13,9 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
 use quorate_cache_core::{CircuitBreaker, Origin};
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::Semaphore;
@@ -60,10 +60,55 @@ pub struct OriginClient {
     started: Instant,
     write_locks: Vec<tokio::sync::Mutex<()>>,
     hasher: RandomState,
+    /// Labelled with the prefix.
+    pub metrics: OriginMetrics,
+}
+
+/// The metrics of one origin.
+pub struct OriginMetrics {
     requests: IntCounterVec,
     breaker_open: IntGauge,
     /// Counts the reads that got a stale value.
     pub stale_reads: IntCounter,
+}
+
+impl OriginMetrics {
+    /// Creates and registers the metrics.
+    pub fn new(registry: &Registry, prefix: &str) -> prometheus::Result<Self> {
+        Ok(Self {
+            requests: register(
+                registry,
+                IntCounterVec::new(
+                    Opts::new(
+                        "quorate_cache_origin_requests_total",
+                        "Requests sent to an origin",
+                    )
+                    .const_label("prefix", prefix),
+                    &["result"],
+                ),
+            )?,
+            breaker_open: register(
+                registry,
+                IntGauge::with_opts(
+                    Opts::new(
+                        "quorate_cache_origin_breaker_open",
+                        "1 while an origin's circuit breaker is open",
+                    )
+                    .const_label("prefix", prefix),
+                ),
+            )?,
+            stale_reads: register(
+                registry,
+                IntCounter::with_opts(
+                    Opts::new(
+                        "quorate_cache_origin_stale_reads_total",
+                        "Reads that got a stale value because the origin failed",
+                    )
+                    .const_label("prefix", prefix),
+                ),
+            )?,
+        })
+    }
 }
 
 impl OriginClient {
@@ -113,37 +158,7 @@ impl OriginClient {
             started: Instant::now(),
             write_locks: (0..WRITE_LOCKS).map(|_| Default::default()).collect(),
             hasher: RandomState::new(),
-            requests: register(
-                registry,
-                IntCounterVec::new(
-                    Opts::new(
-                        "quorate_cache_origin_requests_total",
-                        "Requests sent to an origin",
-                    )
-                    .const_label("prefix", prefix),
-                    &["result"],
-                ),
-            )?,
-            breaker_open: register(
-                registry,
-                IntGauge::with_opts(
-                    Opts::new(
-                        "quorate_cache_origin_breaker_open",
-                        "1 while an origin's circuit breaker is open",
-                    )
-                    .const_label("prefix", prefix),
-                ),
-            )?,
-            stale_reads: register(
-                registry,
-                IntCounter::with_opts(
-                    Opts::new(
-                        "quorate_cache_origin_stale_reads_total",
-                        "Reads that got a stale value because the origin failed",
-                    )
-                    .const_label("prefix", prefix),
-                ),
-            )?,
+            metrics: OriginMetrics::new(registry, prefix)?,
         }))
     }
 
@@ -213,12 +228,12 @@ impl OriginClient {
             Err(OriginError::Refused(_)) => "refused",
             Err(OriginError::Failed(_)) => "failed",
         };
-        self.requests.with_label_values(&[result]).inc();
+        self.metrics.requests.with_label_values(&[result]).inc();
         let mut breaker = self.breaker();
         let was_open = breaker.is_open();
         breaker.record(result != "failed", self.started.elapsed());
         if breaker.is_open() != was_open {
-            self.breaker_open.set((!was_open).into());
+            self.metrics.breaker_open.set((!was_open).into());
             tracing::warn!(
                 prefix = self.origin.prefix,
                 open = !was_open,

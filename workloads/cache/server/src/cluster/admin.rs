@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
-use axum::routing::post;
 use axum::{Json, Router};
 use quorate_cache_core::cluster::control::Event;
 use quorate_cache_core::cluster::{ClusterMap, Layout};
 use quorate_multi_raft::{GroupAccess, GroupHandle, problems};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, bad_request, busy, method_not_allowed};
+use quorate_server_base::http::route_table::RouteTable;
 use quorate_wire::cache::{CacheLayout, Reshard};
 use quorate_wire::{FailoverRequest, GroupStatus, Role};
 use tokio::sync::{Notify, mpsc, watch};
@@ -39,10 +39,8 @@ pub struct AdminApi {
 impl AdminApi {
     /// Routes of the admin listener.
     pub fn routes(self) -> Router {
-        Router::new()
-            .route("/admin/layout", post(set_layout))
-            .route("/admin/failover", post(step_down))
-            .route("/admin/give-way", post(step_down))
+        table()
+            .into_router()
             .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
@@ -51,6 +49,14 @@ impl AdminApi {
         let status: Option<GroupStatus> = self.group.status();
         status.is_some_and(|status| status.role == Role::Leader)
     }
+}
+
+/// The Cache's own admin routes.
+pub fn table() -> RouteTable<Arc<AdminApi>> {
+    RouteTable::default()
+        .post("/admin/layout", set_layout)
+        .post("/admin/failover", step_down)
+        .post("/admin/give-way", step_down)
 }
 
 async fn set_layout(

@@ -21,7 +21,7 @@ use quorate_member_runtime::peer::PeerConfig;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
-pub use admin::layout_status;
+pub use admin::{layout_status, table as admin_table};
 pub use clock::Clock;
 pub use node_driver::{NodeDriver, NodeStatus};
 

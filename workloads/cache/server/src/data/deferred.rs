@@ -223,7 +223,7 @@ async fn read_through(server: &Shared, origin: usize, key: Vec<u8>) -> Loaded {
         .map_err(|error| format!("ERR {error}"))?;
     let fetched = flight.borrow().clone();
     if fetched.is_err() && server.borrow_mut().engine.contains(&key, now()) {
-        origin_client(server, origin).stale_reads.inc();
+        origin_client(server, origin).metrics.stale_reads.inc();
         return Ok(());
     }
     fetched

@@ -3,9 +3,9 @@
 
 use prometheus::local::LocalHistogram;
 use prometheus::{
-    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
 };
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 
 use super::Report;
 

@@ -7,7 +7,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use prometheus::Registry;
+use quorate_server_base::metrics::Registry;
 use rustix::net::sockopt::set_socket_linger;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

@@ -3,8 +3,8 @@
 use axum::body::Body;
 use axum::response::Response;
 use http_body_util::BodyExt;
-use prometheus::Registry;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::metrics::Registry;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
-use axum::routing::post;
 use axum::{Json, Router};
 use quorate_commit_log_core::cluster::{Command, ControllerRequest, Envelope, Message, TargetSize};
 use quorate_multi_raft::{GroupAccess, GroupHandle, problems};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, bad_request, busy, method_not_allowed};
+use quorate_server_base::http::route_table::RouteTable;
 use quorate_wire::Role;
 use quorate_wire::commit_log::Resize;
 use tokio::sync::mpsc;
@@ -29,11 +29,16 @@ pub struct ResizeApi {
 impl ResizeApi {
     /// A route of the admin listener.
     pub fn routes(self) -> Router {
-        Router::new()
-            .route("/admin/size", post(resize))
+        table()
+            .into_router()
             .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
     }
+}
+
+/// The broker's own admin routes.
+pub fn table() -> RouteTable<Arc<ResizeApi>> {
+    RouteTable::default().post("/admin/size", resize)
 }
 
 /// Responds at once. `/status` reports the progress of the reassignment.

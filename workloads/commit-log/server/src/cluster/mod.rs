@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 
 use crate::settings::MemberSettings;
 use admin::ResizeApi;
+pub use admin::table as admin_table;
 pub use quorum::next_quorum;
 
 /// The group's directory, inside the data directory.

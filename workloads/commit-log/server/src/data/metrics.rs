@@ -1,8 +1,8 @@
 //! The CommitLog broker's Prometheus metrics.
 
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
+use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge};
 use quorate_commit_log_core::{Broker, Millis, ProduceOutcome};
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 
 use super::Report;
 use super::offset_metrics::OffsetMetrics;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use prometheus::{IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{IntGauge, IntGaugeVec, Opts};
 use quorate_commit_log_core::{Broker, Millis};
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 
 const REFRESH_INTERVAL: Millis = 2_000;
 /// Limit per gauge. Clients choose the label values, so they must not be able to grow a scrape without bound.

@@ -4,12 +4,12 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use bytes::Bytes;
-use prometheus::Registry;
 use quorate_commit_log_core::{Settings, TopicSettings};
 use quorate_kafka::apis::*;
 use quorate_kafka::{
     NewRecord, ProducerStamp, Reader, Request, build_batch, encode_request, read_response,
 };
+use quorate_server_base::metrics::Registry;
 use quorate_store::MemFs;
 
 use super::*;

@@ -12,6 +12,7 @@ use quorate_store::Read;
 use quorate_wire::{Bootstrap, MemberState};
 
 use super::service::{Backups, Snapshot, json_body};
+use super::surface::RESTORE_ROUTE;
 
 struct GroupSnapshot(Box<dyn Read>, GroupId);
 
@@ -29,7 +30,7 @@ pub fn group_routes(backups: &Backups, handle: &Handle, group: GroupId) -> Route
     let handler = move |request| async move {
         restore(backups, handle, group, &json_body(request).await?).map(Json)
     };
-    routes.route("/admin/restore", post(handler))
+    routes.route(RESTORE_ROUTE, post(handler))
 }
 
 /// A view with every write that was acknowledged before the call, even on a follower.

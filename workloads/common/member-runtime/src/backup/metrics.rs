@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntGaugeVec, Opts};
+use quorate_server_base::metrics::Registry;
 
 use super::settings::BackupSettings;
 
@@ -18,19 +19,7 @@ pub(super) fn unix_seconds() -> i64 {
 
 /// Registers the gauges and keeps them current. A gauge without a value is absent.
 pub(super) fn spawn(settings: BackupSettings, registry: &Registry) -> prometheus::Result<()> {
-    let age = IntGaugeVec::new(
-        Opts::new("quorate_backup_age_seconds", "Age of the last good backup"),
-        &[],
-    )?;
-    let overdue = IntGaugeVec::new(
-        Opts::new(
-            "quorate_backup_overdue_seconds",
-            "Time since a scheduled backup became due; 0 if none is",
-        ),
-        &[],
-    )?;
-    registry.register(Box::new(age.clone()))?;
-    registry.register(Box::new(overdue.clone()))?;
+    let (age, overdue) = register(registry)?;
     tokio::spawn(async move {
         loop {
             let settings = settings.clone();
@@ -48,4 +37,22 @@ pub(super) fn spawn(settings: BackupSettings, registry: &Registry) -> prometheus
         }
     });
     Ok(())
+}
+
+/// The gauges of the age and of the overdue time.
+pub(super) fn register(registry: &Registry) -> prometheus::Result<(IntGaugeVec, IntGaugeVec)> {
+    let age = IntGaugeVec::new(
+        Opts::new("quorate_backup_age_seconds", "Age of the last good backup"),
+        &[],
+    )?;
+    let overdue = IntGaugeVec::new(
+        Opts::new(
+            "quorate_backup_overdue_seconds",
+            "Time since a scheduled backup became due; 0 if none is",
+        ),
+        &[],
+    )?;
+    registry.register(Box::new(age.clone()))?;
+    registry.register(Box::new(overdue.clone()))?;
+    Ok((age, overdue))
 }

@@ -4,6 +4,7 @@ mod group;
 mod metrics;
 mod service;
 mod settings;
+pub mod surface;
 
 pub use group::group_routes;
 pub use quorate_backup::{Backup, Sink};

@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::metrics::{self, unix_seconds};
 use super::settings::BackupSettings;
+use super::surface::BACKUP_ROUTE;
 use crate::lifecycle::Member;
 
 /// Longer than the kubelet takes to update a mounted ConfigMap.
@@ -86,7 +87,7 @@ impl Backups {
         let handler = move |request| async move {
             backups.start(json_body(request).await?, snapshot).map(Json)
         };
-        Router::new().route("/admin/backup", post(handler))
+        Router::new().route(BACKUP_ROUTE, post(handler))
     }
 
     fn start<S: Snapshot>(

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use prometheus::Registry;
 use quorate_multi_raft::{Disks, GroupsStatus, Handle, Options, Running, start};
 use quorate_multi_raft_core::{
     Config, GroupId, Outcome, Refused, Reply, Request, StateMachine, Txn, Write, machine_prefix,
     open_identity, read_state, undecodable,
 };
 use quorate_raft::{Change, MemberAddress, MemberId};
+use quorate_server_base::metrics::Registry;
 use quorate_server_base::resolve::Resolver;
 use quorate_store::{Disk, MapStore, RealFs, StateError, StateStore};
 use quorate_wire::GroupStatus;

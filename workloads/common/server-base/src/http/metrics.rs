@@ -1,6 +1,8 @@
 //! Request metrics of HTTP listeners.
 
-use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry};
+use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, Opts};
+
+use crate::metrics::Registry;
 
 /// Requests by route and class of status; no label comes from a client.
 #[derive(Clone, Debug)]

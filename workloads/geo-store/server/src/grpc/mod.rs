@@ -9,7 +9,6 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{FromRequest, Request, State};
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
 use futures::TryStreamExt;
 use prost::Message;
 use quorate_geo_store_core::api::{Error, MAX_REQUEST_BYTES, WriteLevel};
@@ -17,6 +16,7 @@ use quorate_geo_store_core::proto::bounds::{self, ClientMessage};
 use quorate_geo_store_core::proto::{request, response, v1};
 use quorate_grpc::unary::{self, ReadError, Unary};
 use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::route_table::RouteTable;
 use tonic::{Code, Status};
 
 use crate::handle::Protocol;
@@ -27,13 +27,17 @@ pub const SERVICE: &str = "quorate.geostore.v1.GeoStore";
 
 /// The routes of the service's methods.
 pub fn router(service: Arc<Service>) -> Router {
-    Router::new()
-        .route(&format!("/{SERVICE}/Execute"), post(execute))
-        .route(&format!("/{SERVICE}/Batch"), post(batch))
-        .route(&format!("/{SERVICE}/Scan"), post(scan))
-        .route(&format!("/{SERVICE}/Watch"), post(watch))
-        .route(&format!("/{SERVICE}/Divergence"), post(divergence))
-        .with_state(service)
+    table().into_router().with_state(service)
+}
+
+/// The routes without their state.
+pub fn table() -> RouteTable<Arc<Service>> {
+    RouteTable::default()
+        .post(&format!("/{SERVICE}/Execute"), execute)
+        .post(&format!("/{SERVICE}/Batch"), batch)
+        .post(&format!("/{SERVICE}/Scan"), scan)
+        .post(&format!("/{SERVICE}/Watch"), watch)
+        .post(&format!("/{SERVICE}/Divergence"), divergence)
 }
 
 /// A failed call.

@@ -15,13 +15,15 @@ use super::tokens::{CHALLENGE, Role};
 use crate::transport::MAX_MESSAGE_BYTES;
 use crate::transport::agent_server::{Agent, AgentServer};
 
+pub(super) const ROUTE: &str = "/quorate.jobqueue.v1.Agent/Sync";
+
 /// How long a pool's replaced token stays valid. The kubelet may update a worker's copy a minute or
 /// two after the scheduler's, and the worker's leases would expire in between.
 const TOKEN_GRACE_PERIOD: Duration = Duration::from_secs(180);
 
 pub(super) fn routes(handle: Arc<Handle>, tokens: Authenticator) -> Router {
     let server = AgentServer::from_arc(handle).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    let routes = Router::new().route_service("/quorate.jobqueue.v1.Agent/Sync", server);
+    let routes = Router::new().route_service(ROUTE, server);
     let challenge = Challenge {
         hint: "the pool's token is missing or wrong",
         ..CHALLENGE

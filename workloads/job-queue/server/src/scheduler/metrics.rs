@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, IntCounterVec, Opts, Registry};
+use prometheus::{GaugeVec, IntCounterVec, Opts};
 use quorate_job_queue_core::job::Outcome;
 use quorate_job_queue_core::resources::Resources;
 use quorate_job_queue_core::state::Report;
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 use quorate_wire::job_queue::Amounts;
 
 const QUEUE: &[&str] = &["tenant", "queue"];

@@ -13,6 +13,7 @@ mod reload;
 mod schemas;
 mod status;
 mod streams;
+pub(crate) mod surface;
 mod tokens;
 
 use std::future::pending;

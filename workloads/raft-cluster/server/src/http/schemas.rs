@@ -33,9 +33,6 @@ pub enum WriteErrors {
     /// Another request used the sequence number.
     #[response(status = 422)]
     SequenceReused,
-    /// The disk is full.
-    #[response(status = 507)]
-    NoSpace,
 }
 
 /// One line of a watch: the changes of a revision, or the error that ends the watch.

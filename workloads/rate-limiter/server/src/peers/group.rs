@@ -11,7 +11,7 @@ use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_rate_limiter_core::Checkpoint;
 use quorate_rate_limiter_core::ring::{Machine, ProcessId};
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
-use quorate_server_base::metrics::register;
+use quorate_server_base::metrics::{Registry, register};
 
 use super::Peers;
 use super::handover::hand_over;
@@ -64,22 +64,15 @@ pub async fn start(
         name: settings.common.name.clone(),
         incarnation: fastrand::u64(1..),
     };
-    let local_fallbacks = IntCounter::new(
-        "quorate_rate_limiter_alone_total",
-        "Requests decided by local fallback because other members were unreachable",
-    );
-    let local_fallback = IntCounter::new(
-        "quorate_rate_limiter_local_fallback_total",
-        "Requests decided locally because the responsible members were unreachable",
-    );
+    let (local_fallbacks, local_fallback) = fallback_counters(&member.registry)?;
     let (mut peers, events) = Peers::new(
         id,
         peer_config,
         Arc::clone(store),
         has_checkpoint,
-        register(&member.registry, local_fallbacks)?,
+        local_fallbacks,
     );
-    peers.local_fallback = Some(register(&member.registry, local_fallback)?);
+    peers.local_fallback = Some(local_fallback);
     let peers = Arc::new(peers);
 
     tokio::spawn(serve_peers(Arc::clone(&peers), bus, MAX_PEER_CONNECTIONS));
@@ -104,5 +97,21 @@ pub async fn start(
             checkpointer,
         },
         group,
+    ))
+}
+
+/// Creates and registers the two counters of local fallbacks.
+pub fn fallback_counters(registry: &Registry) -> prometheus::Result<(IntCounter, IntCounter)> {
+    let local_fallbacks = IntCounter::new(
+        "quorate_rate_limiter_alone_total",
+        "Requests decided by local fallback because other members were unreachable",
+    );
+    let local_fallback = IntCounter::new(
+        "quorate_rate_limiter_local_fallback_total",
+        "Requests decided locally because the responsible members were unreachable",
+    );
+    Ok((
+        register(registry, local_fallbacks)?,
+        register(registry, local_fallback)?,
     ))
 }

@@ -35,7 +35,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub use group::{CLUSTER_FDS, start};
+pub use group::{CLUSTER_FDS, fallback_counters, start};
 
 use crate::counter_store::{CounterStore, uptime};
 use connection::PeerConnection;
