@@ -19,6 +19,7 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// One member of a kind's example.
 struct Target {
     app: &'static str,
+    host: String,
     url: String,
     /// A bearer token, if the example has tenants.
     token: Option<String>,
@@ -41,7 +42,16 @@ fn for_each_kind(mut test: impl FnMut(&Target, &Path) -> Result<()>) -> Result<(
         let url = format!("http://{host}:{}", port.number);
         let secret = up.get("secret", &format!("demo-{}-tenant-default", names.tag));
         let token = secret.ok().as_ref().map(token).transpose()?;
-        test(&Target { app, url, token }, folder.path()).context(app)?;
+        test(
+            &Target {
+                app,
+                host: host.into(),
+                url,
+                token,
+            },
+            folder.path(),
+        )
+        .context(app)?;
         up.ensure_no_restarts()?;
     }
     Ok(())
@@ -120,6 +130,11 @@ fn schemathesis_finds_no_server_error_or_undocumented_response() -> Result<()> {
     let examples = std::env::var("QUORATE_OPENAPI_EXAMPLES").unwrap_or("200".into());
     let mut failed = Vec::new();
     for_each_kind(|target, folder| {
+        if target.app == "commit-log" {
+            // The HTTP API cannot create the topic that the document's examples name.
+            let produce = format!("echo hello | kcat -P -b {} -t orders", target.host);
+            run_shell(folder, &[&produce])?;
+        }
         let header = target
             .token
             .as_ref()

@@ -8,7 +8,6 @@ use axum::extract::State;
 use quorate_cache_core::cluster::{ClusterMap, Shard};
 use quorate_resp::Request;
 use quorate_server_base::http::base64::Base64;
-use quorate_server_base::http::openapi::Document;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError};
 use serde::Serialize;
@@ -159,17 +158,4 @@ pub async fn cluster(
             .map(|shard| ShardBody::of(&map, shard))
             .collect(),
     }))
-}
-
-/// `GET /openapi.json`
-pub async fn openapi(
-    State(api): State<Arc<Api>>,
-    uri: Uri,
-    headers: HeaderMap,
-    document: Document,
-) -> Result<Document, HttpError> {
-    // PING enforces authentication.
-    let job = |context: &mut JobContext<'_>| checked(context.command([b"PING"]));
-    api.run(&uri, &headers, job).await?;
-    Ok(document)
 }

@@ -166,11 +166,7 @@ pub fn table() -> RouteTable<Arc<Api>> {
         .routes(routes!(batch::batch))
         .routes(routes!(inspect::hot_keys))
         .routes(routes!(inspect::cluster));
-    let (table, document) = openapi::split("Cache", Security::OptionalBasic, api);
-    table
-        .get(openapi::PATH, move |api, uri, headers| {
-            inspect::openapi(api, uri, headers, document)
-        })
+    openapi::publish("Cache", Security::OptionalBasic, api)
         // A wildcard does not match the empty key, which has its own error.
         .get("/cache/", keys::get)
         .put("/cache/", keys::put)

@@ -53,7 +53,7 @@ pub struct Produced {
 /// Appends records to one partition, all or none.
 #[utoipa::path(
     post, path = "/topics/{topic}/records",
-    params(("topic" = String, Path)),
+    params(("topic" = String, Path, example = "orders")),
     request_body = Body,
     responses((status = 200, description = "All in-sync replicas have them", body = Produced)),
 )]

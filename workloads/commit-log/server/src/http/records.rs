@@ -230,7 +230,7 @@ impl Query {
 #[utoipa::path(
     get, path = "/topics/{topic}/records", operation_id = "read_records",
     params(
-        ("topic" = String, Path),
+        ("topic" = String, Path, example = "orders"),
         ("partition" = Option<usize>, Query),
         ("from" = Option<u64>, Query, description = "The first offset"),
         ("limit" = Option<usize>, Query, minimum = 1, maximum = 1000),

@@ -106,7 +106,7 @@ struct Partition {
 /// Returns a topic's settings and partitions.
 #[utoipa::path(
     get, path = "/topics/{topic}", operation_id = "describe_topic",
-    params(("topic" = String, Path)),
+    params(("topic" = String, Path, example = "orders")),
     responses((status = 200, description = "The topic", body = TopicDetails)),
 )]
 pub async fn describe(

@@ -50,12 +50,14 @@ pub struct RegistryError {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Path)]
 pub struct SubjectPath {
+    #[param(example = "orders-value")]
     subject: String,
 }
 
 #[derive(IntoParams)]
 #[into_params(parameter_in = Path)]
 pub struct VersionPath {
+    #[param(example = "orders-value")]
     subject: String,
     /// A number or `latest`.
     #[param(example = "latest")]

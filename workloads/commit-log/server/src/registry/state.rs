@@ -18,6 +18,7 @@ pub struct Schema {
     #[serde(rename = "schemaType", default)]
     pub format: Format,
     #[serde(rename = "schema")]
+    #[schema(example = r#"{"type": "string"}"#)]
     pub text: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<Reference>,

@@ -3,7 +3,6 @@
 //! A handler's `#[utoipa::path]` gives its route, parameters and own responses. This module adds
 //! what all operations share: the security scheme, the common errors and the body of every error.
 
-use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use serde_json::{Map, Value, json};
@@ -42,39 +41,19 @@ pub enum Security {
     Bearer,
 }
 
-/// An encoded OpenAPI document.
-#[derive(Clone, Debug)]
-pub struct Document(Bytes);
-
-impl IntoResponse for Document {
-    fn into_response(self) -> Response {
-        ([(CONTENT_TYPE, "application/json")], self.0).into_response()
-    }
-}
-
 /// The routes of `api`, with its document at [`PATH`].
 pub fn publish<S: Clone + Send + Sync + 'static>(
     kind: &str,
     security: Security,
     api: OpenApiRouter<S>,
 ) -> RouteTable<S> {
-    let (table, document) = split(kind, security, api);
-    table.get(PATH, document)
-}
-
-/// Like [`publish`], for an API that serves the document with a handler of its own.
-pub fn split<S: Clone + Send + Sync + 'static>(
-    kind: &str,
-    security: Security,
-    api: OpenApiRouter<S>,
-) -> (RouteTable<S>, Document) {
     let (router, api) = api.split_for_parts();
     let (entries, document) = complete(kind, security, &api);
-    (RouteTable { router, entries }, document)
+    RouteTable { router, entries }.get(PATH, ([(CONTENT_TYPE, "application/json")], document))
 }
 
 /// Adds the shared parts to a document. Also returns its routes.
-fn complete(kind: &str, security: Security, api: &OpenApi) -> (Vec<String>, Document) {
+fn complete(kind: &str, security: Security, api: &OpenApi) -> (Vec<String>, Bytes) {
     let (mut entries, mut paths) = (Vec::new(), Map::new());
     for (path, item) in &api.paths.paths {
         let mut item = json!(item);
@@ -100,7 +79,7 @@ fn complete(kind: &str, security: Security, api: &OpenApi) -> (Vec<String>, Docu
         "components": components,
         "security": requirements,
     });
-    (entries, Document(document.to_string().into()))
+    (entries, document.to_string().into())
 }
 
 fn add_errors(responses: &mut Value) {

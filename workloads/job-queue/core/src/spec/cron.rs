@@ -16,6 +16,7 @@ const MAX_SCHEDULE_BYTES: usize = 256;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CronSpec {
     /// A cron expression in UTC. With six fields, the first is the second.
+    #[schema(example = "*/5 * * * *")]
     pub schedule: String,
     /// What happens if the previous job has not finished.
     #[serde(default)]

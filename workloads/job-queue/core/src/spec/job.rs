@@ -28,9 +28,11 @@ const MIN_CPU_MILLIS: u64 = 10;
 pub struct JobSpec {
     /// A name for display. It need not be unique, except within a workflow.
     #[serde(skip_serializing_if = "is_default")]
+    #[schema(example = "build")]
     pub name: String,
     /// The program and its arguments. No shell is involved.
     #[serde(skip_serializing_if = "is_default")]
+    #[schema(example = json!(["echo", "hello"]))]
     pub command: Vec<String>,
     /// If set, the job runs as a Pod.
     #[serde(skip_serializing_if = "is_default")]
