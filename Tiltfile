@@ -1,4 +1,4 @@
-# `tilt up` rebuilds on every save and deploys to kind. See docs/quickstart-kind.md.
+# `tilt up` rebuilds on every save and deploys to kind. See docs/start/quickstart-kind.md.
 
 custom_build(
     'quorate.local/quorate',

@@ -1,4 +1,4 @@
-# A Kubernetes in Docker with three workers, each in a zone of its own: docs/quickstart-kind.md.
+# A Kubernetes in Docker with three workers, each in a zone of its own: docs/start/quickstart-kind.md.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 name: quorate

@@ -54,7 +54,8 @@ spec:
 
   # A hash, list, set or sorted set may fill the memory, unless `limits.maxCollectionBytes` is set.
   # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {issuer: Operator}` they use TLS.
-  # docs/kinds/cache.md describes `acl` (users), `notifyKeyspaceEvents`, `tier` (a disk tier) and `origins` (read-through).
+  # docs/kinds/cache.md describes `notifyKeyspaceEvents` and `origins` (read-through).
+  # docs/kinds/cache-operations.md describes `acl` (users) and `tier` (a disk tier).
 
   #service:
   #  type: ClusterIP
@@ -62,7 +63,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # Availability and latency objectives: see docs/objectives.md.
+  # Availability and latency objectives: see docs/operate/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -79,7 +80,7 @@ spec:
   #  terminationGracePeriodSeconds: 30
 
   # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
-  # and a failed upgrade is rolled back: see docs/rollouts.md.
+  # and a failed upgrade is rolled back: see docs/operate/rollouts.md.
 
   # If true, the operator makes no changes but still updates the status.
   #paused: false

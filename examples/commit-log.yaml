@@ -49,7 +49,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # Availability and latency objectives: see docs/objectives.md.
+  # Availability and latency objectives: see docs/operate/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -66,7 +66,7 @@ spec:
   #  terminationGracePeriodSeconds: 30
 
   # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
-  # and a failed upgrade is rolled back: see docs/rollouts.md.
+  # and a failed upgrade is rolled back: see docs/operate/rollouts.md.
 
   # If true, the operator makes no changes but still updates the status.
   #paused: false

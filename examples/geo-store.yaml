@@ -20,7 +20,7 @@ spec:
   # The number of members in each region. With 3, a region keeps serving while one member is down.
   #replicas: 1
 
-  # To join regions in other clusters, see `storeId`, `memberService` and `remoteRegions` in docs/kinds/geo-store.md.
+  # To join regions in other clusters, see `storeId`, `memberService` and `remoteRegions` in docs/kinds/geo-store-operations.md.
 
   #storage:
   #  size: 10Gi
@@ -45,7 +45,7 @@ spec:
   #    cpu: 200m
   #    memory: 256Mi
 
-  # `backup` and `restoreFrom` are described in docs/backup.md.
+  # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 
   # With `tls: {issuer: Operator}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
 
@@ -59,7 +59,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # Availability and latency objectives: see docs/objectives.md.
+  # Availability and latency objectives: see docs/operate/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -76,7 +76,7 @@ spec:
   #  terminationGracePeriodSeconds: 30
 
   # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
-  # and a failed upgrade is rolled back: see docs/rollouts.md.
+  # and a failed upgrade is rolled back: see docs/operate/rollouts.md.
 
   # If true, the operator makes no changes but still updates the status.
   #paused: false

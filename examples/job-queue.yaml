@@ -44,14 +44,14 @@ spec:
   #    whenDeleted: Retain
   #    whenScaled: Retain
 
-  # On Kubernetes, commands run in the `image`. The default image has no shell or tools: see docs/kinds/job-queue.md.
+  # On Kubernetes, commands run in the `image`. The default image has no shell or tools: see docs/kinds/job-queue-operations.md.
 
   #resources:
   #  requests:
   #    cpu: 200m
   #    memory: 256Mi
 
-  # `backup` and `restoreFrom` are described in docs/backup.md.
+  # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 
   # With `tls: {issuer: Operator}` clients and workers speak TLS.
 
@@ -65,7 +65,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # Availability and latency objectives: see docs/objectives.md.
+  # Availability and latency objectives: see docs/operate/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -82,7 +82,7 @@ spec:
   #  terminationGracePeriodSeconds: 30
 
   # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
-  # and a failed upgrade is rolled back: see docs/rollouts.md.
+  # and a failed upgrade is rolled back: see docs/operate/rollouts.md.
 
   # If true, the operator makes no changes but still updates the status.
   #paused: false

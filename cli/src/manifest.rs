@@ -1,4 +1,4 @@
-//! Reads and validates the YAML and JSON manifests that `quorate` commands take with `-f`. See docs/manifests.md.
+//! Reads and validates the YAML and JSON manifests that `quorate` commands take with `-f`. See docs/reference/manifests.md.
 
 pub(crate) mod input;
 mod yaml;

@@ -73,7 +73,7 @@ fn load_release(build: &Build) -> Result<()> {
     load_image(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// Definitions first, then the operator, as docs/upgrades.md says.
+/// Definitions first, then the operator, as docs/operate/upgrades.md says.
 fn install_operator(cluster: &Cluster, crds: &str, manifest: &str) -> Result<()> {
     cluster.kubectl(&["apply", "--server-side", "-f", crds])?;
     wait_for_crds(cluster)?;

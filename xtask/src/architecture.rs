@@ -1,4 +1,4 @@
-//! `cargo xtask arrows`: checks the dependency rules of docs/architecture.md. They cover
+//! `cargo xtask arrows`: checks the dependency rules of docs/internals/architecture.md. They cover
 //! dependencies between crates, what the simulator and the shipped binaries link, and names of
 //! custom resource kinds in shared code.
 //!
@@ -42,14 +42,17 @@ pub fn run(root: &Path) -> Result<()> {
     if violations.is_empty() {
         let edges: usize = crates.iter().map(|ours| ours.uses.len()).sum();
         return say(format!(
-            "{} crates, {edges} dependencies, all allowed by docs/architecture.md",
+            "{} crates, {edges} dependencies, all allowed by docs/internals/architecture.md",
             crates.len()
         ));
     }
     for violation in &violations {
         eprintln!("error: {violation}");
     }
-    bail!("{} violations of docs/architecture.md", violations.len());
+    bail!(
+        "{} violations of docs/internals/architecture.md",
+        violations.len()
+    );
 }
 
 /// Our crates, from their manifests.
@@ -104,7 +107,7 @@ fn forbidden(crates: &[Crate]) -> Vec<String> {
         {
             if !ours.layer.may_use(&used.layer) {
                 violations.push(format!(
-                    "{} ({}) uses {} ({}): docs/architecture.md forbids this dependency",
+                    "{} ({}) uses {} ({}): docs/internals/architecture.md forbids this dependency",
                     ours.name, ours.layer, used.name, used.layer
                 ));
             }

@@ -14,10 +14,13 @@ use crate::say::say;
 use crate::shipped::{self, Profile};
 
 /// Files and folders of the repository that the tarball holds unchanged.
-const COPIED: [&str; 9] = [
+const COPIED: &[&str] = &[
     "CHANGELOG.md",
+    "CONTRIBUTING.md",
     "LICENSE",
     "README.md",
+    "SECURITY.md",
+    "book.toml",
     "chaos-mesh",
     "charts",
     "crds",
@@ -164,6 +167,17 @@ mod tests {
             diff -r charts "$2/charts""#;
         let [temp, root] = [temp.path(), &root].map(|path| path.to_str().unwrap());
         tool::run("sh", &["-c", script, "sh", temp, root]).unwrap();
+    }
+
+    #[test]
+    fn the_tarball_has_no_dead_link() {
+        let temp = tempfile::tempdir().unwrap();
+        for file in static_files(&crate::root().unwrap()).unwrap() {
+            let path = temp.path().join(file.path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, file.content).unwrap();
+        }
+        crate::links::assert_no_dead_links(temp.path());
     }
 
     #[test]

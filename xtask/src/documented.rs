@@ -1,22 +1,18 @@
-//! Tests that the commands, flags, image, files and pages that the documentation names exist.
+//! Tests that the commands, flags, image and files that the documentation names exist.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Parser;
 use clap::error::ErrorKind;
 
 use crate::Xtask;
+use crate::links::{files_below, is_page};
 
 /// The pages, with their text.
 fn pages() -> Vec<(PathBuf, String)> {
-    let root = crate::root().unwrap();
-    let folders = ["", "docs", "docs/runbooks"].map(|folder| root.join(folder));
-    let entries = folders
-        .iter()
-        .flat_map(|folder| std::fs::read_dir(folder).unwrap());
-    let paths = entries.map(|entry| entry.unwrap().path());
-    let pages = paths.filter(|path| path.extension().is_some_and(|end| end == "md"));
-    pages
+    files_below(&crate::root().unwrap())
+        .into_iter()
+        .filter(|path| is_page(path))
         .map(|path| {
             let text = std::fs::read_to_string(&path).unwrap();
             (path, text)
@@ -56,27 +52,19 @@ fn every_documented_xtask_command_parses() {
 }
 
 #[test]
-fn every_file_that_a_page_gives_to_a_command_or_links_to_exists() {
+fn every_file_that_a_page_gives_to_a_command_exists() {
     let root = crate::root().unwrap();
-    let exists = |page: &Path, folder: &Path, file: &str| {
-        let there = folder.join(file).exists();
-        assert!(
-            there,
-            "{} names {file}, which does not exist",
-            page.display()
-        );
-    };
     for (page, text) in pages() {
         let typed = shown_commands(&text);
         for option in [" -f ", " --config "] {
             // `-` is standard input.
             for file in after(&typed, option, &[' ', '\n']).filter(|file| *file != "-") {
-                exists(&page, &root, file);
-            }
-        }
-        for link in after(&text, "](", &[')', '#']) {
-            if !link.is_empty() && !link.contains("://") {
-                exists(&page, page.parent().unwrap(), link);
+                let is_created = typed.contains(&format!(">{file} "));
+                assert!(
+                    is_created || root.join(file).exists(),
+                    "{} names {file}, which does not exist",
+                    page.display()
+                );
             }
         }
     }
@@ -85,7 +73,7 @@ fn every_file_that_a_page_gives_to_a_command_or_links_to_exists() {
 #[test]
 fn the_image_that_kind_is_given_is_the_one_that_xtask_makes() {
     let root = crate::root().unwrap();
-    let page = std::fs::read_to_string(root.join("docs/quickstart-kind.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/start/quickstart-kind.md")).unwrap();
     let named: Vec<String> = after(&page, "quorate.local/", &[' ', '\n', '`'])
         .map(|rest| format!("quorate.local/{rest}"))
         .collect();

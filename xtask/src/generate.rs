@@ -93,9 +93,7 @@ fn generated(root: &Path) -> Result<Files> {
     for kind in quorate_plan::kinds() {
         let crd = kind.crd();
         let name = crd.metadata.name.clone().context("the CRD has no name")?;
-        let page = format!("docs/reference/{}.md", crd.spec.names.kind.to_lowercase());
         files.insert(format!("crds/{name}.yaml").into(), yaml(&crd)?);
-        files.insert(page.into(), page::of(*kind, &crd, GENERATED_HEADER)?);
         definitions.push(crd);
         let name = kind.kind_names().app;
         let example = root.join(format!("examples/{name}.yaml"));
@@ -120,6 +118,7 @@ fn generated(root: &Path) -> Result<Files> {
         files.insert(charts::dashboard(name), slo::dashboard(&dashboard)?);
     }
     let kinds = quorate_plan::kinds();
+    files.extend(page::all(kinds, GENERATED_HEADER)?);
     let operator = quorate_manager::manifests::manifests(crate::image::NAME, kinds)?;
     files.insert(OPERATOR.into(), documents(&operator)?);
     files.extend(charts::operator(&operator, kinds, GENERATED_HEADER)?);
@@ -227,7 +226,7 @@ mod tests {
         }
         let per_kind_files = 6 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let shared_files = 14;
+        let shared_files = 15;
         assert_eq!(
             files.len(),
             per_kind_files + shared_files,

@@ -12,6 +12,8 @@ mod external_schemas;
 // Not `gen`, which is a keyword now.
 mod generate;
 mod image;
+#[cfg(test)]
+mod links;
 mod mutants;
 mod release;
 mod soak;
@@ -38,7 +40,7 @@ enum Task {
         after_help = "Examples:\n  cargo xtask gen\n  cargo xtask gen --check    # as CI: shows what differs, and fails"
     )]
     Gen(generate::Gen),
-    /// Checks which crate may use which (docs/architecture.md), what the simulator links and what shipped binaries hold.
+    /// Checks which crate may use which (docs/internals/architecture.md), what the simulator links and what shipped binaries hold.
     #[command(after_help = "Example:\n  cargo xtask arrows")]
     Arrows,
     /// Builds the member variants that tests start.

@@ -143,7 +143,12 @@ fn the_plan_of_a_new_resource_reports_no_drift_and_ends_ready() {
 /// The defaults that a reference page gives for spec fields, as JSON pointers. A field with two has the one for this case.
 fn documented_defaults(kind: &str, with_storage: bool) -> Vec<(String, Value)> {
     let page = fs::read_to_string(format!("../docs/reference/{}.md", kind.to_lowercase()));
-    let page = page.unwrap();
+    let mut page = page.unwrap();
+    let common = fs::read_to_string("../docs/reference/common-fields.md").unwrap();
+    page.extend(common.split("\n### ").filter(|group| {
+        let heading = group.lines().next().unwrap();
+        heading == "All kinds" || heading.contains(kind)
+    }));
     let rows = page.lines().filter(|line| line.starts_with("| `spec."));
     let defaults = rows.filter_map(|row| {
         let cells: Vec<_> = row.split(" | ").collect();

@@ -1,5 +1,5 @@
 //! Installs Chaos Mesh on the Kubernetes test cluster, with its own chart and a locally built controller image. The daemon, which
-//! every experiment but PodChaos needs, is omitted (docs/chaos.md).
+//! every experiment but PodChaos needs, is omitted (docs/operate/chaos.md).
 
 use std::path::Path;
 

@@ -8,7 +8,7 @@ use Layer::{
     Tooling, Wire, Xtask,
 };
 
-/// A crate's layer, derived from its folder as in docs/architecture.md.
+/// A crate's layer, derived from its folder as in docs/internals/architecture.md.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layer {
     /// `libs/wire`

@@ -1,16 +1,138 @@
-//! Generates the Markdown reference page of a custom resource from its CRD.
+//! Generates the field reference from the CRDs: a page per kind, and one for what they share.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, CustomResourceDefinitionVersion, JSONSchemaProps,
-    JSONSchemaPropsOrArray,
+    CustomResourceDefinitionVersion, JSONSchemaProps, JSONSchemaPropsOrArray,
 };
 use quorate_plan::{AnyKind, ConditionalDefault, conditional_defaults, forbidden_overrides};
 
-/// The page, in Markdown.
-pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, notice: &str) -> Result<String> {
+const COMMON_PAGE: &str = "common-fields.md";
+/// An entry moves to the common page once it is identical in this many kinds.
+const MIN_SHARING_KINDS: usize = 3;
+const FIELD_HEADER: &str = "| Field | Type | Default | Description |\n|---|---|---|---|\n";
+/// The title and table header of each section.
+const SECTIONS: [(&str, &str); 5] = [
+    ("Spec", FIELD_HEADER),
+    ("Status", FIELD_HEADER),
+    ("Validation rules", ""),
+    ("Update rules", ""),
+    ("Forbidden podOverrides", "| Path | Reason |\n|---|---|\n"),
+];
+
+/// A rule, or a top-level field with all its children, so that no field is split over two pages.
+#[derive(PartialEq)]
+struct Entry {
+    field: Option<String>,
+    markdown: String,
+}
+
+impl Entry {
+    fn line(text: &str) -> Self {
+        Self {
+            field: None,
+            markdown: format!("{text}\n"),
+        }
+    }
+}
+
+/// The complete reference of one kind.
+struct Reference {
+    kind: String,
+    introduction: String,
+    sections: [Vec<Entry>; SECTIONS.len()],
+}
+
+impl Reference {
+    fn file(&self) -> String {
+        format!("{}.md", self.kind.to_lowercase())
+    }
+}
+
+/// All pages, by their path from the root.
+pub fn all(kinds: &[&dyn AnyKind], notice: &str) -> Result<Vec<(PathBuf, String)>> {
+    let references = kinds.iter().map(|kind| reference(*kind));
+    let references = references.collect::<Result<Vec<_>>>()?;
+    let mut pages = vec![(COMMON_PAGE.to_owned(), common_page(&references)?)];
+    for reference in &references {
+        pages.push((reference.file(), kind_page(reference, &references)?));
+    }
+    let files = pages.into_iter().map(|(file, page)| {
+        let text = format!("<!-- {notice} -->\n{}\n", page.trim_end());
+        (format!("docs/reference/{file}").into(), text)
+    });
+    Ok(files.collect())
+}
+
+/// The kinds that have this entry, if it belongs on the common page.
+fn shared_by<'a>(all: &'a [Reference], section: usize, entry: &Entry) -> Option<Vec<&'a str>> {
+    let kinds = all.iter().filter(|it| it.sections[section].contains(entry));
+    let kinds: Vec<_> = kinds.map(|it| it.kind.as_str()).collect();
+    (kinds.len() >= MIN_SHARING_KINDS).then_some(kinds)
+}
+
+fn kind_page(reference: &Reference, all: &[Reference]) -> Result<String> {
+    let mut page = reference.introduction.clone();
+    for (section, (title, header)) in SECTIONS.into_iter().enumerate() {
+        let (common, own): (Vec<_>, Vec<_>) = reference.sections[section]
+            .iter()
+            .partition(|entry| shared_by(all, section, entry).is_some());
+        writeln!(page, "## {title}\n")?;
+        let link = format!("{COMMON_PAGE}#{}", title.to_lowercase().replace(' ', "-"));
+        let fields: Vec<_> = common.iter().filter_map(|it| it.field.as_deref()).collect();
+        if !fields.is_empty() {
+            writeln!(
+                page,
+                "[Common fields]({link}): `{}`.\n",
+                fields.join("`, `")
+            )?;
+        } else if !common.is_empty() {
+            writeln!(page, "The [common rules]({link}) apply.\n")?;
+        }
+        if !own.is_empty() {
+            let rows: String = own.iter().map(|it| it.markdown.as_str()).collect();
+            writeln!(page, "{header}{rows}")?;
+        }
+    }
+    Ok(page)
+}
+
+fn common_page(all: &[Reference]) -> Result<String> {
+    let links = all.iter().map(|it| format!("[{}]({})", it.kind, it.file()));
+    let mut page = format!(
+        "# Common fields\n\nThese fields and rules are identical in several kinds. \
+         Each kind's page has the rest: {}.\n\n",
+        links.collect::<Vec<_>>().join(", ")
+    );
+    for (section, (title, header)) in SECTIONS.into_iter().enumerate() {
+        writeln!(page, "## {title}\n")?;
+        let mut groups = BTreeMap::<_, Vec<&str>>::new();
+        for entry in all.iter().flat_map(|it| &it.sections[section]) {
+            if let Some(kinds) = shared_by(all, section, entry) {
+                let group = groups.entry((Reverse(kinds.len()), kinds)).or_default();
+                if !group.contains(&entry.markdown.as_str()) {
+                    group.push(&entry.markdown);
+                }
+            }
+        }
+        for ((_, kinds), entries) in groups {
+            let heading = if kinds.len() == all.len() {
+                "All kinds".to_owned()
+            } else {
+                kinds.join(", ")
+            };
+            writeln!(page, "### {heading}\n\n{header}{}", entries.concat())?;
+        }
+    }
+    Ok(page)
+}
+
+fn reference(kind: &dyn AnyKind) -> Result<Reference> {
+    let crd = kind.crd();
     let mut page = String::new();
     let names = &crd.spec.names;
     let version = crd
@@ -30,7 +152,7 @@ pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, notice: &str) -> R
         .map(|name| format!("`{name}`"))
         .collect::<Vec<_>>()
         .join(", ");
-    writeln!(page, "<!-- {notice} -->\n# {}\n", names.kind)?;
+    writeln!(page, "# {}\n", names.kind)?;
     writeln!(
         page,
         "{}\n",
@@ -42,29 +164,25 @@ pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, notice: &str) -> R
         crd.spec.group, version.name, names.plural
     )?;
     columns(&mut page, version)?;
-    let conditional = conditional_defaults(crd);
-    for (part, title) in [("spec", "Spec"), ("status", "Status")] {
-        let part_schema = schema
-            .properties
-            .iter()
-            .flatten()
-            .find(|(name, _)| *name == part)
-            .map(|(_, schema)| schema);
-        let part_schema = part_schema.with_context(|| format!("a CRD has a {part}"))?;
-        let mut rows = Vec::new();
-        fields(part, part_schema, &conditional, &mut rows);
-        writeln!(
-            page,
-            "## {title}\n\n| field | type | default | |\n|---|---|---|---|"
-        )?;
-        for row in &rows {
-            writeln!(page, "{row}")?;
-        }
-        writeln!(page)?;
-    }
-    rules(&mut page, schema)?;
-    overrides(&mut page, kind)?;
-    Ok(page)
+    let conditional = conditional_defaults(&crd);
+    let part = |name: &str| {
+        let part = schema.properties.as_ref().and_then(|it| it.get(name));
+        part.map(|part| fields(name, part, &conditional))
+            .with_context(|| format!("the CRD has no {name}"))
+    };
+    let (mut always, mut changes) = (Vec::new(), Vec::new());
+    collect(schema, &mut always, &mut changes);
+    Ok(Reference {
+        kind: names.kind.clone(),
+        introduction: page,
+        sections: [
+            part("spec")?,
+            part("status")?,
+            always,
+            changes,
+            overrides(kind),
+        ],
+    })
 }
 
 fn columns(page: &mut String, version: &CustomResourceDefinitionVersion) -> Result<()> {
@@ -85,13 +203,9 @@ fn columns(page: &mut String, version: &CustomResourceDefinitionVersion) -> Resu
     Ok(())
 }
 
-/// A row per field, parents before children.
-fn fields(
-    path: &str,
-    schema: &JSONSchemaProps,
-    conditional: &[ConditionalDefault],
-    rows: &mut Vec<String>,
-) {
+/// An entry per property: its row, then those of its children.
+fn fields(path: &str, schema: &JSONSchemaProps, conditional: &[ConditionalDefault]) -> Vec<Entry> {
+    let mut entries = Vec::new();
     let mut properties: Vec<_> = schema.properties.iter().flatten().collect();
     properties.sort_by_key(|(name, _)| *name);
     for (name, property) in properties {
@@ -113,16 +227,22 @@ fn fields(
             (None, None) if required => "required".into(),
             _ => String::new(),
         };
-        rows.push(format!(
-            "| `{path}` | {} | {default} | {} |",
+        let mut markdown = format!(
+            "| `{path}` | {} | {default} | {} |\n",
             type_of(property),
             describe(property)
-        ));
-        fields(&path, property, conditional, rows);
+        );
+        let mut nested = fields(&path, property, conditional);
         if let Some(JSONSchemaPropsOrArray::Schema(item)) = &property.items {
-            fields(&format!("{path}[]"), item, conditional, rows);
+            nested.extend(fields(&format!("{path}[]"), item, conditional));
         }
+        markdown.extend(nested.into_iter().map(|entry| entry.markdown));
+        entries.push(Entry {
+            field: Some(name.clone()),
+            markdown,
+        });
     }
+    entries
 }
 
 fn type_of(schema: &JSONSchemaProps) -> String {
@@ -165,27 +285,15 @@ fn describe(schema: &JSONSchemaProps) -> String {
 }
 
 /// Lists the schema's validation rules by their error messages.
-fn rules(page: &mut String, schema: &JSONSchemaProps) -> Result<()> {
-    let (mut always, mut changes) = (Vec::new(), Vec::new());
-    collect(schema, &mut always, &mut changes);
-    for (title, rules) in [("Rules", always), ("What cannot change", changes)] {
-        writeln!(page, "## {title}\n")?;
-        for rule in rules {
-            writeln!(page, "- {rule}")?;
-        }
-        writeln!(page)?;
-    }
-    Ok(())
-}
-
-fn collect(schema: &JSONSchemaProps, always: &mut Vec<String>, changes: &mut Vec<String>) {
+fn collect(schema: &JSONSchemaProps, always: &mut Vec<Entry>, changes: &mut Vec<Entry>) {
     for rule in schema.x_kubernetes_validations.iter().flatten() {
         let rules = if rule.rule.contains("oldSelf") {
             &mut *changes
         } else {
             &mut *always
         };
-        rules.push(rule.message.clone().unwrap_or_else(|| rule.rule.clone()));
+        let message = rule.message.as_ref().unwrap_or(&rule.rule);
+        rules.push(Entry::line(&format!("- {message}")));
     }
     let mut properties: Vec<_> = schema.properties.iter().flatten().collect();
     properties.sort_by_key(|(name, _)| *name);
@@ -197,13 +305,39 @@ fn collect(schema: &JSONSchemaProps, always: &mut Vec<String>, changes: &mut Vec
     }
 }
 
-fn overrides(page: &mut String, kind: &dyn AnyKind) -> Result<()> {
-    writeln!(
-        page,
-        "## What podOverrides must leave alone\n\n| path | why |\n|---|---|"
-    )?;
+fn overrides(kind: &dyn AnyKind) -> Vec<Entry> {
+    let mut entries = Vec::new();
     for (path, reason) in forbidden_overrides(kind.kind_names()) {
-        writeln!(page, "| `{}` | {reason} |", path.replace(' ', "."))?;
+        let path = path.replace(' ', ".");
+        entries.push(Entry::line(&format!("| `{path}` | {reason} |")));
     }
-    Ok(())
+    entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_entry_is_on_its_kinds_page_or_under_that_kind_on_the_common_page() {
+        let kinds = quorate_plan::kinds().iter();
+        let all: Vec<_> = kinds.map(|kind| reference(*kind).unwrap()).collect();
+        let common = common_page(&all).unwrap();
+        assert_eq!(common.matches("| `spec.logging.filter` |").count(), 1);
+        for reference in &all {
+            let own = kind_page(reference, &all).unwrap();
+            let groups = common.split("\n### ").filter(|group| {
+                let heading = group.lines().next().unwrap();
+                heading == "All kinds" || heading.contains(&reference.kind)
+            });
+            let shared: String = groups.collect();
+            for Entry { markdown, .. } in reference.sections.iter().flatten() {
+                assert_ne!(
+                    own.contains(markdown),
+                    shared.contains(markdown),
+                    "{markdown}"
+                );
+            }
+        }
+    }
 }

@@ -1,5 +1,5 @@
 //! The backward compatibility check of `cargo xtask gen`: lists every public name (CRD field, flag, route, metric, alert) in
-//! docs/reference/surface.txt, and fails if one disappears. See docs/compatibility.md.
+//! docs/reference/surface.txt, and fails if one disappears. See docs/reference/compatibility.md.
 
 mod alerts;
 mod commands;

@@ -62,12 +62,12 @@ pub fn update(
     if !missing.is_empty() {
         bail!(
             "these entries of {FILE} are no longer in the product:\n  {}\n\
-             Restore each name, type or default, or keep the old name as an alias: see docs/compatibility.md.\n\
+             Restore each name, type or default, or keep the old name as an alias: see docs/reference/compatibility.md.\n\
              Deleting the line does not help, because the file's git history is checked too.",
             Vec::from_iter(missing).join("\n  ")
         );
     }
-    let header = format!("# {notice}\n# Entries are only added: see docs/compatibility.md.\n");
+    let header = format!("# {notice}\n# Entries are only added: see docs/reference/compatibility.md.\n");
     let entries: BTreeSet<&str> = entries.iter().map(String::as_str).chain(reserved).collect();
     Ok(entries
         .iter()

@@ -22,7 +22,8 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::All,
     salvage_hint: "GET /kv?consistency=stale lists it without a leader, at the addresses in status.endpoints, and \
-              docs/http-api.md#what-is-left shows how to copy it to another cluster. Or keep this cluster with `quorate rebuild`",
+              docs/reference/http-api.md#recovering-data-after-quorum-loss shows how to copy it \
+              to another cluster. Or keep this cluster with `quorate rebuild`",
     other_data: None,
 };
 
