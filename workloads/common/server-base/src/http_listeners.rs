@@ -11,8 +11,8 @@ use crate::accept::MAX_OVERFLOW_CONNECTIONS;
 use crate::conn::ClientAuth;
 use crate::http::metrics::HttpMetrics;
 use crate::http::origin_policy::OriginPolicy;
-use crate::patterns::Patterns;
 use crate::metrics::Registry;
+use crate::patterns::Patterns;
 use crate::serve::{ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 

@@ -67,7 +67,8 @@ pub fn update(
             Vec::from_iter(missing).join("\n  ")
         );
     }
-    let header = format!("# {notice}\n# Entries are only added: see docs/reference/compatibility.md.\n");
+    let header =
+        format!("# {notice}\n# Entries are only added: see docs/reference/compatibility.md.\n");
     let entries: BTreeSet<&str> = entries.iter().map(String::as_str).chain(reserved).collect();
     Ok(entries
         .iter()
