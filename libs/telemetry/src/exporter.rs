@@ -39,9 +39,15 @@ pub struct Service<'a> {
 /// Starts the exporter if the `OTEL_*` variables ask for one. `warn` receives rate-limited messages
 /// about failed exports.
 ///
-/// # Errors
-/// A variable is invalid, or names an unusable file.
-pub fn init(service: Service<'_>, warn: impl Fn(String) + Send + Sync + 'static) -> Result<()> {
+/// An invalid variable is reported too, and turns export off. Clusters inject these variables into
+/// every pod, and a value that is meant for another SDK must not stop a member.
+pub fn init(service: Service<'_>, warn: impl Fn(String) + Clone + Send + Sync + 'static) {
+    if let Err(error) = start(service, warn.clone()) {
+        warn(format!("tracing is off: {error:#}"));
+    }
+}
+
+fn start(service: Service<'_>, warn: impl Fn(String) + Send + Sync + 'static) -> Result<()> {
     let Some(config) = Config::read(|name| std::env::var(name).ok())? else {
         return Ok(());
     };

@@ -6,7 +6,7 @@ use quorate_telemetry::Service;
 
 use crate::node::Node;
 
-pub(crate) fn init(node: &Arc<Node>) -> anyhow::Result<()> {
+pub(crate) fn init(node: &Arc<Node>) {
     let service = Service {
         name: "quorate-operator",
         instance: "local",
@@ -17,5 +17,5 @@ pub(crate) fn init(node: &Arc<Node>) -> anyhow::Result<()> {
         if let Some(node) = node.upgrade() {
             node.notify(message);
         }
-    })
+    });
 }

@@ -86,7 +86,7 @@ impl Up {
         let subnet = claim_subnet(&dir)?;
         let (notices, received) = mpsc::unbounded_channel();
         let node = Arc::new(Node::new(dir, types, images, launcher, subnet, notices)?);
-        crate::telemetry::init(&node)?;
+        crate::telemetry::init(&node);
         for warning in node.store.load_warnings() {
             node.notify(warning.clone());
         }

@@ -76,7 +76,7 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
         instance: &settings.identity,
         version: env!("CARGO_PKG_VERSION"),
     };
-    quorate_telemetry::init(service, |message| tracing::warn!("{message}"))?;
+    quorate_telemetry::init(service, |message| tracing::warn!("{message}"));
     let ended = run_with(settings, kinds(), client).await;
     quorate_telemetry::shutdown();
     ended

@@ -90,3 +90,18 @@ fn failed_exports_are_logged_once_and_without_the_secret_headers() -> Result<()>
     );
     Ok(())
 }
+
+#[test]
+fn a_variable_for_another_sdk_is_reported_and_stops_nothing() -> Result<()> {
+    let (mut host, (_listener, endpoint)) = (LocalHost::start("RaftCluster")?, listen()?);
+    host.up.env = vec![
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc".into()),
+    ];
+    host.restart()?;
+    host.create(json!({ "members": 1 }))?;
+    let log = host.up.run(&["logs", "demo-rcl-0"])?;
+    let warning = "tracing is off: OTEL_EXPORTER_OTLP_PROTOCOL is grpc";
+    ensure!(log.contains(warning), "{log}");
+    Ok(())
+}

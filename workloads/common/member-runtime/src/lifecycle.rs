@@ -78,7 +78,7 @@ impl Member {
             instance: &settings.name,
             version: kind.version,
         };
-        trace::init(service, |message| tracing::warn!("{message}"))?;
+        trace::init(service, |message| tracing::warn!("{message}"));
         let stop = on_signal().context("cannot install signal handlers")?;
         let host = settings.peer_host();
         let names = (kind.requires_peer_name && !host.is_empty()).then_some(host);
