@@ -91,7 +91,9 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         }
     }
     let storage = (spec.mode == CacheMode::Cluster || spec.tier.is_some()).then_some(&spec.storage);
-    let common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
+    let mut common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
+    // The host check is always on, so an empty list must restart no pod.
+    common.allowed_hosts.take_if(|hosts| hosts.is_empty());
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let valid = ValidCache {

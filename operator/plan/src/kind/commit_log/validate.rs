@@ -46,7 +46,9 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     let spec = &resource.spec;
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     let storage = Some(&spec.storage);
-    let common = CommonSpec::checked(NAMES, resource, spec.common(), storage, env, &mut errors);
+    let mut common = CommonSpec::checked(NAMES, resource, spec.common(), storage, env, &mut errors);
+    // The host check is always on, so an empty list must restart no pod.
+    common.allowed_hosts.take_if(|hosts| hosts.is_empty());
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let external_listener = spec.listeners.as_ref().map(|all| all.external.clone());
