@@ -169,7 +169,7 @@ fn every_kind_needs_credentials_and_reloads_them() -> Result<()> {
     for kind in kinds() {
         let fields = match &*kind.names().kind {
             "CommitLog" => {
-                json!({ "tls": { "issuer": "Operator" }, "auth": { "usersSecretName": "users" } })
+                json!({ "tls": { "issuer": "Operator" }, "auth": { "usersSecretName": "users", "superUsers": ["User:default"] } })
             }
             "JobQueue" => json!({}),
             _ => json!({ "auth": { "secretName": "auth" } }),
