@@ -61,6 +61,7 @@ const STATEFUL_SET: Rules = Rules {
         "spec.template.spec.containers.env.name",
         "spec.template.spec.containers.env.value",
         "spec.template.spec.containers.env.valueFrom.fieldRef",
+        "spec.template.spec.containers.env.valueFrom.secretKeyRef",
         "spec.template.spec.containers.ports.name",
         "spec.template.spec.containers.ports.containerPort",
         "spec.template.spec.containers.ports.protocol",
