@@ -215,12 +215,12 @@ fn wants_legacy_headers(uri: &Uri) -> Result<bool, ApiError> {
 }
 
 /// Checks a request against the rules, and consumes its cost if it is allowed.
+///
+/// The query `?headers=X-RateLimit` adds the `X-RateLimit-*` response headers.
+// It is not declared as a parameter: in openapi-python-client's code, that name collides with a
+// local variable, and every call fails.
 #[utoipa::path(
     post, path = "/api/v1/check",
-    params(
-        ("headers" = Option<String>, Query,
-            description = "`X-RateLimit` adds the `X-RateLimit-*` headers"),
-    ),
     request_body = CheckRequest,
     responses(
         (status = 200, description = "Allowed",
