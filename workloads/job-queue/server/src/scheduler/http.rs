@@ -6,10 +6,10 @@ use axum::Router;
 use axum::extract::{Request as HttpRequest, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use http::{StatusCode, Uri, header};
+use http::Uri;
 use quorate_job_queue_core::api::Caller;
 use quorate_server_base::http::openapi::{self, Security};
-use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
+use quorate_server_base::http::problem::{method_not_allowed, no_such_path};
 use quorate_server_base::http::route_table::RouteTable;
 
 use super::forward::{Forwarder, to_leader};
