@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use quorate_kind_clients::discovery::discover;
 use quorate_kind_clients::raft_cluster::{Client, decode};
 use quorate_local::Control;
-use quorate_net_client::http::{Endpoints, escape, text};
+use quorate_net_client::http::{Endpoints, escape, status_of, text};
 use serde_json::Value;
 
 use super::password;
