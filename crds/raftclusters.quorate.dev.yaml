@@ -59,12 +59,14 @@ spec:
             properties:
               allowedHosts:
                 description: |-
-                  Additional `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod and the
-                  client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS rebinding.
+                  Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
+                  and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
+                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
                 items:
                   maxLength: 253
                   type: string
                 maxItems: 32
+                nullable: true
                 type: array
                 x-kubernetes-validations:
                 - message: >-
@@ -87,6 +89,25 @@ spec:
                   rule: >-
                     self.all(origin,
                     origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
+              auth:
+                description: |-
+                  The password that clients must send as `Authorization: Bearer`. Without it, any client that can reach a member can
+                  read and write.
+                nullable: true
+                properties:
+                  secretName:
+                    description: A Secret with the key `password`. Members reload it when it changes.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
+                x-kubernetes-validations:
+                - message: >-
+                    auth.secretName must be the name of a Secret in the same namespace, with the
+                    key password
+                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               backup:
                 description: Scheduled and on-demand backups.
                 nullable: true
@@ -1158,6 +1179,37 @@ spec:
                     (has(self.issuer) || !has(self.caLifetimeSeconds))
                 - message: "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource"
                   rule: has(self.issuer) == has(oldSelf.issuer)
+              tracing:
+                description: OpenTelemetry trace export. Off if absent.
+                nullable: true
+                properties:
+                  caSecretName:
+                    description: A Secret whose key `ca.crt` verifies the collector.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  endpoint:
+                    description: The collector's OTLP/HTTP URL, without `/v1/traces`.
+                    maxLength: 512
+                    type: string
+                  headersSecretName:
+                    description: A Secret whose key `headers` is `NAME=VALUE,NAME=VALUE`.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  sampling:
+                    description: The share of requests without `traceparent` to trace. Defaults to `100%`.
+                    maxLength: 8
+                    nullable: true
+                    type: string
+                required:
+                - endpoint
+                type: object
+                x-kubernetes-validations:
+                - message: tracing.endpoint must be http[s]://HOST[:PORT][/PATH]; gRPC is not supported
+                  rule: self.endpoint.matches('^https?://[^/@?# ]+(/[-a-zA-Z0-9._~/]*)?$')
+                - message: tracing.sampling must be from 0% to 100%
+                  rule: "!has(self.sampling) || self.sampling.matches('^(100|[0-9]{1,2}([.][0-9]+)?)%$')"
               version:
                 description: |-
                   The version that the image's binary must report. If set, an upgrade stops at the first member that reports another

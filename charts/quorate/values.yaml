@@ -45,6 +45,9 @@ leaseSeconds: 8
 # The log filter, such as `info` or `info,quorate_manager=debug`.
 log: info,kube=warn
 
+# Exports the operator's reconciles over OTLP/HTTP. It has the fields of a resource's spec.tracing: endpoint, sampling, headersSecretName and caSecretName.
+tracing: {}
+
 # Of each operator.
 resources:
   limits:

@@ -71,6 +71,38 @@ spec:
                 required:
                 - secretName
                 type: object
+              allowedHosts:
+                description: |-
+                  Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
+                  and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
+                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 32
+                nullable: true
+                type: array
+                x-kubernetes-validations:
+                - message: >-
+                    allowedHosts must be names in lower case without a port, such as
+                    store.example.com or *.example.com
+                  rule: self.all(host, host.matches('^([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?$'))
+              allowedOrigins:
+                description: >-
+                  Origins whose web pages may write, such as https://panel.example.com. Writes
+                  from other origins get 403.
+                items:
+                  maxLength: 270
+                  type: string
+                maxItems: 32
+                type: array
+                x-kubernetes-validations:
+                - message: >-
+                    allowedOrigins must be scheme, name and port (omit the default port), such as
+                    https://panel.example.com
+                  rule: >-
+                    self.all(origin,
+                    origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
               auth:
                 description: >-
                   The password that clients must send with `AUTH`. Without it or `acl`, every
@@ -78,7 +110,7 @@ spec:
                 nullable: true
                 properties:
                   secretName:
-                    description: A Secret with the key `password`.
+                    description: A Secret with the key `password`. Members reload it when it changes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1015,6 +1047,37 @@ spec:
                     (has(self.issuer) || !has(self.caLifetimeSeconds))
                 - message: "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource"
                   rule: has(self.issuer) == has(oldSelf.issuer)
+              tracing:
+                description: OpenTelemetry trace export. Off if absent.
+                nullable: true
+                properties:
+                  caSecretName:
+                    description: A Secret whose key `ca.crt` verifies the collector.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  endpoint:
+                    description: The collector's OTLP/HTTP URL, without `/v1/traces`.
+                    maxLength: 512
+                    type: string
+                  headersSecretName:
+                    description: A Secret whose key `headers` is `NAME=VALUE,NAME=VALUE`.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  sampling:
+                    description: The share of requests without `traceparent` to trace. Defaults to `100%`.
+                    maxLength: 8
+                    nullable: true
+                    type: string
+                required:
+                - endpoint
+                type: object
+                x-kubernetes-validations:
+                - message: tracing.endpoint must be http[s]://HOST[:PORT][/PATH]; gRPC is not supported
+                  rule: self.endpoint.matches('^https?://[^/@?# ]+(/[-a-zA-Z0-9._~/]*)?$')
+                - message: tracing.sampling must be from 0% to 100%
+                  rule: "!has(self.sampling) || self.sampling.matches('^(100|[0-9]{1,2}([.][0-9]+)?)%$')"
               ttlJitterPercent:
                 default: 0
                 description: |-

@@ -15,6 +15,7 @@
 {{- if not (hasKey .Values "leaseDurationSeconds") }}{{ $_ := set .Values "leaseDurationSeconds" 15 }}{{ end }}
 {{- if not (hasKey .Values "leaseSeconds") }}{{ $_ := set .Values "leaseSeconds" 8 }}{{ end }}
 {{- if not (hasKey .Values "log") }}{{ $_ := set .Values "log" "info,kube=warn" }}{{ end }}
+{{- if not (hasKey .Values "tracing") }}{{ $_ := set .Values "tracing" (mustFromJson `{}`) }}{{ end }}
 {{- if not (hasKey .Values "nodeSelector") }}{{ $_ := set .Values "nodeSelector" (mustFromJson `{}`) }}{{ end }}
 {{- if not (hasKey .Values "tolerations") }}{{ $_ := set .Values "tolerations" (mustFromJson `[]`) }}{{ end }}
 {{- if not (hasKey .Values "affinity") }}{{ $_ := set .Values "affinity" (mustFromJson `{}`) }}{{ end }}
