@@ -27,6 +27,14 @@ const REGISTRIES: [&str; 8] = [
     "xtask/src/soak/parts.rs",
 ];
 
+/// Paths that are about particular kinds, although they are not in a kind's folder.
+const KIND_SPECIFIC: [&str; 2] = [
+    // The Raft simulation runs the key-value store.
+    "lab/sim/src/raft",
+    // It lists recorded names that no release served.
+    "xtask/src/generate/surface/record.rs",
+];
+
 /// Items with this attribute are skipped, because tests need a concrete kind.
 const TESTS: &str = "#[cfg(test)]";
 
@@ -40,6 +48,9 @@ pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
             for file in sources(&root.join(shared), &folder)? {
                 if file.ends_with(format!("cli/src/bin/quorate-{app}.rs"))
                     || REGISTRIES.iter().any(|registry| file.ends_with(registry))
+                    || KIND_SPECIFIC
+                        .iter()
+                        .any(|path| file.starts_with(root.join(path)))
                 {
                     continue;
                 }
