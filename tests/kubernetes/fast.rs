@@ -7,6 +7,7 @@ use crate::analyses::install_argo_rollouts;
 use crate::audit::{check_least_privilege, check_sole_writer};
 use crate::cache;
 use crate::charts::check_charts_match_manifests;
+use crate::client_listener;
 use crate::cluster::{RunningCluster, external_loader, lock_machine, skipped};
 use crate::commit_log;
 use crate::experiments::install_chaos_mesh;
@@ -90,9 +91,17 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         ("verified and deleted", Box::new(run) as _)
     });
     in_parallel(remaining.collect())?;
-    stage("certificates are issued, and a backup is restored", || {
-        recovery::check(&cluster)
-    })?;
+    let mut small: Vec<Scenario<'_>> = vec![(
+        "certificates are issued, and a backup is restored",
+        Box::new(|| recovery::check(&cluster)),
+    )];
+    if !skipped("passwords and traces") {
+        small.push((
+            "passwords and traces",
+            Box::new(|| client_listener::check(&cluster)),
+        ));
+    }
+    in_parallel(small)?;
     // Last, because its Pods need the CPU that the other kinds request.
     stage("a JobQueue runs jobs and Pods", || {
         job_queue::check(&cluster)

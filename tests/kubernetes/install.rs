@@ -11,6 +11,8 @@ pub const SYSTEM: &str = "quorate-system";
 
 /// The address of the Prometheus that some tests start. Pods can reach it.
 pub const PROMETHEUS: &str = "198.18.255.1:19090";
+/// Where spans are exported. Only one scenario listens, so the others run with a dead collector.
+pub const COLLECTOR: &str = "198.18.255.1:14318";
 /// The instance ID of the Argo Rollouts controller that runs the analyses.
 pub const ARGO_INSTANCE: &str = "lab";
 
@@ -98,7 +100,8 @@ pub fn install_operator_chart(cluster: &Cluster) -> Result<()> {
 fn integration_values() -> String {
     match external_loader() {
         None => format!(
-            "prometheus=http://{PROMETHEUS},prometheusFailurePolicy=Ignore,argoInstanceId={ARGO_INSTANCE}"
+            "prometheus=http://{PROMETHEUS},prometheusFailurePolicy=Ignore,argoInstanceId={ARGO_INSTANCE},\
+             tracing.endpoint=http://{COLLECTOR}"
         ),
         Some(_) => "prometheus=".to_owned(),
     }

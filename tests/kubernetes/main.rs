@@ -9,6 +9,7 @@ mod audit;
 mod cache;
 mod certificates;
 mod charts;
+mod client_listener;
 mod cluster;
 mod clusters_claims;
 mod clusters_operator;
