@@ -343,7 +343,9 @@ fn next_steps(
             .into_iter()
             .map(|command| match command.strip_prefix("quorate ") {
                 Some(arguments) => format!("  quorate{folder} {arguments}"),
-                None => format!("  {command}"),
+                None => {
+                    format!("  {command}").replace("$(quorate ", &format!("$(quorate{folder} "))
+                }
             }),
     );
     lines.push(format!(

@@ -13,6 +13,9 @@ fn a_watch_replays_follows_and_reports_compaction() -> Result<()> {
     host.sh("quorate kv put a/1 x; quorate kv put b y; printf 'two\\nlines' | quorate kv put a/10; quorate kv delete a/1")?;
     host.fails("quorate kv get a/1", "does not exist")?;
     ensure!(host.sh("quorate kv list a/")? == "3\ta/10\ttwo\\nlines");
+    host.sh(&format!("curl -fsS -m 60 '{url}/kv?watch=false'"))?;
+    let head = host.sh(&format!(r"curl -siN '{url}/kv?watch' | sed '/^\r$/Q'"))?;
+    ensure!(head.contains("x-accel-buffering: no"), "{head}");
 
     // The first progress line ends the replay.
     let replay = |query: &str| {

@@ -293,7 +293,18 @@ async fn guard_request(State(guard): State<Arc<Guard>>, request: Request, next: 
             }
         }
     };
-    observed.observe(request, response).await
+    let is_get = request.method() == http::Method::GET;
+    let mut response = observed.observe(request, response).await;
+    // nginx would hold back a watch or a followed log until its buffer is full.
+    if is_get
+        && http_body::Body::size_hint(response.body())
+            .exact()
+            .is_none()
+    {
+        let no = http::HeaderValue::from_static("no");
+        response.headers_mut().insert("x-accel-buffering", no);
+    }
+    response
 }
 
 /// Responds to every request with 503 `too-many-connections`.

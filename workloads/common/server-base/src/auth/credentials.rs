@@ -21,8 +21,9 @@ impl Credentials {
     /// Parses Basic (RFC 7617) or Bearer (RFC 6750). `None` if the header is absent or malformed.
     pub fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let header = headers.get(AUTHORIZATION)?.as_bytes();
-        let space = header.iter().position(|byte| *byte == b' ')?;
-        let (scheme, value) = (&header[..space], &header[space + 1..]);
+        // HTTP drops the space before an empty token.
+        let mut parts = header.splitn(2, |byte| *byte == b' ');
+        let (scheme, value) = (parts.next()?, parts.next().unwrap_or(b""));
         if scheme.eq_ignore_ascii_case(b"bearer") {
             return Some(Self {
                 user: None,

@@ -29,7 +29,8 @@ impl Challenge {
     /// The challenge for [`Authenticator::password`].
     pub const PASSWORD: Self = Self {
         problem: ("no-password", "Password needed"),
-        header: "Bearer realm=\"quorate\"",
+        // Some clients, such as wget, send a password only after a challenge for Basic.
+        header: "Bearer realm=\"quorate\", Basic realm=\"quorate\"",
         hint: "Give the password as `Authorization: Bearer PASSWORD`.",
     };
 }

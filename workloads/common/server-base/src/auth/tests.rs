@@ -126,6 +126,9 @@ async fn http_and_grpc_accept_bearer_and_basic() {
         };
         let http = send("application/json").await.unwrap();
         assert_eq!(http.status(), if is_valid { 200 } else { 401 }, "{header}");
+        let challenge = http.headers().get("www-authenticate");
+        let offers_basic = challenge.is_some_and(|it| it.to_str().unwrap().contains("Basic realm"));
+        assert_eq!(offers_basic, !is_valid);
         let grpc = send("application/grpc+proto").await.unwrap();
         let code = grpc
             .headers()

@@ -70,7 +70,7 @@ impl From<Page> for PageBody {
         ("start" = Option<String>, Query, description = "The first key of the page"),
         ("limit" = Option<usize>, Query, description = "The page size"),
         ("consistency" = inline(Option<Consistency>), Query),
-        ("watch" = Option<bool>, Query, description = "`true` streams changes; omit it to list"),
+        ("watch" = Option<bool>, Query, description = "Streams changes instead of listing keys"),
         ("key" = Option<String>, Query, description = "The only key to watch"),
         ("from" = Option<u64>, Query, description = "The first revision to watch"),
     ),
@@ -90,7 +90,7 @@ pub async fn page<G: GroupAccess>(
     if watch::is_requested(&uri) {
         return watch::watch(api, &uri, usage).await;
     }
-    let parameters = Parameters::of(&uri, &["prefix", "start", "limit", CONSISTENCY])?;
+    let parameters = Parameters::of(&uri, &["prefix", "start", "limit", "watch", CONSISTENCY])?;
     let consistency = Consistency::of(&parameters)?;
     let query = PageQuery {
         prefix: key_parameter(&parameters, "prefix", api.settings.max_key_bytes)?,

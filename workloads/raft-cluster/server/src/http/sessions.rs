@@ -42,7 +42,7 @@ struct OpenResponse {
 /// Opens a session, which deduplicates retried writes.
 #[utoipa::path(
     post, path = "/sessions", operation_id = "open_session",
-    request_body = OpenBody,
+    request_body = Option<OpenBody>,
     responses(
         (status = 201, description = "Opened", body = OpenResponse, headers(("Location" = String))),
     ),

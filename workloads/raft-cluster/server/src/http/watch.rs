@@ -36,7 +36,7 @@ pub fn is_requested(uri: &Uri) -> bool {
     uri.query()
         .unwrap_or_default()
         .split('&')
-        .any(|pair| pair.split('=').next() == Some(WATCH))
+        .any(|pair| pair.split('=').next() == Some(WATCH) && pair != "watch=false")
 }
 
 /// `GET /kv?watch&key=&prefix=&from=`
