@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use crate::Up;
 
 /// A generous timeout that only catches hangs.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
+/// Opening an earlier release's fixture upgrades all of its resources at once, pod by pod.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(600);
 
 /// Reads the contents of a resource.
 pub(crate) type Read = fn(&Up, &Case) -> Result<Value>;
