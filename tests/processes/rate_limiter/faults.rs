@@ -132,7 +132,7 @@ impl AllowedCounts {
     }
 }
 
-fn wait_replaced(up: &Up, old: &[Member]) -> Result<()> {
+pub(super) fn wait_replaced(up: &Up, old: &[Member]) -> Result<()> {
     up.wait_restarted(old, 3 * DEADLINE)?;
     up.wait("all serve", DEADLINE, || {
         Ok(up.members()?.iter().all(is_ready))
@@ -140,7 +140,7 @@ fn wait_replaced(up: &Up, old: &[Member]) -> Result<()> {
 }
 
 /// The readiness probe, as the kubelet sends it.
-fn is_ready(member: &Member) -> bool {
+pub(super) fn is_ready(member: &Member) -> bool {
     sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
 }
 

@@ -8,6 +8,7 @@ use quorate_testkit::{Up, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use super::faults::{is_ready, wait_replaced};
 use super::{DEADLINE, KIND, sh, write_manifest};
 use crate::test_lock::lock_machine;
 
@@ -79,7 +80,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
             let is_another = up
                 .members()?
                 .first()
-                .is_some_and(|it| it.pid != terminated.pid);
+                .is_some_and(|it| it.pid != terminated.pid && is_ready(it));
             Ok(is_another && up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
         },
     )?;
@@ -116,9 +117,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     ensure!(since.iter().all(|since| *since <= LIMIT), "{since:?}");
 
     // Counters with a window longer than an hour survive a restart of all members.
-    up.wait("all are ready again", DEADLINE, || {
-        Ok(up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
-    })?;
+    wait_replaced(&up, &[killed])?;
     add(&mut strict, &allowed_by("strict", &endpoints, LIMIT)?);
     ensure!(
         strict.iter().all(|it| *it <= LIMIT),
