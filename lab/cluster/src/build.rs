@@ -62,7 +62,7 @@ const MODULES: [Module; 7] = [
     Module {
         name: "coredns",
         conda: &[],
-        binaries: &[("coredns", "github.com/coredns/coredns")],
+        binaries: &[("coredns", ".")],
     },
     Module {
         name: "helm",
@@ -210,6 +210,7 @@ impl Module {
                 hash.update(content);
             }
         }
+        hash.update(self.compile_flags());
         hash.update(link_flags());
         hash.update(tool::run("go", &["version"]).context("please install Go 1.26")?);
         Ok(self.cache_folder(cluster_paths, hash))
@@ -221,6 +222,15 @@ impl Module {
             .map(|b| format!("{b:02x}"))
             .collect();
         cluster_paths.built().join(format!("{}-{key}", self.name))
+    }
+
+    /// Optimisation takes a third of the build time. The control plane needs it, and so does a fair
+    /// benchmark beside etcd.
+    fn compile_flags(&self) -> &'static str {
+        match self.name {
+            "etcd" | "kubernetes" => "-gcflags=all=-dwarf=false",
+            _ => "-gcflags=all=-dwarf=false -N -l",
+        }
     }
 
     fn source(&self, root: &Path) -> PathBuf {
@@ -235,6 +245,7 @@ impl Module {
         let mut go = Command::new("go")
             .current_dir(self.source(root))
             .env("CGO_ENABLED", "0")
+            .env("GOGC", "400")
             .args([
                 "build",
                 "-v",
@@ -242,6 +253,7 @@ impl Module {
                 "-trimpath",
                 "-buildvcs=false",
             ])
+            .arg(self.compile_flags())
             .args(["-ldflags", &link_flags(), "-o"])
             .arg(&new)
             .arg(package)
