@@ -79,8 +79,8 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
             add(&mut more, &allowed(&endpoints[1..], 1)?);
             let is_another = up
                 .members()?
-                .first()
-                .is_some_and(|it| it.pid != terminated.pid && is_ready(it));
+                .iter()
+                .any(|it| it.name == terminated.name && it.pid != terminated.pid && is_ready(it));
             Ok(is_another && up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
         },
     )?;
