@@ -8,11 +8,18 @@ use std::time::Duration;
 
 use crate::log_buffer::{LogBuffer, MAX_LOG_BYTES_PER_SYNC};
 use crate::planted::planted;
-use crate::proto::{Assignment, Cause, Exit, Launch, ProcessId, Report, SyncRequest, SyncResponse};
+use crate::proto::{
+    Assignment, Cause, Exit, Launch, ProcessId, Report, Stream, SyncRequest, SyncResponse,
+};
 
 /// How often new log output is sent.
 const LOG_INTERVAL: Duration = Duration::from_millis(200);
+/// A success waits for other exits until this long after the last call, since each call costs the
+/// schedulers a commit.
+const EXIT_BATCH_DELAY: Duration = Duration::from_millis(10);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Once the outputs in a call reach this size, further exits wait for the next call.
+const MAX_OUTPUT_BYTES_PER_SYNC: usize = 2 << 20;
 
 /// An input to the [`Agent`].
 #[derive(Debug)]
@@ -21,8 +28,12 @@ pub enum Input {
     Tick,
     /// The call with this sequence number has returned, or failed (`None`). The host must time calls out.
     Response(u64, Option<SyncResponse>),
-    /// A process wrote to its standard output or error.
+    /// A process wrote to its standard output.
     Log(ProcessId, Vec<u8>),
+    /// A process wrote to its standard error.
+    ErrorLog(ProcessId, Vec<u8>),
+    /// Why the worker cannot start jobs. Empty once it can.
+    Problem(String),
     /// A process saved a checkpoint token.
     Checkpoint(ProcessId, String),
     /// A process has ended, and all its output was passed on.
@@ -98,6 +109,7 @@ pub struct Agent {
     /// When a drain sends SIGTERM and SIGKILL.
     drain_deadlines: Option<(Duration, Duration)>,
     has_left: bool,
+    problem: String,
 }
 
 impl Agent {
@@ -112,6 +124,7 @@ impl Agent {
             is_draining: false,
             drain_deadlines: None,
             has_left: false,
+            problem: String::new(),
         }
     }
 
@@ -157,6 +170,10 @@ impl Agent {
             }
             Input::Tick | Input::Response(..) => {}
             Input::Log(id, bytes) => self.change(id, |process| process.log.push(&bytes)),
+            Input::ErrorLog(id, bytes) => self.change(id, |process| {
+                process.log.push_stream(Stream::Stderr, &bytes)
+            }),
+            Input::Problem(problem) => self.problem = problem,
             Input::Checkpoint(id, token) => self.change(id, |process| {
                 process.checkpoint = Some((token, next_sequence))
             }),
@@ -202,10 +219,18 @@ impl Agent {
     /// When there is something to report.
     fn news_at(&self) -> Option<Duration> {
         let mut processes = self.processes.values();
-        if self.is_draining != self.request.draining
-            || processes.clone().any(|process| process.exit.is_some())
-        {
+        if self.is_draining != self.request.draining || self.problem != self.request.problem {
             return Some(Duration::ZERO);
+        }
+        let mut exits = processes.clone().map(|process| process.exit.as_ref());
+        if exits.clone().any(|exit| exit.is_some()) {
+            let may_wait =
+                exits.clone().flatten().all(Exit::is_success) && exits.any(|exit| exit.is_none());
+            return Some(if may_wait {
+                self.sent_at + EXIT_BATCH_DELAY
+            } else {
+                Duration::ZERO
+            });
         }
         processes
             .any(|process| !process.log.is_empty() || process.checkpoint.is_some())
@@ -223,6 +248,7 @@ impl Agent {
     fn next_request(&mut self, now: Duration) -> SyncRequest {
         self.request.wait = self.news_at().is_none() && self.lease_until.is_some();
         self.request.draining = self.is_draining;
+        self.request.problem.clone_from(&self.problem);
         self.request.sequence += 1;
         self.call = if self.request.wait {
             Call::Waiting
@@ -234,10 +260,18 @@ impl Agent {
         // Finished processes go first, so that verbose ones cannot hold up their results.
         let mut processes: Vec<_> = self.processes.iter().collect();
         processes.sort_by_key(|(_, process)| process.exit.is_none());
-        let reports = processes.into_iter().map(|(id, process)| Report {
-            checkpoint: process.checkpoint.clone().map(|(token, _)| token),
-            stopping: process.stop.is_some(),
-            ..process.log.report(*id, process.exit.as_ref(), &mut budget)
+        let mut output_bytes = 0;
+        let reports = processes.into_iter().map(|(id, process)| {
+            let exit = process
+                .exit
+                .as_ref()
+                .filter(|_| output_bytes < MAX_OUTPUT_BYTES_PER_SYNC);
+            output_bytes += exit.map_or(0, |exit| exit.output.len());
+            Report {
+                checkpoint: process.checkpoint.clone().map(|(token, _)| token),
+                stopping: process.stop.is_some(),
+                ..process.log.report(*id, exit, &mut budget)
+            }
         });
         SyncRequest {
             reports: reports.collect(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::agent::{Agent, Effect, Input};
 use crate::log_buffer::LogBuffer;
-use crate::proto::{Assignment, Exit, Launch, ProcessId, SyncRequest, SyncResponse};
+use crate::proto::{Assignment, Exit, Launch, ProcessId, Stream, SyncRequest, SyncResponse};
 
 fn id(job: u64) -> ProcessId {
     ProcessId {
@@ -189,4 +189,73 @@ fn a_backlog_keeps_its_last_mebibyte_and_precedes_the_exit() {
         );
         assert_eq!(report.exit.is_some(), length == MIB);
     }
+}
+
+#[test]
+fn spans_follow_a_partial_acknowledgement_and_the_budget() {
+    let mut buffer = LogBuffer::default();
+    buffer.push(b"ab");
+    buffer.push(b"c");
+    buffer.push_stream(Stream::Stderr, b"XY");
+    buffer.push(b"def");
+    buffer.acknowledge(1);
+    let report = buffer.report(id(1), None, &mut 5);
+    let spans = report
+        .log_spans
+        .iter()
+        .map(|span| (span.stream().name(), span.offset, span.length));
+    assert_eq!(report.log, "bcXYd");
+    assert_eq!(
+        spans.collect::<Vec<_>>(),
+        [("stdout", 1, 2), ("stderr", 0, 2), ("stdout", 3, 1)]
+    );
+}
+
+#[test]
+fn a_problem_and_its_end_are_reported_at_once() {
+    let mut worker = Worker::new();
+    for problem in ["the disk is full", ""] {
+        assert_eq!(worker.step(0, Input::Problem(problem.into())), "report");
+        assert_eq!(worker.request.problem, problem);
+        worker.assign(0, &[run(1)]);
+        assert_eq!(worker.step(0, Input::Problem(problem.into())), "");
+    }
+}
+
+#[test]
+fn large_outputs_are_spread_over_several_calls() {
+    let mut worker = Worker::new();
+    let jobs = [1, 2, 3].map(run);
+    worker.assign(0, &jobs);
+    for job in 1..=3 {
+        let exit = Exit {
+            output: "x".repeat(2 << 20),
+            ..Exit::default()
+        };
+        worker.step(0, Input::Exited(id(job), exit));
+    }
+    for stored in 1..=2 {
+        worker.assign(0, &jobs[stored..]);
+        let exits = worker.request.reports.iter().filter(|it| it.exit.is_some());
+        assert_eq!(exits.map(|it| it.id).collect::<Vec<_>>(), [jobs[stored].id]);
+    }
+}
+
+#[test]
+fn a_success_waits_briefly_while_other_processes_run() {
+    let mut worker = Worker::new();
+    let success = |job| {
+        Input::Exited(
+            id(job),
+            Exit {
+                code: Some(0),
+                ..Exit::default()
+            },
+        )
+    };
+    worker.assign(0, &[run(1), run(2)]);
+    worker.step(1, success(1));
+    worker.assert_timer(10, "report");
+    worker.assign(10, &[run(2)]);
+    assert_eq!(worker.step(10, success(2)), "report");
 }

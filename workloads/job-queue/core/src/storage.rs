@@ -4,18 +4,24 @@
 //! |---|---|---|
 //! | `row/TYPE/ID` | a job, workflow, cron job, worker or tenant, as JSON | by a new leader |
 //! | `log/JOB/END` | the chunk of a job's log that ends at this offset | on request |
+//! | `log/JOB/END/index` | that chunk's attempt, rank and streams, from feature level 2 | on request |
 //! | `usage/TENANT/N`, `audit/TENANT/N` | one record, as JSON | on request |
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
+use prost::Message;
 use quorate_multi_raft_core::machine_prefix;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_store::{Read, StateError};
 use serde_json::Value;
 
-use crate::proto::Write;
+use crate::log_buffer::skip_bytes;
 use crate::proto::write::Operation;
+use crate::proto::{LogIndex, LogSpan, Stream, Write};
 use crate::scheduler::JobId;
+
+const LOG_INDEX_SUFFIX: &str = "/index";
 
 /// An append-only list of each tenant's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
@@ -29,6 +35,11 @@ pub enum Journal {
 
 pub(crate) fn log_key(job: JobId, end: u64) -> String {
     format!("log/{job:016x}/{end:016x}")
+}
+
+/// Sorts directly after its chunk, so that one range covers both.
+pub(crate) fn log_index_key(job: JobId, end: u64) -> String {
+    log_key(job, end) + LOG_INDEX_SUFFIX
 }
 
 pub(crate) fn record_key(journal: Journal, tenant: &str, sequence: u64) -> String {
@@ -74,25 +85,104 @@ pub(crate) fn scan(
     result
 }
 
-/// Reads a job's log from an offset. Returns the bytes that are still stored, and the offset after them.
-pub fn read_log(
+/// Consecutive bytes that one process wrote to one stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogFrame {
+    /// 0 if the bytes were stored at feature level 1. They are then merged output of any rank.
+    pub attempt: u32,
+    /// The rank within the attempt.
+    pub rank: u32,
+    /// The stream. All output of a Pod counts as standard output.
+    pub stream: Stream,
+    /// The offset of `data` in its stream.
+    pub offset: u64,
+    /// The bytes.
+    pub data: Vec<u8>,
+    /// The offset after `data` in the job's merged log, at which a reader resumes.
+    pub end: u64,
+}
+
+struct LogChunk {
+    bytes: Vec<u8>,
+    end: u64,
+    index: Option<LogIndex>,
+}
+
+/// Reads the stored chunks without the bytes before `offset`, and returns the offset after them.
+fn read_chunks(
     view: &dyn Read,
     job: JobId,
     mut offset: u64,
-) -> Result<(Vec<u8>, u64), StateError> {
-    let mut log = Vec::new();
+) -> Result<(Vec<LogChunk>, u64), StateError> {
+    let mut chunks: Vec<LogChunk> = Vec::new();
     scan(
         view,
         &log_key(job, offset.saturating_add(1))..&log_key(job, u64::MAX),
-        |key, chunk| {
+        |key, value| {
+            if key.ends_with(LOG_INDEX_SUFFIX) {
+                let chunk = chunks.last_mut().ok_or("the index has no chunk")?;
+                chunk.index = Some(LogIndex::decode(value).map_err(|error| error.to_string())?);
+                return Ok(true);
+            }
             let end = u64::from_str_radix(key.rsplit('/').next().unwrap_or_default(), 16)
                 .map_err(|error| error.to_string())?;
-            log.extend(&chunk[chunk.len().saturating_sub((end - offset) as usize)..]);
+            let bytes = value[value.len().saturating_sub((end - offset) as usize)..].to_vec();
+            chunks.push(LogChunk {
+                bytes,
+                end,
+                index: None,
+            });
             offset = end;
             Ok(true)
         },
     )?;
-    Ok((log, offset))
+    Ok((chunks, offset))
+}
+
+/// Reads a job's log from an offset. Returns the bytes that are still stored, and the offset after them.
+pub fn read_log(view: &dyn Read, job: JobId, offset: u64) -> Result<(Vec<u8>, u64), StateError> {
+    let (chunks, end) = read_chunks(view, job, offset)?;
+    let parts: Vec<_> = chunks.into_iter().map(|chunk| chunk.bytes).collect();
+    Ok((parts.concat(), end))
+}
+
+/// Like [`read_log`], but divided by origin. Dropped output shows as a gap in a stream's offsets.
+pub fn read_log_frames(
+    view: &dyn Read,
+    job: JobId,
+    offset: u64,
+) -> Result<(Vec<LogFrame>, u64), StateError> {
+    let (chunks, next) = read_chunks(view, job, offset)?;
+    let mut frames = Vec::new();
+    for LogChunk { bytes, end, index } in chunks {
+        let length = bytes.len() as u64;
+        let index = index.unwrap_or_else(|| LogIndex {
+            spans: vec![LogSpan {
+                stream: Stream::Stdout.into(),
+                offset: end - length,
+                length,
+            }],
+            ..LogIndex::default()
+        });
+        let covered: u64 = index.spans.iter().map(|span| span.length).sum();
+        let mut spans = VecDeque::from(index.spans);
+        skip_bytes(&mut spans, covered.saturating_sub(length));
+        // The note about dropped output precedes the spans.
+        let mut rest = &bytes[length.saturating_sub(covered) as usize..];
+        for span in spans {
+            let (data, after) = rest.split_at(span.length as usize);
+            rest = after;
+            frames.push(LogFrame {
+                attempt: index.attempt,
+                rank: index.rank,
+                stream: span.stream(),
+                offset: span.offset,
+                data: data.to_vec(),
+                end: end - rest.len() as u64,
+            });
+        }
+    }
+    Ok((frames, next))
 }
 
 /// Reads up to `limit` of a tenant's records with a sequence number above `after`.

@@ -31,8 +31,14 @@ pub fn start() -> ExitCode {
         .nth(1)
         .is_some_and(|argument| argument == worker::watchdog::ARGUMENT)
     {
-        worker::watchdog::run();
+        if let Err(error) = worker::watchdog::run() {
+            eprintln!("quorate-job-queue: the watchdog failed: {error}");
+            return ExitCode::FAILURE;
+        }
         return ExitCode::SUCCESS;
+    }
+    if let Some(code) = quorate_job_queue_kubernetes::run_staging_command() {
+        return code;
     }
     if let Some(code) = print_if_requested(scheduler::surface::describe) {
         return code;

@@ -24,6 +24,9 @@ pub struct MemberSettings {
     /// Directory with the token files admin, tenant-NAME and pool-NAME; reloaded when they change
     #[arg(long)]
     pub(crate) token_dir: PathBuf,
+    /// Directory with a file NAME/KEY for each key of the Secrets that jobs or webhooks use
+    #[arg(long)]
+    pub(crate) secrets_dir: Option<PathBuf>,
 
     /// Scheduler: directory for the Raft log and the state
     #[arg(long)]
@@ -34,6 +37,21 @@ pub struct MemberSettings {
     /// Scheduler: whether to create and bind Pods with the pod's service account
     #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
     pub(crate) kubernetes: bool,
+    /// Scheduler: image of the containers that transfer the files of Pods
+    #[arg(long)]
+    pub(crate) staging_image: Option<String>,
+    /// Scheduler: URL at which Pods reach the HTTP API
+    #[arg(long)]
+    pub(crate) client_url: Option<String>,
+    /// Scheduler: where the files of jobs are stored, as JSON; by default in the data directory
+    #[arg(long)]
+    pub(crate) files_location: Option<String>,
+    /// Scheduler: mount point of the shared volume for the files of jobs
+    #[arg(long)]
+    pub(crate) files_dir: Option<PathBuf>,
+    /// Scheduler: directory with the S3 credentials for the files of jobs
+    #[arg(long)]
+    pub(crate) files_credentials_dir: Option<PathBuf>,
     /// Scheduler: port of the HTTP API
     #[arg(long, default_value_t = 8083)]
     pub(crate) client_port: u16,
@@ -56,6 +74,9 @@ pub struct MemberSettings {
     /// Worker: CA certificate of the schedulers; enables TLS
     #[arg(long)]
     pub(crate) ca_file: Option<PathBuf>,
+    /// Worker: directory with a subdirectory for each volume that jobs use
+    #[arg(long)]
+    pub(crate) volumes_dir: Option<PathBuf>,
 }
 
 impl MemberSettings {
@@ -91,6 +112,14 @@ impl MemberSettings {
             ("allowed_hosts", !self.common.allowed_hosts.is_empty()),
             ("allowed_origins", !self.common.allowed_origins.is_empty()),
             ("kubernetes", self.kubernetes),
+            ("staging_image", self.staging_image.is_some()),
+            ("client_url", self.client_url.is_some()),
+            ("files_location", self.files_location.is_some()),
+            ("files_dir", self.files_dir.is_some()),
+            (
+                "files_credentials_dir",
+                self.files_credentials_dir.is_some(),
+            ),
             ("backup_file", self.backup != BackupSettings::default()),
         ];
         reject(&unused, "is not a setting of a worker", errors);
@@ -118,6 +147,7 @@ impl MemberSettings {
             ("schedulers", self.schedulers.is_some()),
             ("capacity", !self.capacity.is_empty()),
             ("ca_file", self.ca_file.is_some()),
+            ("volumes_dir", self.volumes_dir.is_some()),
         ];
         reject(
             &unused,

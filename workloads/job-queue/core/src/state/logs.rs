@@ -1,14 +1,19 @@
 //! Appends to and trims the stored logs of jobs.
 
+use std::collections::VecDeque;
+
+use prost::Message;
+
 use super::State;
-use crate::log_buffer::MAX_LOG_BYTES;
-use crate::proto::ProcessId;
+use crate::log_buffer::{MAX_LOG_BYTES, skip_bytes};
+use crate::proto::{LogIndex, LogSpan, ProcessId, Report, Stream};
 use crate::scheduler::JobId;
-use crate::storage::{delete_range, log_key, put};
+use crate::storage::{delete_range, log_index_key, log_key, put};
 
 impl State {
     /// Stores the part of a rank's output that is new.
-    pub(super) fn append_log(&mut self, id: ProcessId, offset: u64, bytes: &[u8]) {
+    pub(super) fn append_log(&mut self, id: ProcessId, report: &Report) {
+        let (offset, bytes) = (report.log_offset, &report.log);
         let Some(received) = self.live_rank(id).map(|rank| rank.log_offset) else {
             return;
         };
@@ -27,6 +32,17 @@ impl State {
         chunk.extend(new);
         let end = self.job(id.job).log.end + chunk.len() as u64;
         self.writes.push(put(log_key(id.job, end), chunk));
+        if self.is_level_2() {
+            let mut spans = spans_of(report);
+            skip_bytes(&mut spans, received.saturating_sub(offset));
+            let index = LogIndex {
+                attempt: id.attempt,
+                rank: id.rank,
+                spans: spans.into(),
+            };
+            self.writes
+                .push(put(log_index_key(id.job, end), index.encode_to_vec()));
+        }
         self.update_log(id.job, |job| {
             job.log.end = end;
             if let Some(lease) = &mut job.lease {
@@ -49,4 +65,23 @@ impl State {
             self.update_log(id, |job| job.log.start = start);
         }
     }
+}
+
+/// The report's spans if they cover its log, and otherwise one span of standard output.
+fn spans_of(report: &Report) -> VecDeque<LogSpan> {
+    let length = report.log.len() as u64;
+    let spans = report.log_spans.iter().filter(|span| span.length > 0);
+    if spans
+        .clone()
+        .map(|span| span.length)
+        .try_fold(0, u64::checked_add)
+        == Some(length)
+    {
+        return spans.copied().collect();
+    }
+    VecDeque::from([LogSpan {
+        stream: Stream::Stdout.into(),
+        offset: report.log_offset,
+        length,
+    }])
 }

@@ -1,11 +1,14 @@
 //! The worker's gRPC client. It tries the schedulers in turn until one leads.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
 use quorate_job_queue_core::proto::{SyncRequest, SyncResponse};
+use quorate_job_queue_files as files;
 use quorate_member_runtime::Member;
 use quorate_server_base::conn::Conn;
 use quorate_server_base::dial::{DialError, Dialler};
@@ -34,8 +37,9 @@ struct Connection {
 
 pub(super) struct Client {
     addresses: Vec<String>,
-    dialler: Dialler,
-    ca_file: Option<PathBuf>,
+    transport: Arc<Transport>,
+    /// The number of the connection that last reached a leader.
+    leader: AtomicUsize,
     token_file: PathBuf,
     status: Status,
     /// The number of attempts so far, and the open connection.
@@ -46,13 +50,47 @@ impl Client {
     pub fn new(member: &Member, settings: &MemberSettings, pool: &str, status: Status) -> Self {
         Self {
             addresses: settings.scheduler_addresses().map(str::to_owned).collect(),
-            dialler: member.peer_config(0, CONNECT_TIMEOUT).dialler,
-            ca_file: settings.ca_file.clone(),
+            leader: AtomicUsize::new(0),
+            transport: Arc::new(Transport {
+                dialler: member.peer_config(0, CONNECT_TIMEOUT).dialler,
+                ca_file: settings.ca_file.clone(),
+            }),
             token_file: settings
                 .token_dir
                 .join(format!("{POOL_TOKEN_PREFIX}{pool}")),
             status,
             current: Mutex::default(),
+        }
+    }
+
+    /// A client for file transfers. It has its own connections, so that it cannot delay a renewal.
+    pub fn files(&self) -> files::Client {
+        let transport = self.transport.clone();
+        let connector: files::Connector = Arc::new(move |address| {
+            let transport = transport.clone();
+            Box::pin(async move {
+                Ok(Box::new(transport.connect(&address).await?) as Box<dyn files::Io>)
+            })
+        });
+        files::Client::with_connector(self.addresses.clone(), connector)
+    }
+
+    /// The variables with which a job reaches the API. Blocks.
+    pub fn job_variables(&self) -> Vec<(String, String)> {
+        let address = &self.addresses[self.leader.load(Ordering::Relaxed) % self.addresses.len()];
+        let (host, port) = split(address).expect("the settings were checked");
+        // Jobs do not read the hosts file that replaces DNS under `quorate up`.
+        let address = match self.transport.dialler.resolver.in_hosts_file(host) {
+            Some(ip) => SocketAddr::new(ip, port).to_string(),
+            None => address.clone(),
+        };
+        match &self.transport.ca_file {
+            None => vec![("QUORATE_JOBS_URL".into(), format!("http://{address}"))],
+            Some(ca) => vec![
+                ("QUORATE_JOBS_URL".into(), format!("https://{address}")),
+                ("QUORATE_JOBS_CA".into(), ca.display().to_string()),
+                ("QUORATE_JOBS_SERVER_NAME".into(), host.into()),
+            ],
         }
     }
 
@@ -92,7 +130,10 @@ impl Client {
                     self.status.on_error(status.message().into());
                 }
             }
-            _ => self.status.on_contact(),
+            _ => {
+                self.leader.store(number, Ordering::Relaxed);
+                self.status.on_contact();
+            }
         }
         result.ok().map(tonic::Response::into_inner)
     }
@@ -120,6 +161,24 @@ impl Client {
         let token = tokio::fs::read_to_string(&self.token_file)
             .await
             .context("cannot read the pool's token")?;
+        let conn = self.transport.connect(address).await?;
+        Ok(Connection {
+            number,
+            sender: handshake(conn).await?,
+            origin: format!("http://{address}").parse()?,
+            authorization: format!("Bearer {}", token.trim()).parse()?,
+        })
+    }
+}
+
+/// Opens connections to agent ports, with TLS if there is a CA.
+struct Transport {
+    dialler: Dialler,
+    ca_file: Option<PathBuf>,
+}
+
+impl Transport {
+    async fn connect(&self, address: &str) -> anyhow::Result<Conn> {
         let conn = match (self.dialler.dial(address).await?, &self.ca_file) {
             (Conn::Left(tcp), Some(file)) => {
                 let mut config = quorate_certificates::anonymous_client(
@@ -136,11 +195,6 @@ impl Client {
             }
             (conn, _) => conn,
         };
-        Ok(Connection {
-            number,
-            sender: handshake(conn).await?,
-            origin: format!("http://{address}").parse()?,
-            authorization: format!("Bearer {}", token.trim()).parse()?,
-        })
+        Ok(conn)
     }
 }

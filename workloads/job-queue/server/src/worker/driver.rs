@@ -7,15 +7,12 @@ use std::time::Duration;
 use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::ProcessId;
 use quorate_member_runtime::Member;
-use rustix::process::Signal;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
-use super::client::Client;
-use super::process::Runner;
+use super::process::{Runner, Stop};
 use super::status::Status;
-use super::watchdog::{Message, now};
+use super::watchdog::now;
 
-const QUEUE_CAPACITY: usize = 64;
 const MAX_SLEEP: Duration = Duration::from_millis(250);
 /// How long a drained worker tries to reach a leader. The schedulers may be shutting down too.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,12 +21,12 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn run(
     member: &Member,
     mut agent: Agent,
-    client: Arc<Client>,
+    mut received: mpsc::Receiver<Input>,
     runner: Arc<Runner>,
     status: Status,
 ) {
-    let (inputs, mut received) = mpsc::channel(QUEUE_CAPACITY);
-    let mut signals: BTreeMap<ProcessId, mpsc::UnboundedSender<Signal>> = BTreeMap::new();
+    let mut grace_period = Duration::ZERO;
+    let mut signals: BTreeMap<ProcessId, watch::Sender<Stop>> = BTreeMap::new();
     let (mut effects, mut leave_at) = (Vec::new(), None);
     while !agent.has_left() && leave_at.is_none_or(|at| now() < at) {
         let delay = agent
@@ -43,32 +40,34 @@ pub(super) async fn run(
         if matches!(input, Input::Drain(_)) || leave_at.is_some() && !signals.is_empty() {
             leave_at = Some(now() + LEAVE_TIMEOUT);
         }
-        if let Input::Exited(id, _) = &input {
-            signals.remove(id);
+        match &input {
+            Input::Exited(id, _) => _ = signals.remove(id),
+            Input::Response(_, Some(response)) => {
+                grace_period = Duration::from_millis(response.grace_period_ms)
+            }
+            _ => {}
         }
         agent.step(input, now(), &mut effects);
         for effect in effects.drain(..) {
             match effect {
                 Effect::Sync(request) => {
-                    let (client, inputs) = (client.clone(), inputs.clone());
+                    let runner = runner.clone();
                     tokio::spawn(async move {
-                        inputs
-                            .send(Input::Response(
-                                request.sequence,
-                                client.sync(request).await,
-                            ))
-                            .await
-                            .is_ok()
+                        let response =
+                            Input::Response(request.sequence, runner.client.sync(request).await);
+                        _ = runner.inputs.send(response).await;
                     });
                 }
-                Effect::LeaseUntil(at) => runner.watchdog.send(&Message::LeaseUntil(at)),
+                Effect::LeaseUntil(at) => runner.supervisors.set_lease(at),
                 Effect::Start(id, launch) => {
-                    _ = signals.insert(id, runner.start(id, launch, inputs.clone()))
+                    _ = signals.insert(id, runner.start(id, launch, grace_period))
                 }
                 Effect::Terminate(id) => {
-                    _ = signals.get(&id).map(|process| process.send(Signal::TERM))
+                    _ = signals
+                        .get(&id)
+                        .map(|process| process.send(Stop::Terminate))
                 }
-                Effect::Kill(id) => _ = signals.get(&id).map(|process| process.send(Signal::KILL)),
+                Effect::Kill(id) => _ = signals.get(&id).map(|process| process.send(Stop::Kill)),
             }
         }
         status.set_processes(agent.process_count());

@@ -1,18 +1,31 @@
 //! A worker process: drives the sans-io agent with gRPC calls and child processes.
+//!
+//! The agent starts one watchdog, which forks a supervisor for each concurrent job.
 
 mod cgroup;
+mod channel;
 mod client;
 mod driver;
+mod grants;
+mod health;
 mod process;
+mod process_tree;
+mod scratch;
+mod spool;
 mod status;
+mod supervisor;
+mod supervisor_pool;
+mod sys;
 pub(crate) mod watchdog;
 
 use std::future::pending;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context;
 use quorate_job_queue_core::agent::Agent;
+use quorate_job_queue_core::machine::FORMAT;
 use quorate_job_queue_core::proto::SyncRequest;
 use quorate_member_runtime::Member;
 use quorate_server_base::fd_limit::FdLimit;
@@ -20,6 +33,10 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
 use crate::settings::MemberSettings;
+
+const QUEUE_CAPACITY: usize = 64;
+/// How long an exiting worker waits for the watchdog to clean up.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until shutdown (`Ok`) or a fatal error.
 pub(crate) async fn run(
@@ -32,6 +49,10 @@ pub(crate) async fn run(
     close_inherited_files_on_exec()?;
     // Jobs run as the same user, and could otherwise read the session secret from this process's memory.
     set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+    let grants = grants::Grants {
+        secrets_dir: settings.secrets_dir.clone(),
+        volumes_dir: settings.volumes_dir.clone(),
+    };
     let agent = Agent::new(SyncRequest {
         pool: pool.into(),
         ordinal: settings.ordinal().unwrap_or_default(),
@@ -41,27 +62,51 @@ pub(crate) async fn run(
             .into(),
         capacity: settings.capacity.clone(),
         address: settings.common.bind_address.to_string(),
+        feature_level: FORMAT,
+        secrets: grants.secrets(),
+        volumes: grants.volumes(),
         ..SyncRequest::default()
     });
-    let cgroup = cgroup::Cgroup::own().unwrap_or_else(|error| { tracing::warn!(%error, "cgroups are unavailable, so jobs run without CPU and memory limits"); cgroup::Cgroup::Unavailable });
-    let (watchdog, mut watchdog_process) =
-        watchdog::Watchdog::spawn().context("cannot start the watchdog")?;
-    let runner = process::Runner::new(
-        &format!("{}-{}", member.info.name, member.info.cluster),
-        cgroup,
-        watchdog,
-    )
-    .context("cannot create the jobs' directory")?;
+    let cgroup = cgroup::Cgroup::own().inspect_err(|error| {
+        tracing::warn!(%error, "cgroups are unavailable, so jobs have no CPU limit, and their memory is sampled");
+    });
+    let dir = std::env::temp_dir().join(format!("{}-{}", member.info.name, member.info.cluster));
+    let scratch = Arc::new(scratch::Scratch::new(
+        std::path::absolute(dir)?,
+        "/tmp".as_ref(),
+    ));
+    let config = watchdog::Config {
+        cgroup: cgroup.ok(),
+        scratch_link: scratch.link.clone(),
+    };
+    let (supervisors, mut watchdog_process) =
+        supervisor_pool::SupervisorPool::new(&config).context("cannot start the watchdog")?;
     let status = status::Status::new(&member, settings.ca_file.is_some());
     member.serve_health(health, status.clone());
     let client = client::Client::new(&member, settings, pool, status.clone());
+    let (inputs, received) = tokio::sync::mpsc::channel(QUEUE_CAPACITY);
+    let runner = Arc::new(process::Runner {
+        supervisors,
+        health: health::Health::new(scratch.clone(), inputs.clone()),
+        scratch,
+        grants,
+        files: client.files(),
+        client,
+        inputs,
+        shutdown: member.stop.clone(),
+    });
+    runner.health.probe().await;
     let service = async {
         tokio::select! {
-            () = driver::run(&member, agent, Arc::new(client), Arc::new(runner), status) => Ok(()),
+            () = driver::run(&member, agent, received, runner.clone(), status) => Ok(()),
+            never = runner.health.monitor() => match never {},
             _ = watchdog_process.wait() => Err(anyhow::anyhow!("the watchdog has exited, so leases cannot be enforced")),
         }
     };
-    member.serve(service, pending()).await
+    let result = member.serve(service, pending()).await;
+    runner.supervisors.close();
+    _ = tokio::time::timeout(CLEANUP_TIMEOUT, watchdog_process.wait()).await;
+    result
 }
 
 /// A supervisor may pass a lock as an open file. A job that inherited it could keep this worker from restarting.

@@ -1,269 +1,427 @@
-//! Runs one rank as a child process, in its own directory, process group and cgroup.
+//! Runs one rank: fetches its inputs, has a supervisor run its command, and stores its results.
 
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
-use std::sync::Arc;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_job_queue_core::agent::Input;
-use quorate_job_queue_core::proto::{Exit, Launch, ProcessId};
+use quorate_job_queue_core::proto::{Cause, Exit, Launch, ProcessId, Stream};
 use quorate_job_queue_core::spec::MAX_OUTPUT_BYTES;
+use quorate_job_queue_files::{self as files, Baseline, StageOut};
 use rustix::fs::OFlags;
-use rustix::process::{Pid, Signal, WaitOptions, waitpgid};
-use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
-use tokio::process::{Child, Command};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
-use super::cgroup::Cgroup;
-use super::watchdog::{Message, Watchdog, signal_group};
+use super::client::Client;
+use super::grants::Grants;
+use super::health::Health;
+use super::scratch::{JobFolder, Scratch};
+use super::spool::Spool;
+use super::supervisor::{Command, Completion, Request};
+use super::supervisor_pool::{SupervisorHandle, SupervisorPool};
 
-const OUTPUT_FILE: &str = "output";
-const CHECKPOINT_FILE: &str = "checkpoint";
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
-/// A process that escaped its group may keep the pipe open.
-const LOG_TIMEOUT: Duration = Duration::from_secs(2);
-const READ_BYTES: usize = 32 << 10;
+/// How often the checkpoint token and the folder of a running job are checked.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the files of a stopped job may be uploaded after its grace period.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same from its SIGTERM, while the worker shuts down.
+const SHUTDOWN_UPLOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all processes of a worker share.
 pub(super) struct Runner {
-    pub watchdog: Watchdog,
-    dir: PathBuf,
-    cgroup: Cgroup,
+    pub supervisors: SupervisorPool,
+    pub scratch: Arc<Scratch>,
+    pub health: Health,
+    pub grants: Grants,
+    pub client: Client,
+    pub files: files::Client,
+    pub inputs: mpsc::Sender<Input>,
+    pub shutdown: CancellationToken,
 }
 
-/// What a process leaves behind. Dropping it kills and removes all of that, and blocks.
-struct Sandbox {
-    runner: Arc<Runner>,
-    dir: PathBuf,
-    cgroup: Cgroup,
-    group: Option<i32>,
-}
-
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        self.kill();
-        _ = fs::remove_dir_all(&self.dir);
-    }
-}
-
-impl Sandbox {
-    fn kill(&mut self) {
-        let group = self
-            .group
-            .take()
-            .inspect(|group| signal_group(*group, Signal::KILL));
-        std::mem::replace(&mut self.cgroup, Cgroup::Unavailable).destroy();
-        if let Some(group) = group {
-            self.runner.watchdog.send(&Message::Ended(group));
-            // In a container the worker is process 1, and inherits the job's orphans.
-            while Pid::from_raw(group)
-                .is_some_and(|group| waitpgid(group, WaitOptions::empty()).is_ok())
-            {}
-        }
-    }
-
-    /// Returns the exit and the last checkpoint token.
-    fn finish(mut self, status: ExitStatus) -> (Exit, String) {
-        let is_oom = !status.success() && self.cgroup.had_oom_kill();
-        self.kill();
-        let exit = Exit {
-            code: status.code().or(status.signal().map(|signal| 128 + signal)),
-            error: if is_oom {
-                "it exceeded its memory limit".into()
-            } else {
-                String::new()
-            },
-            output: read_value(&self.dir.join(OUTPUT_FILE)),
-            ..Exit::default()
-        };
-        (exit, read_value(&self.dir.join(CHECKPOINT_FILE)))
-    }
+/// How far the agent has gone in stopping a process.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(super) enum Stop {
+    None,
+    Terminate,
+    Kill,
 }
 
 impl Runner {
-    /// Removes what an earlier worker of this name has left.
-    pub fn new(name: &str, cgroup: Cgroup, watchdog: Watchdog) -> io::Result<Self> {
-        let dir = std::env::temp_dir().join(name);
-        _ = fs::remove_dir_all(&dir);
-        DirBuilder::new().mode(0o700).recursive(true).create(&dir)?;
-        Ok(Self {
-            watchdog,
-            dir,
-            cgroup,
-        })
-    }
-
-    /// Starts a process, which ends with [`Input::Exited`]. Returns the channel for its signals.
+    /// Starts a process, which ends with [`Input::Exited`].
     pub fn start(
         self: &Arc<Self>,
         id: ProcessId,
         launch: Launch,
-        inputs: mpsc::Sender<Input>,
-    ) -> mpsc::UnboundedSender<Signal> {
-        let ((signals, received), runner) = (mpsc::unbounded_channel(), self.clone());
-        tokio::spawn(async move {
-            let exit = runner.run(id, launch, received, &inputs).await;
-            let exit = exit.unwrap_or_else(|error| {
-                Exit::interrupted(format!("the worker could not run it: {error}"))
-            });
-            _ = inputs.send(Input::Exited(id, exit)).await;
+        grace_period: Duration,
+    ) -> watch::Sender<Stop> {
+        let (sender, stop) = watch::channel(Stop::None);
+        let process = Arc::new(Process {
+            runner: self.clone(),
+            id,
+            launch,
+            grace_period,
+            stop,
+            folder: OnceLock::new(),
+            is_removed: AtomicBool::new(false),
+            disk_error: OnceLock::new(),
         });
-        signals
+        tokio::spawn(process.run_and_report());
+        sender
+    }
+}
+
+/// Why a rank ended without a result of its command.
+enum Error {
+    /// The attempt is lost, and uses up no retry.
+    Worker(String),
+    Job(String),
+}
+
+type Result<T> = std::result::Result<T, Error>;
+
+impl<E: Into<io::Error>> From<E> for Error {
+    fn from(error: E) -> Self {
+        Self::Worker(error.into().to_string())
+    }
+}
+
+impl Error {
+    fn of_transfer(error: anyhow::Error) -> Self {
+        if files::is_transient(&error) || files::is_disk_error(&error) {
+            Self::Worker(format!("{error:#}"))
+        } else {
+            Self::Job(format!("{error:#}"))
+        }
     }
 
-    /// An error is the worker's fault, not the job's.
-    async fn run(
-        self: Arc<Self>,
-        id: ProcessId,
-        launch: Launch,
-        mut signals: mpsc::UnboundedReceiver<Signal>,
-        inputs: &mpsc::Sender<Input>,
-    ) -> io::Result<Exit> {
-        let (reader, writer) = io::pipe()?;
-        let log = AbortOnDropHandle::new(tokio::spawn(forward_log(
-            id,
-            pipe::Receiver::from_owned_fd(reader.into())?,
-            inputs.clone(),
-        )));
-        let (sandbox, mut child) =
-            match spawn_blocking(move || self.spawn(id, &launch, writer)).await?? {
-                Ok(started) => started,
-                Err(exit) => return Ok(exit),
-            };
-        let mut saved = String::new();
-        let mut save = async |token: String| {
-            if !token.is_empty() && token != saved {
-                saved.clone_from(&token);
-                _ = inputs.send(Input::Checkpoint(id, token)).await;
+    fn stopped() -> Self {
+        Self::Worker("it was stopped".into())
+    }
+}
+
+struct Process {
+    runner: Arc<Runner>,
+    id: ProcessId,
+    launch: Launch,
+    grace_period: Duration,
+    stop: watch::Receiver<Stop>,
+    folder: OnceLock<JobFolder>,
+    is_removed: AtomicBool,
+    /// The first fault of the disk while the command ran. It excuses a failure.
+    disk_error: OnceLock<String>,
+}
+
+impl Process {
+    async fn run_and_report(self: Arc<Self>) {
+        let mut result = self.run().await;
+        if !self.is_removed.load(Ordering::Relaxed) {
+            let has_succeeded = result.as_ref().is_ok_and(Exit::is_success);
+            result = self
+                .blocking(move |it| it.clean_up(has_succeeded))
+                .await
+                .and(result);
+        }
+        let exit = result.unwrap_or_else(|error| match error {
+            Error::Worker(error) => {
+                Exit::interrupted(format!("the worker could not run it: {error}"))
             }
+            Error::Job(error) => Exit::failed(error),
+        });
+        if exit.cause() == Cause::Interrupted {
+            // The leader must know of a problem before it places the next attempt.
+            self.runner.health.probe().await;
+        }
+        _ = self.runner.inputs.send(Input::Exited(self.id, exit)).await;
+    }
+
+    async fn run(self: &Arc<Self>) -> Result<Exit> {
+        let baseline = self.stage_in().await?;
+        let (supervisor, [stdout, stderr]) = self.blocking(Self::spawn).await?;
+        let (folder, ended) = (self.folder()?, CancellationToken::new());
+        let keeps_files = !self.launch.token.is_empty();
+        let copy = |stream: Stream, pipe| {
+            let spool = Spool::new(stream, keeps_files.then(|| folder.path(stream.name())));
+            spool.copy(pipe, self.id, &self.runner.inputs, &ended)
         };
-        let status = loop {
-            tokio::select! {
-                status = child.wait() => break status?,
-                Some(signal) = signals.recv() => sandbox.group.into_iter().for_each(|group| signal_group(group, signal)),
-                () = sleep(CHECKPOINT_INTERVAL) => {
-                    let file = sandbox.dir.join(CHECKPOINT_FILE);
-                    save(spawn_blocking(move || read_value(&file)).await?).await;
-                }
+        let (completion, stdout, stderr) = futures::join!(
+            self.supervise(supervisor, &ended),
+            copy(Stream::Stdout, stdout),
+            copy(Stream::Stderr, stderr),
+        );
+        let completion = completion?;
+        let mut results = StageOut {
+            dir: folder.home(),
+            outputs: self.launch.outputs.clone().map(|it| it.globs),
+            baseline,
+            stdout: stdout.file(),
+            stderr: stderr.file(),
+            notes: stdout.note.into_iter().chain(stderr.note).collect(),
+            has_succeeded: false,
+        };
+        let needs_upload = results.outputs.is_some()
+            || results.stdout.is_some()
+            || results.stderr.is_some()
+            || !results.notes.is_empty();
+        let (mut exit, token) = self
+            .blocking(move |it| it.collect(completion, needs_upload))
+            .await?;
+        self.save_checkpoint(token).await;
+        if keeps_files && !self.is_removed.load(Ordering::Relaxed) {
+            results.has_succeeded = exit.is_success() && *self.stop.borrow() == Stop::None;
+            match self.stage_out(results).await {
+                Err(Error::Job(error)) => exit.error = error,
+                other => other?,
             }
-        };
-        let (exit, token) = spawn_blocking(move || sandbox.finish(status)).await?;
-        save(token).await;
-        _ = timeout(LOG_TIMEOUT, log).await;
+        }
         Ok(exit)
     }
 
-    /// The inner error is a command that cannot be executed.
-    fn spawn(
-        self: Arc<Self>,
-        id: ProcessId,
-        launch: &Launch,
-        log: io::PipeWriter,
-    ) -> io::Result<Result<(Sandbox, Child), Exit>> {
-        let name = format!(
-            "quorate-{}-job-{}-{}-{}",
-            std::process::id(),
-            id.job,
-            id.attempt,
-            id.rank
-        );
-        let cgroup = self
-            .cgroup
-            .create_child(&name, launch.cpu_millis, launch.memory_bytes)?;
-        let mut sandbox = Sandbox {
-            dir: self.dir.join(name),
-            cgroup,
-            group: None,
-            runner: self,
-        };
-        let (program, arguments) = launch
-            .command
-            .split_first()
-            .ok_or(ErrorKind::InvalidInput)?;
-        let home = sandbox.dir.join("work");
-        fs::create_dir_all(&home)?;
-        let mut command = Command::new(program);
-        command
-            .args(arguments)
-            .current_dir(&home)
-            .process_group(0)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        // The image's variables apply to jobs, but the worker's settings do not.
-        command.env_clear().envs(
-            std::env::vars_os()
-                .filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"QUORATE_")),
-        );
-        command
-            .env("HOME", &home)
-            .env("TMPDIR", &home)
-            .envs(&launch.env);
-        command
-            .env("QUORATE_OUTPUT_FILE", sandbox.dir.join(OUTPUT_FILE))
-            .env("QUORATE_CHECKPOINT_FILE", sandbox.dir.join(CHECKPOINT_FILE));
-        let mut entries = sandbox.cgroup.entry_files()?;
-        if !entries.is_empty() {
-            #[expect(unsafe_code, reason = "the limits must apply before the command runs")]
-            // SAFETY: the closure only calls write(2), which is async-signal-safe.
-            unsafe {
-                command
-                    .pre_exec(move || entries.iter_mut().try_for_each(|file| file.write_all(b"0")))
-            };
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let process = self.clone();
+        spawn_blocking(move || work(&process)).await?
+    }
+
+    async fn stopped(&self, stop: Stop) {
+        _ = self.stop.clone().wait_for(|reached| *reached >= stop).await;
+    }
+
+    /// The first call creates the folder, and blocks.
+    fn folder(&self) -> Result<&JobFolder> {
+        if let Some(folder) = self.folder.get() {
+            return Ok(folder);
         }
-        let child = match command.spawn() {
-            Ok(child) => child,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Err(error),
-            Err(error) => {
-                // The codes of a shell.
-                let code = if error.kind() == ErrorKind::NotFound {
-                    127
-                } else {
-                    126
-                };
-                return Ok(Err(Exit {
-                    code: Some(code),
-                    ..Exit::failed(format!("cannot execute {program:?} on the worker: {error}"))
-                }));
+        let folder = JobFolder::create(&self.runner.scratch)?;
+        Ok(self.folder.get_or_init(|| folder))
+    }
+
+    fn files_client(&self) -> Result<files::Client> {
+        self.runner
+            .files
+            .with_token(&self.launch.token)
+            .map_err(Error::of_transfer)
+    }
+
+    async fn stage_in(self: &Arc<Self>) -> Result<Baseline> {
+        if !self.launch.has_inputs {
+            return Ok(Baseline::default());
+        }
+        let home = self.blocking(|it| Ok(it.folder()?.home())).await?;
+        let (client, inputs_dir) = (self.files_client()?, self.folder()?.inputs_dir());
+        tokio::select! {
+            baseline = Box::pin(files::stage_in(&client, &home, &inputs_dir)) => baseline.map_err(Error::of_transfer),
+            () = self.stopped(Stop::Terminate) => Err(Error::stopped()),
+        }
+    }
+
+    async fn stage_out(&self, results: StageOut) -> Result<()> {
+        let client = self.files_client()?;
+        let killed = async {
+            self.stopped(Stop::Kill).await;
+            sleep(UPLOAD_TIMEOUT).await;
+        };
+        let shut_down = async {
+            self.stopped(Stop::Terminate).await;
+            self.runner.shutdown.cancelled().await;
+            sleep(SHUTDOWN_UPLOAD_TIMEOUT).await;
+        };
+        tokio::select! {
+            stored = Box::pin(files::stage_out(&client, results)) => stored.map_err(Error::of_transfer),
+            () = killed => Err(Error::stopped()),
+            () = shut_down => Err(Error::stopped()),
+        }
+    }
+
+    /// Starts the command, and returns its standard output and error. Blocks.
+    fn spawn(&self) -> Result<(SupervisorHandle, [pipe::Receiver; 2])> {
+        let command = self.prepare_command()?;
+        if *self.stop.borrow() != Stop::None {
+            return Err(Error::stopped());
+        }
+        let ((stdout, stdout_writer), (stderr, stderr_writer)) = (output_pipe()?, output_pipe()?);
+        let supervisor = self
+            .runner
+            .supervisors
+            .run(command, [stdout_writer, stderr_writer])?;
+        Ok((supervisor, [stdout, stderr]))
+    }
+
+    fn prepare_command(&self) -> Result<Command> {
+        let (launch, folder) = (&self.launch, self.folder()?);
+        let mut dir = folder.home();
+        if !launch.working_dir.is_empty() {
+            dir.push(&launch.working_dir);
+            if Path::new(&launch.working_dir).is_relative() {
+                // The supervisor reports a directory that it cannot enter.
+                _ = fs::create_dir_all(&dir);
+            }
+        }
+        for (task, variable) in &launch.input_variables {
+            if let Some(text) = launch.env.get(variable) {
+                fs::create_dir_all(folder.inputs_dir())?;
+                fs::write(folder.inputs_dir().join(task), text)?;
+            }
+        }
+        let mut env = launch.env.clone();
+        env.extend(self.runner.grants.environment(launch).map_err(Error::Job)?);
+        for (name, path) in [
+            ("HOME", &folder.home()),
+            ("PWD", &dir),
+            ("TMPDIR", &folder.tmp),
+            ("QUORATE_INPUTS_DIR", &folder.inputs_dir()),
+            ("QUORATE_OUTPUT_FILE", &folder.output_file()),
+            ("QUORATE_CHECKPOINT_FILE", &folder.checkpoint_file()),
+        ] {
+            env.entry(name.into())
+                .or_insert_with(|| path.display().to_string());
+        }
+        if !launch.token.is_empty() {
+            env.insert("QUORATE_TOKEN".into(), launch.token.clone());
+            env.extend(self.runner.client.job_variables());
+        }
+        Ok(Command {
+            arguments: launch.command.clone(),
+            env,
+            dir: dir.display().to_string(),
+            cpu_millis: launch.cpu_millis,
+            memory_bytes: launch.memory_bytes,
+            grace_period: self.grace_period,
+        })
+    }
+
+    /// Forwards signals until the process tree has ended, and then cancels `ended`.
+    async fn supervise(
+        self: &Arc<Self>,
+        supervisor: SupervisorHandle,
+        ended: &CancellationToken,
+    ) -> Result<Completion> {
+        let _guard = ended.clone().drop_guard();
+        let stop = async {
+            self.stopped(Stop::Terminate).await;
+            supervisor.send(&Request::Terminate);
+            self.stopped(Stop::Kill).await;
+        };
+        let completion = tokio::select! {
+            completion = supervisor.wait() => Some(completion?),
+            () = stop => None,
+            () = self.poll_folder() => None,
+        };
+        let completion = match completion {
+            Some(completion) => completion,
+            None => {
+                supervisor.send(&Request::Kill);
+                supervisor.wait().await?
             }
         };
-        sandbox.group = child.id().map(u32::cast_signed);
-        sandbox.runner.watchdog.send(&Message::Started(
-            sandbox.group.unwrap_or_default(),
-            sandbox.cgroup.clone(),
-        ));
-        Ok(Ok((sandbox, child)))
+        if completion.is_reusable {
+            self.runner.supervisors.release(supervisor);
+        }
+        Ok(completion)
+    }
+
+    /// Forwards checkpoint tokens. Returns if the folder is lost. A full disk may recover.
+    async fn poll_folder(self: &Arc<Self>) {
+        let mut saved = String::new();
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let token = self.blocking(|it| {
+                let folder = it.folder()?;
+                if let Err(error) = folder.check() {
+                    _ = it.disk_error.set(error.to_string());
+                    if error.kind() != ErrorKind::StorageFull {
+                        return Err(error.into());
+                    }
+                }
+                Ok(read_value(
+                    &folder.checkpoint_file(),
+                    MAX_OUTPUT_BYTES as u64,
+                ))
+            });
+            let Ok(token) = token.await else { return };
+            if token != saved {
+                saved.clone_from(&token);
+                self.save_checkpoint(token).await;
+            }
+        }
+    }
+
+    async fn save_checkpoint(&self, token: String) {
+        if !token.is_empty() {
+            _ = self
+                .runner
+                .inputs
+                .send(Input::Checkpoint(self.id, token))
+                .await;
+        }
+    }
+
+    /// Returns the exit and the last checkpoint token. Cleans up at once if there is nothing to
+    /// upload. Blocks.
+    fn collect(&self, completion: Completion, needs_upload: bool) -> Result<(Exit, String)> {
+        let (folder, limit) = (self.folder()?, MAX_OUTPUT_BYTES as u64);
+        let exit = Exit {
+            code: completion.code,
+            error: completion.error.unwrap_or_default(),
+            output: read_value(
+                &folder.output_file(),
+                limit.max(self.launch.max_output_bytes),
+            ),
+            ..Exit::default()
+        };
+        let token = read_value(&folder.checkpoint_file(), limit);
+        // A program may ignore failed writes, so not even its success counts on a broken disk.
+        folder.check()?;
+        if !needs_upload && fs::remove_dir(folder.home()).is_ok() {
+            self.clean_up(exit.is_success())?;
+        }
+        Ok((exit, token))
+    }
+
+    /// Removes the folder. Fails if the disk may have caused the outcome. Blocks.
+    fn clean_up(&self, has_succeeded: bool) -> Result<()> {
+        self.is_removed.store(true, Ordering::Relaxed);
+        let Some(folder) = self.folder.get() else {
+            return Ok(());
+        };
+        let verdict = folder.check().and_then(|()| match self.disk_error.get() {
+            _ if has_succeeded => Ok(()),
+            Some(error) => Err(io::Error::other(error.clone())),
+            None => self.runner.scratch.probe(),
+        });
+        folder.remove();
+        Ok(verdict?)
     }
 }
 
-async fn forward_log(id: ProcessId, mut pipe: pipe::Receiver, inputs: mpsc::Sender<Input>) {
-    let mut buffer = vec![0; READ_BYTES];
-    while let Ok(length @ 1..) = pipe.read(&mut buffer).await {
-        _ = inputs.send(Input::Log(id, buffer[..length].to_vec())).await;
-    }
+fn output_pipe() -> io::Result<(pipe::Receiver, io::PipeWriter)> {
+    let (reader, writer) = io::pipe()?;
+    rustix::fs::fcntl_setfl(&reader, OFlags::NONBLOCK)?;
+    Ok((
+        pipe::Receiver::from_owned_fd_unchecked(reader.into())?,
+        writer,
+    ))
 }
 
-/// Reads an output or a token without its final newline. The scheduler fails the attempt for a value that is too long or has a
-/// NUL, which here also stands for invalid UTF-8.
-fn read_value(path: &Path) -> String {
+/// Reads an output or a token without its final newline. The scheduler fails the attempt for a
+/// value that is too long or has a NUL, which here also stands for invalid UTF-8.
+fn read_value(path: &Path, limit: u64) -> String {
     let mut bytes = Vec::new();
     // The job may have put a FIFO there.
     let file = File::options()
         .read(true)
         .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
         .open(path);
-    _ = file.and_then(|file| {
-        file.take(MAX_OUTPUT_BYTES as u64 + 2)
-            .read_to_end(&mut bytes)
-    });
+    _ = file.and_then(|file| file.take(limit + 2).read_to_end(&mut bytes));
     bytes.pop_if(|last| *last == b'\n');
     String::from_utf8(bytes).unwrap_or_else(|_| "\0".into())
 }

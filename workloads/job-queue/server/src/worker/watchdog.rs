@@ -1,17 +1,24 @@
-//! A second process that kills the jobs when the agent dies, or is paused beyond its lease.
+//! The watchdog: a process that kills the jobs when the agent dies, or is paused beyond its lease.
+//!
+//! It also forks the supervisors, because it is small and has one thread. As their subreaper, it
+//! inherits and kills the job of a supervisor that dies.
 
-use std::collections::BTreeMap;
-use std::io::{self, PipeWriter, Write};
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
+use std::collections::HashMap;
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, getpid, set_child_subreaper};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use tokio::process::{Child, Command};
 
 use super::cgroup::Cgroup;
+use super::channel;
+use super::process_tree::{ProcessTree, reap};
+use super::supervisor::{self, KILL_TIMEOUT};
+use super::sys::Parent;
 
 /// The argument with which the binary runs as the watchdog.
 pub(crate) const ARGUMENT: &str = "__watchdog";
@@ -24,68 +31,95 @@ pub(super) fn now() -> Duration {
         .unwrap_or_default()
 }
 
-/// A line on the watchdog's standard input. Jobs are named by their process group.
+/// The first message on the socket that is the watchdog's standard input.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Config {
+    pub cgroup: Option<Cgroup>,
+    /// The link to the scratch folder, which the watchdog removes when it exits.
+    pub scratch_link: PathBuf,
+}
+
 #[derive(Serialize, Deserialize)]
 pub(super) enum Message {
     LeaseUntil(Duration),
-    Started(i32, Cgroup),
-    Ended(i32),
+    /// Carries the socket that the supervisor serves.
+    ForkSupervisor,
 }
 
-pub(super) struct Watchdog(Mutex<PipeWriter>);
-
-impl Watchdog {
-    pub fn spawn() -> io::Result<(Self, Child)> {
-        let (reader, writer) = io::pipe()?;
-        let child = Command::new(std::env::current_exe()?)
-            .arg(ARGUMENT)
-            .stdin(reader)
-            .process_group(0)
-            .spawn()?;
-        Ok((Self(Mutex::new(writer)), child))
-    }
-
-    /// A failure means that the watchdog has exited, which ends the worker.
-    pub fn send(&self, message: &Message) {
-        let line = serde_json::to_string(message).unwrap_or_default() + "\n";
-        _ = self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .write_all(line.as_bytes());
-    }
+/// The supervisors, each with a copy of its socket. The copy hides a supervisor's death from the
+/// agent until its job is dead too, so that the next attempt cannot overlap with it.
+#[derive(Default)]
+struct Supervisors {
+    live: HashMap<Pid, OwnedFd>,
+    /// Each with the time until which its job is awaited.
+    dead: Vec<(Pid, OwnedFd, Duration)>,
 }
 
-pub(super) fn signal_group(group: i32, signal: Signal) {
-    _ = Pid::from_raw(group)
-        .filter(|_| group > 1)
-        .map(|group| kill_process_group(group, signal));
-}
-
-/// Runs until standard input is closed.
-pub(crate) fn run() {
-    let (sender, messages) = mpsc::channel();
-    std::thread::spawn(move || {
-        let mut parsed = io::stdin()
-            .lines()
-            .map_while(|line| serde_json::from_str::<Message>(&line.ok()?).ok());
-        parsed.try_for_each(|message| sender.send(message))
-    });
-    let (mut jobs, mut lease_until) = (BTreeMap::new(), Duration::MAX);
-    loop {
-        match messages.recv_timeout(CHECK_INTERVAL) {
-            Ok(Message::LeaseUntil(at)) => lease_until = at,
-            Ok(Message::Started(group, cgroup)) => _ = jobs.insert(group, cgroup),
-            Ok(Message::Ended(group)) => _ = jobs.remove(&group),
-            Err(RecvTimeoutError::Timeout) if now() < lease_until => {}
-            Err(error) => {
-                jobs.keys()
-                    .for_each(|group| signal_group(*group, Signal::KILL));
-                std::mem::take(&mut jobs).values().for_each(Cgroup::destroy);
-                if error == RecvTimeoutError::Disconnected {
-                    return;
-                }
+impl Supervisors {
+    /// Kills the orphans of dead supervisors, and then removes their cgroups.
+    fn clean_up(&mut self, cgroup: Option<&Cgroup>) {
+        reap(|pid, _| {
+            let socket = self.live.remove(&pid);
+            self.dead
+                .extend(socket.map(|socket| (pid, socket, now() + KILL_TIMEOUT)));
+        });
+        if self.dead.is_empty() {
+            return;
+        }
+        let orphans = ProcessTree::read_except(|pid| self.live.contains_key(pid));
+        orphans.signal(Signal::KILL);
+        for (pid, ..) in self
+            .dead
+            .extract_if(.., |(.., until)| orphans.is_empty() || *until <= now())
+        {
+            if let Some(cgroup) = cgroup {
+                cgroup.child(pid).remove();
             }
         }
     }
+}
+
+/// Runs until the agent has closed the socket, and all jobs are dead.
+pub(crate) fn run() -> io::Result<()> {
+    let agent = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let (config, _) = channel::receive::<Config>(&agent)?;
+    let (parent, cgroup) = (Parent::new()?, config.cgroup.as_ref());
+    set_child_subreaper(Some(getpid()))?;
+    let (mut supervisors, mut lease_until) = (Supervisors::default(), Duration::MAX);
+    loop {
+        if parent.wait(Some(&agent), Some(CHECK_INTERVAL)) {
+            match channel::receive(&agent) {
+                Ok((Message::LeaseUntil(at), _)) => lease_until = at,
+                Ok((Message::ForkSupervisor, mut files)) => {
+                    let Some(socket) = files.pop() else { continue };
+                    match parent.fork() {
+                        Ok(Some(pid)) => _ = supervisors.live.insert(pid, socket),
+                        Ok(None) => {
+                            drop(supervisors);
+                            // The agent reports a supervisor that exits during a job.
+                            _ = supervisor::run(&parent, &socket.into(), cgroup);
+                            return Ok(());
+                        }
+                        Err(error) => {
+                            let response: supervisor::Response =
+                                Err(format!("cannot fork: {error}"));
+                            _ = channel::send(&socket.into(), &response, &[]);
+                        }
+                    }
+                }
+                Err(_) => break,
+            }
+        } else if lease_until <= now() && !supervisors.live.is_empty() {
+            // Each supervisor dies before its job, so it cannot report the kill as a failure.
+            ProcessTree::read().signal(Signal::KILL);
+        }
+        supervisors.clean_up(cgroup);
+    }
+    _ = std::fs::remove_file(&config.scratch_link);
+    while !supervisors.live.is_empty() || !supervisors.dead.is_empty() {
+        ProcessTree::read().signal(Signal::KILL);
+        parent.wait(None, Some(CHECK_INTERVAL));
+        supervisors.clean_up(cgroup);
+    }
+    Ok(())
 }
