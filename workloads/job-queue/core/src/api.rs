@@ -2,8 +2,10 @@
 
 use utoipa::ToSchema;
 
+use crate::delivery::DeliveryResult;
 use crate::job::JobState;
-use crate::spec::{CronSpec, JobSpec, WorkflowSpec};
+use crate::spec::{CronSpec, JobSpec, Trigger, WorkflowSpec};
+use crate::storage::Journal;
 
 /// Who makes a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +45,19 @@ pub enum Verb {
     Rerun,
 }
 
+/// The administrator's change to a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString, ToSchema)]
+#[schema(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub enum NodeVerb {
+    /// Keeps new jobs off it.
+    Cordon,
+    /// Ends a cordon, a drain or a quarantine.
+    Uncordon,
+    /// Cordons it, and requeues the jobs that still run after the timeout.
+    Drain,
+}
+
 /// Selects a page of jobs or workflows, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
@@ -72,13 +87,24 @@ pub enum Request {
     SubmitWorkflow(WorkflowSpec, Option<String>),
     AddTasks(u64, WorkflowSpec),
     ChangeWorkflow(u64, Verb),
+    RerunWorkflowFrom(u64, String),
     GetWorkflow(u64),
     ListWorkflows(Filter),
     PutCron(String, Box<CronSpec>),
     DeleteCron(String),
+    PauseCron(String, bool),
+    TriggerCron(String, Trigger, Option<String>),
     ListCrons,
     ListTenants,
     ListQueues,
     ListNodes,
+    /// With a drain's timeout in seconds. The default is `scheduling.drainTimeoutSeconds`.
+    ChangeNode(String, NodeVerb, Option<u64>),
     GetUsage,
+    GetChargeback(Option<String>),
+    /// The sequence number after which the caller may read. Earlier records belong to a removed
+    /// tenant of the same name.
+    GetRecordStart(Journal),
+    /// From the host's webhook sender. It has no route.
+    SyncDeliveries(Vec<DeliveryResult>),
 }

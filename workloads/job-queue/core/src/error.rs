@@ -14,6 +14,9 @@ pub enum Error {
     /// The job could not start even on idle pools of maximum size.
     #[error("{0}")]
     Unschedulable(String),
+    /// The request needs the administrator's token.
+    #[error("{0}")]
+    Forbidden(String),
     /// The object does not exist, or belongs to another tenant.
     #[error("{0} does not exist")]
     NotFound(String),

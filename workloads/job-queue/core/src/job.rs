@@ -1,17 +1,25 @@
 //! The stored record of a job.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::pods::ExternalPod;
+use crate::files::AttemptFiles;
+use crate::pods::{ExternalPod, PodState};
 use crate::scheduler::{JobId, Millis, Requirements};
-use crate::spec::{Condition, JobSpec, is_default};
+use crate::spec::{JobSpec, is_default};
+pub use crate::task::Task;
 
 /// Workflows take their IDs from the sequence of job IDs.
 pub type WorkflowId = u64;
+
+const MAX_MESSAGE_BYTES: usize = 512;
+
+/// Shortens a node's message, and removes its control characters.
+pub(crate) fn printable(message: &str) -> String {
+    message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].replace(char::is_control, " ")
+}
 
 /// The state of a job, a task or a workflow.
 #[derive(
@@ -144,26 +152,13 @@ pub(crate) struct PastAttempt {
     pub attempt: u32,
     /// The node of the first rank.
     pub node: String,
+    /// The node of a later rank that failed first. It needs feature level 2.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failed_node: Option<String>,
     pub started_at: Millis,
     pub finished_at: Millis,
     pub outcome: Outcome,
     pub message: String,
-}
-
-/// A job's place in its workflow. The task's name is the job's.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Task {
-    /// The workflow.
-    pub workflow: WorkflowId,
-    /// The tasks that must finish first.
-    pub depends_on: BTreeSet<String>,
-    /// The condition on their outcomes.
-    pub when: Condition,
-    /// The task whose output lists the items. Until it has finished, one job without an item stands for the fan-out.
-    pub items_from: Option<String>,
-    /// This job's item of a fan-out.
-    pub item: Option<String>,
 }
 
 /// An idempotency key, and a digest of the request that used it.
@@ -232,6 +227,14 @@ pub struct Job {
     pub(crate) output: String,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) checkpoint: Option<String>,
+    // The remaining fields need feature level 2.
+    /// The rank whose failure stops the running attempt.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) failed_rank: u32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) files: Vec<AttemptFiles>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) pod_state: Option<Box<PodState>>,
 }
 
 impl Job {
@@ -241,6 +244,11 @@ impl Job {
             JobState::Waiting | JobState::Pending if self.is_suspended => JobState::Suspended,
             state => state,
         }
+    }
+
+    pub(crate) fn finish(&mut self, state: JobState, message: String, now: Millis) {
+        (self.state, self.message, self.finished_at) = (state, message, Some(now));
+        (self.retry_at, self.nomination, self.is_suspended) = (None, Vec::new(), false);
     }
 
     pub(crate) fn is_schedulable(&self) -> bool {
@@ -253,12 +261,10 @@ impl Job {
 
     /// The requirements of its ranks, as runs of equal ones.
     pub(crate) fn requirements(&self) -> Vec<(Requirements, u32)> {
-        if !self.is_external() {
-            return vec![(self.spec.requirements(&self.tenant), self.spec.replicas())];
+        if self.is_external() || self.pod_state.is_some() {
+            return self.pod_requirements();
         }
-        let runs = self.pods.chunk_by(|a, b| a.requirements == b.requirements);
-        runs.map(|run| (run[0].requirements.clone(), run.len() as u32))
-            .collect()
+        vec![(self.spec.requirements(&self.tenant), self.spec.replicas())]
     }
 
     /// The ranks that have not ended, with their numbers.
@@ -277,9 +283,11 @@ impl Job {
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let is_ending =
             self.state.is_finished() || self.stop_reason().is_some_and(Outcome::is_final);
+        let has_dependencies = self.state == JobState::Waiting
+            && !self.task.as_ref().is_some_and(|task| task.is_throttled);
         self.spec
             .deadline_seconds
-            .filter(|_| !is_ending && self.state != JobState::Waiting)
+            .filter(|_| !is_ending && !has_dependencies)
             .map(|seconds| self.submitted_at + seconds * 1000)
     }
 

@@ -14,8 +14,11 @@ pub mod agent;
 #[cfg(test)]
 mod agent_tests;
 pub mod api;
+mod charges;
 pub mod controller;
+pub mod delivery;
 pub mod error;
+pub mod files;
 pub mod job;
 pub mod log_buffer;
 pub mod machine;
@@ -28,6 +31,8 @@ pub mod scheduler;
 pub mod spec;
 pub mod state;
 pub mod storage;
+mod task;
+pub mod yaml;
 
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};

@@ -15,7 +15,9 @@ use crate::proto::write::Operation;
 use crate::proto::{Batch, Command, Part, Version};
 
 /// The version of the stored rows, which is also the feature level of this build.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
+/// The level of all commands. The leader decides by the group's level which rows they carry.
+pub(crate) const COMMAND_LEVEL: u32 = 1;
 const VERSION_KEY: &[u8] = b"version";
 const MAX_PART_BYTES: usize = 1 << 20;
 
@@ -25,6 +27,9 @@ const MAX_PART_BYTES: usize = 1 << 20;
 pub(crate) struct Counters {
     pub last_id: u64,
     pub revision: u64,
+    /// A time at which all running attempts still held their leases. It needs feature level 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewed_at: Option<u64>,
 }
 
 impl Counters {
@@ -38,7 +43,7 @@ pub struct JobMachine;
 /// The command that begins a new epoch.
 pub(crate) fn take_over() -> Bytes {
     Command {
-        kind: Some(Kind::TakeOver(FORMAT)),
+        kind: Some(Kind::TakeOver(COMMAND_LEVEL)),
     }
     .encode_to_vec()
     .into()
@@ -77,7 +82,7 @@ fn decode<M: Message + Default>(what: &str, bytes: Bytes) -> Result<M, StateErro
 
 fn decode_command(bytes: Bytes) -> Result<Kind, StateError> {
     match decode::<Command>("the command", bytes)?.kind {
-        Some(Kind::TakeOver(format)) if format > FORMAT => {
+        Some(Kind::TakeOver(format)) if format > COMMAND_LEVEL => {
             Err(undecodable("the command", format_args!("format {format}")))
         }
         kind => kind.ok_or_else(|| undecodable("the command", "it is empty")),
@@ -136,7 +141,7 @@ impl StateMachine for JobMachine {
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
-        decode_command(command.clone()).map(|_| FORMAT)
+        decode_command(command.clone()).map(|_| COMMAND_LEVEL)
     }
 }
 
@@ -195,7 +200,7 @@ mod tests {
     #[test]
     fn data_of_a_newer_release_stops_the_member() {
         let newer = Command {
-            kind: Some(Kind::TakeOver(FORMAT + 1)),
+            kind: Some(Kind::TakeOver(COMMAND_LEVEL + 1)),
         }
         .encode_to_vec();
         let unknown_field = [0x78, 1];

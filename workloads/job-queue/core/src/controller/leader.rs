@@ -6,11 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_multi_raft_core::metadata::Effect;
 
+use super::group_commit::GroupCommit;
 use super::messages::{Call, Output, Reply};
 use super::sessions::{Replies, Sessions};
 use crate::error::Error;
-use crate::machine::{FORMAT, parts};
+use crate::machine::{COMMAND_LEVEL, parts};
 use crate::planted::planted;
+use crate::pods::NODE_PREFIX;
 use crate::proto::Version;
 use crate::state::State;
 
@@ -37,6 +39,7 @@ pub(super) struct Leader<R> {
     replies: Replies<R>,
     pod_calls: Vec<R>,
     commit: Option<Commit<R>>,
+    pub group_commit: GroupCommit,
     maintain_at: Duration,
 }
 
@@ -49,18 +52,19 @@ impl<R> Leader<R> {
             replies: Vec::new(),
             pod_calls: Vec::new(),
             commit: None,
+            group_commit: GroupCommit::default(),
             maintain_at: now,
         }
     }
 
-    /// The version of the state, unless a commit is in progress.
+    /// The version of the state, unless a commit is in progress or delayed.
     pub fn committed_version(&self) -> Option<Version> {
-        self.commit.is_none().then_some(self.version)
+        (self.commit.is_none() && self.group_commit.deadline().is_none()).then_some(self.version)
     }
 
     pub fn on_call(&mut self, reply_to: R, call: Call, now: Duration, out: &mut Effects<R>) {
         // Agents get the last places, because their leases depend on it.
-        let limit = if matches!(call, Call::Api(..)) {
+        let limit = if matches!(call, Call::Api(..) | Call::Files(_)) {
             MAX_WAITING_REPLIES / 2
         } else {
             MAX_WAITING_REPLIES
@@ -76,6 +80,7 @@ impl<R> Leader<R> {
                 out,
             );
         }
+        self.group_commit.on_call();
         match call {
             Call::Api(caller, request) => self.replies.push((
                 reply_to,
@@ -87,8 +92,12 @@ impl<R> Leader<R> {
             }
             Call::Pods(sync) => {
                 self.state.sync_pods(sync);
+                self.state.record_renewal(NODE_PREFIX);
                 self.pod_calls.push(reply_to);
             }
+            Call::Files(call) => self
+                .replies
+                .push((reply_to, self.state.handle_files(call).map(Reply::Files))),
         }
     }
 
@@ -98,16 +107,19 @@ impl<R> Leader<R> {
         if self.maintain_at <= now {
             self.maintain_at = now + MAINTENANCE_INTERVAL;
             self.state.maintain();
-            out.push(Effect::Output(Output::Report(Some(
-                self.state.report(self.version.epoch),
-            ))));
+            self.report(out);
         }
         self.send(out);
     }
 
+    pub fn report(&mut self, out: &mut Effects<R>) {
+        let report = self.state.report(self.version.epoch);
+        out.push(Effect::Output(Output::Report(Some(report))));
+    }
+
     /// Schedules, and starts the next commit unless one is in progress. All changes until then share one batch.
     pub fn flush(&mut self, now: Duration, seed: u64, out: &mut Effects<R>) {
-        if self.commit.is_some() {
+        if self.commit.is_some() || !self.group_commit.try_begin(now) {
             return;
         }
         self.state.run_timers();
@@ -117,7 +129,7 @@ impl<R> Leader<R> {
         self.replies.extend(
             self.pod_calls
                 .drain(..)
-                .map(|reply_to| (reply_to, Ok(Reply::Pods(self.state.pod_assignments())))),
+                .map(|reply_to| (reply_to, Ok(Reply::Pods(self.state.pod_plan())))),
         );
         if planted!(RepliesBeforeCommit) {
             reply(self.replies.drain(..), out);
@@ -144,7 +156,7 @@ impl<R> Leader<R> {
                     .front()
                     .map_or(Effect::Read { id }, |part| Effect::Propose {
                         id,
-                        level: FORMAT,
+                        level: COMMAND_LEVEL,
                         command: part.clone(),
                     }),
             );
@@ -152,7 +164,12 @@ impl<R> Leader<R> {
     }
 
     /// Handles the stored version after a request, or `None` if the request failed. Returns false if another leader has written.
-    pub fn on_result(&mut self, stored: Option<Version>, out: &mut Effects<R>) -> bool {
+    pub fn on_result(
+        &mut self,
+        stored: Option<Version>,
+        now: Duration,
+        out: &mut Effects<R>,
+    ) -> bool {
         let Some(commit) = &mut self.commit else {
             return true;
         };
@@ -174,7 +191,10 @@ impl<R> Leader<R> {
                 .map(|_| Effect::Output(Output::Committed)),
         );
         match self.commit.take_if(|commit| commit.parts.is_empty()) {
-            Some(commit) => reply(commit.replies, out),
+            Some(commit) => {
+                self.group_commit.on_committed(commit.replies.len(), now);
+                reply(commit.replies, out);
+            }
             None => self.send(out),
         }
         true

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use quorate_wire::job_queue::Policy;
+use quorate_wire::job_queue::{Policy, WorkerRollout};
 use serde_json::Value;
 
 use crate::api::{Caller, Request};
 use crate::error::Result;
-use crate::pods::{PodAssignment, PodSync};
+use crate::files::{FileCall, FileReply};
+use crate::pods::{PodPlan, PodSync};
 use crate::proto::{SyncRequest, SyncResponse, Version};
 use crate::scheduler::Millis;
 use crate::state::{Report, Rows};
@@ -21,6 +22,8 @@ pub enum Call {
     Agent(SyncRequest),
     /// From the Kubernetes backend.
     Pods(PodSync),
+    /// From the file store.
+    Files(FileCall),
 }
 
 /// The reply to the [`Call`] of the same name.
@@ -31,7 +34,9 @@ pub enum Reply {
     /// The worker's assignments.
     Agent(SyncResponse),
     /// The assignments on all Kubernetes nodes.
-    Pods(Vec<PodAssignment>),
+    Pods(PodPlan),
+    /// The result for the file store.
+    Files(FileReply),
 }
 
 /// An input from the host. `R` is the host's handle for replying to a call.
@@ -41,6 +46,8 @@ pub enum Event<R> {
     Call(R, Call),
     /// The policy has changed.
     Policy(Arc<Policy>),
+    /// The operator's rollout of workers. A follower ignores it.
+    Rollout(WorkerRollout),
     /// The wall clock's reading. Leases do not depend on it.
     WallClock(Millis),
     /// Responds to [`Output::Load`]. `None` if the store cannot be read now.

@@ -1,6 +1,7 @@
 //! The controller beside each scheduler's Raft member. On the Raft leader it takes over: it commits a new epoch, which fences
 //! all earlier leaders, and loads the state.
 
+mod group_commit;
 mod leader;
 mod messages;
 mod sessions;
@@ -16,7 +17,7 @@ use quorate_multi_raft_core::metadata::{Controller, Effect, Input, Outcome};
 use quorate_wire::job_queue::Policy;
 
 use crate::error::Error;
-use crate::machine::{FORMAT, JobMachine, take_over};
+use crate::machine::{COMMAND_LEVEL, JobMachine, take_over};
 use crate::proto::Version;
 use crate::scheduler::Millis;
 use crate::state::State;
@@ -45,6 +46,9 @@ pub struct JobController<R> {
     rng: Rng,
     /// Readings of the wall clock and the monotonic clock at one moment.
     clocks: (Millis, Duration),
+    /// The group's feature level.
+    level: u32,
+    token_key: [u8; 32],
     is_raft_leader: bool,
     role: Role<R>,
     tick_at: Duration,
@@ -64,10 +68,18 @@ impl<R> JobController<R> {
             policy,
             rng: Rng::with_seed(seed),
             clocks: (wall_clock, now),
+            level: COMMAND_LEVEL,
+            token_key: [0; 32],
             is_raft_leader: false,
             role: Role::Follower,
             tick_at: now,
         }
+    }
+
+    /// Sets the random bytes that become the key of attempt tokens, if the state has none yet.
+    #[must_use]
+    pub fn with_token_key(self, token_key: [u8; 32]) -> Self {
+        Self { token_key, ..self }
     }
 
     /// A leader's state, with its version if all of it is committed.
@@ -89,13 +101,13 @@ impl<R> JobController<R> {
         }
     }
 
-    fn on_result(&mut self, id: u64, stored: Option<Version>, out: &mut Effects<R>) {
+    fn on_result(&mut self, id: u64, stored: Option<Version>, now: Duration, out: &mut Effects<R>) {
         if id == TAKEOVER_ID {
             self.role = stored.map_or(Role::Follower, Role::Loading);
             out.extend(stored.map(|_| Effect::Output(Output::Load)));
         } else if let Role::Leader(leader) = &mut self.role
             && id == leader.version.epoch
-            && !leader.on_result(stored, out)
+            && !leader.on_result(stored, now, out)
         {
             self.resign(out);
         }
@@ -116,6 +128,11 @@ impl<R> JobController<R> {
                 }
                 self.policy = policy;
             }
+            (Event::Rollout(rollout), Role::Leader(leader)) => {
+                leader.state.set_rollout(rollout);
+                leader.report(out);
+            }
+            (Event::Rollout(_), _) => {}
             (Event::WallClock(reading), _) => self.clocks = (reading, now),
             (Event::Loaded(Some((version, rows))), Role::Loading(expected))
                 if version == *expected && self.is_raft_leader =>
@@ -137,7 +154,7 @@ impl<R> JobController<R> {
                 self.role = Role::TakingOver;
                 out.push(Effect::Propose {
                     id: TAKEOVER_ID,
-                    level: FORMAT,
+                    level: COMMAND_LEVEL,
                     command: take_over(),
                 });
             }
@@ -164,14 +181,21 @@ impl<R> Controller for JobController<R> {
                     self.resign(out);
                 }
             }
-            Input::Read { id, state } => self.on_result(id, state.as_deref().copied(), out),
+            Input::Read { id, state } => self.on_result(id, state.as_deref().copied(), now, out),
             Input::Proposed {
                 id,
                 outcome: Outcome::Applied(version),
-            } => self.on_result(id, Version::decode(version).ok(), out),
-            Input::Proposed { id, .. } => self.on_result(id, None, out),
+            } => self.on_result(id, Version::decode(version).ok(), now, out),
+            Input::Proposed { id, .. } => self.on_result(id, None, now, out),
             Input::Event(event) => self.on_event(event, now, out),
-            Input::Tick | Input::Level(_) | Input::Members(_) | Input::State(_) => {}
+            Input::Level(level) => self.level = level,
+            Input::Tick | Input::Members(_) | Input::State(_) => {}
+        }
+        if let Role::Leader(leader) = &mut self.role {
+            if self.level > leader.state.level() {
+                leader.state.set_level(self.level);
+            }
+            leader.state.ensure_token_key(&self.token_key);
         }
         // Checked on every input, so that a stream of calls cannot delay the timers.
         if self.tick_at <= now {
@@ -183,6 +207,12 @@ impl<R> Controller for JobController<R> {
     }
 
     fn deadline(&self) -> Duration {
-        self.tick_at
+        let Role::Leader(leader) = &self.role else {
+            return self.tick_at;
+        };
+        leader
+            .group_commit
+            .deadline()
+            .map_or(self.tick_at, |at| at.min(self.tick_at))
     }
 }

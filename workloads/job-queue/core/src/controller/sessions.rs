@@ -100,6 +100,7 @@ impl<R> Sessions<R> {
         if let Err(error) = state.sync_worker(request) {
             return replies.push((reply_to, Err(error)));
         }
+        state.record_renewal(&name);
         self.sessions.insert(
             name.clone(),
             Session {

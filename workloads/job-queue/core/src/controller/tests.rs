@@ -99,7 +99,8 @@ impl Host {
     /// Lets all requests succeed, and takes the replies.
     fn commit(&mut self) -> Vec<(u32, Result<Reply>)> {
         while let Some(request) = self.requests.pop() {
-            if let Effect::Propose { id, .. } = request {
+            if let Effect::Propose { id, level, .. } = request {
+                assert_eq!(level, 1);
                 self.version.sequence += u64::from(id == EPOCH);
                 let outcome = Outcome::Applied(self.version.encode_to_vec().into());
                 self.step(Input::Proposed { id, outcome });
@@ -284,4 +285,30 @@ fn a_leader_follows_the_wall_clock_and_the_policy() {
         host.call(0, submission())[..],
         [(0, Err(Error::Conflict(_)))]
     ));
+}
+
+#[test]
+fn a_leader_follows_the_feature_level() {
+    let mut host = Host::leading();
+    for level in [1, 2] {
+        host.step(Input::Level(level));
+        let (_, reply) = host.call(0, api(Request::GetChargeback(None))).remove(0);
+        assert_eq!(reply.is_ok(), level == 2);
+    }
+}
+
+#[test]
+fn concurrent_callers_share_a_commit_and_wait_at_most_4_ms_for_it() {
+    let mut host = Host::leading();
+    for from in 0..4 {
+        host.event(Event::Call(from, submission()));
+    }
+    assert_eq!(host.commit().len(), 1);
+    assert_eq!(host.call(0, submission()).len(), 4);
+    assert_eq!(host.version.sequence, 2);
+    assert!(host.call(0, submission()).is_empty());
+    assert_eq!(host.controller.deadline(), Duration::from_millis(4));
+    host.tick(4);
+    assert_eq!(host.commit().len(), 1);
+    assert_eq!(host.call(0, submission()).len(), 1);
 }

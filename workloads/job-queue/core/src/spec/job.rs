@@ -6,6 +6,7 @@ use quorate_wire::job_queue::{CPU, MEMORY, Policy, Tenant};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::webhook::WebhookSpec;
 use crate::error::{Result, require};
 use crate::resources::{Resources, WHOLE_GPU};
 use crate::scheduler::{Backend, Expression, Operator, Requirements, Toleration};
@@ -78,6 +79,37 @@ pub struct JobSpec {
     /// The limit on the whole job, from its submission.
     #[serde(skip_serializing_if = "is_default")]
     pub deadline_seconds: Option<u64>,
+    /// Where the command starts: an absolute path, or one below the job's folder.
+    #[serde(skip_serializing_if = "is_default")]
+    pub working_dir: Option<String>,
+    /// The SHA-256 of an uploaded tar archive, which is unpacked into the job's folder.
+    #[serde(skip_serializing_if = "is_default")]
+    pub input_archive: Option<String>,
+    /// Glob patterns of the files that are stored and passed to dependent tasks.
+    #[serde(skip_serializing_if = "is_default")]
+    pub outputs: Option<Vec<String>>,
+    /// Environment variables with values from the tenant's Secrets.
+    #[serde(skip_serializing_if = "is_default")]
+    pub secret_env: BTreeMap<String, SecretKeyRef>,
+    /// The tenant's Secrets that it reads at `$QUORATE_SECRETS_DIR/NAME/KEY`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub secrets: Vec<String>,
+    /// The tenant's volumes that it uses at `$QUORATE_VOLUMES_DIR/NAME`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub volumes: Vec<String>,
+    /// The webhooks that are called when it has finished.
+    #[serde(skip_serializing_if = "is_default")]
+    pub webhooks: Vec<WebhookSpec>,
+}
+
+/// One key of a Secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SecretKeyRef {
+    /// A name in the tenant's `secrets`.
+    pub secret: String,
+    /// The key within the Secret.
+    pub key: String,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -95,6 +127,21 @@ pub(crate) fn check_name(field: &str, name: &str) -> Result<()> {
         is_valid,
         field,
         "must be 1 to 63 letters, digits, '-', '_' and '.', and begin with a letter or digit",
+    )
+}
+
+pub(super) fn check_variable(field: &str, name: &str) -> Result<()> {
+    let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    require(
+        is_name,
+        field,
+        format_args!("{name:?} is not a variable name"),
+    )?;
+    require(
+        !name.starts_with("QUORATE_") && name != "CUDA_VISIBLE_DEVICES",
+        field,
+        format_args!("{name} is reserved for the scheduler"),
     )
 }
 
@@ -118,6 +165,9 @@ impl JobSpec {
             format_args!("the job is larger than {MAX_SPEC_BYTES} bytes as JSON"),
         )?;
         self.check_process(tenant)?;
+        self.check_files()?;
+        self.check_secret_env()?;
+        self.check_grants(tenant)?;
         self.check_placement()?;
         self.check_policy(policy, tenant)
     }
@@ -138,18 +188,7 @@ impl JobSpec {
             "must not contain NUL",
         )?;
         for (name, value) in &self.env {
-            let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
-                && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-            require(
-                is_name,
-                "env",
-                format_args!("{name:?} is not a variable name"),
-            )?;
-            require(
-                !name.starts_with("QUORATE_") && name != "CUDA_VISIBLE_DEVICES",
-                "env",
-                format_args!("{name} is reserved for the scheduler"),
-            )?;
+            check_variable("env", name)?;
             require(
                 !value.contains('\0'),
                 "env",
@@ -279,6 +318,22 @@ impl JobSpec {
         Ok(())
     }
 
+    /// A field that is set and needs feature level 2.
+    pub(crate) fn level_2_field(&self) -> Option<&'static str> {
+        let fields = [
+            ("workingDir", self.working_dir.is_some()),
+            ("inputArchive", self.input_archive.is_some()),
+            ("outputs", self.outputs.is_some()),
+            ("secretEnv", !self.secret_env.is_empty()),
+            ("secrets", !self.secrets.is_empty()),
+            ("volumes", !self.volumes.is_empty()),
+            ("webhooks", !self.webhooks.is_empty()),
+        ];
+        fields
+            .into_iter()
+            .find_map(|(field, is_set)| is_set.then_some(field))
+    }
+
     /// The length of its JSON.
     pub(crate) fn size(&self) -> usize {
         serde_json::to_vec(self).map_or(0, |json| json.len())
@@ -314,6 +369,8 @@ impl JobSpec {
             tolerations: self.tolerations.clone(),
             affinity: scoped(&self.affinity),
             anti_affinity: scoped(&self.anti_affinity),
+            mounts: self.worker_mounts(),
+            ..Requirements::default()
         }
     }
 }

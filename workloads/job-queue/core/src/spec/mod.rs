@@ -2,10 +2,18 @@
 
 mod cron;
 mod job;
+mod job_access;
+mod schedule;
+mod task;
+mod webhook;
 mod workflow;
 
-pub use cron::{ConcurrencyPolicy, CronSpec};
-pub use job::{JobSpec, MAX_OUTPUT_BYTES, MAX_REPLICAS, POD_COUNT};
+pub use cron::{ConcurrencyPolicy, CronSpec, Trigger};
+pub use job::{JobSpec, MAX_OUTPUT_BYTES, MAX_REPLICAS, POD_COUNT, SecretKeyRef};
 pub(crate) use job::{check_name, is_default};
-pub use workflow::{Condition, TaskSpec, WorkflowSpec};
-pub(crate) use workflow::{MAX_WORKFLOW_JOBS, input_variable};
+pub(crate) use job_access::mount_names;
+pub use task::{Condition, TaskSpec};
+pub(crate) use task::{input_variable, overlay};
+pub use webhook::{WebhookCondition, WebhookSpec};
+pub use workflow::WorkflowSpec;
+pub(crate) use workflow::{MAX_WORKFLOW_JOBS, Parameters, check_parameters, parameter_variable};

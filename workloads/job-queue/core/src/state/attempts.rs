@@ -1,14 +1,15 @@
 //! The life of an attempt: placement, stop, the exits of its ranks, and the decision to retry.
 
 use super::State;
-use crate::job::{Job, JobState, Lease, Outcome, PastAttempt, Rank};
+use super::cordons::DRAIN_MESSAGE;
+use super::rollout::ROLLOUT_MESSAGE;
+use crate::job::{Job, JobState, Lease, Outcome, PastAttempt, Rank, printable};
 use crate::planted::planted;
 use crate::proto::{Cause, Exit, ProcessId, Report};
 use crate::scheduler::{Decision, JobId, Millis, Slot, schedule};
 use crate::spec::MAX_OUTPUT_BYTES;
 
 const MAX_PAST_ATTEMPTS: usize = 10;
-const MAX_MESSAGE_BYTES: usize = 512;
 /// A backoff stops doubling here.
 const MAX_BACKOFF: Millis = 600_000;
 
@@ -61,6 +62,13 @@ impl State {
             job.attempt += 1;
             (job.nomination, job.exit_code, job.message, job.output) = Default::default();
         });
+        // A grant may have been revoked since the submission.
+        let job = self.job(id);
+        if let Some(tenant) = self.policy.tenant(&job.tenant)
+            && let Err(error) = job.spec.check_grants(tenant)
+        {
+            self.stop(id, Outcome::Failed, error.to_string());
+        }
     }
 
     /// Tells the ranks of a running job to stop.
@@ -91,72 +99,160 @@ impl State {
         if !self.live_rank(id).is_some_and(|rank| owns(&rank.node)) {
             return;
         }
-        self.append_log(id, report.log_offset, &report.log);
+        self.append_log(id, &report);
         match report.checkpoint {
-            Some(token) if !is_valid_value(&token) => {
-                self.stop(id.job, Outcome::Failed, invalid_value("checkpoint token"))
-            }
+            Some(token) if !is_valid_value(&token, MAX_OUTPUT_BYTES) => self.stop(
+                id.job,
+                Outcome::Failed,
+                invalid_value("checkpoint token", MAX_OUTPUT_BYTES),
+            ),
             Some(token) if id.rank == 0 => self.update(id.job, |job| job.checkpoint = Some(token)),
             _ => {}
         }
         if let Some(exit) = report.exit {
-            self.end_rank(id, exit);
+            let is_worker_fault = !report.stopping && self.update_worker_health(id, &exit);
+            let is_billed = !is_worker_fault || exit.code.is_some();
+            self.end_rank(id, exit, is_billed);
         }
     }
 
-    pub(super) fn end_rank(&mut self, id: ProcessId, mut exit: Exit) {
-        if !is_valid_value(&exit.output) {
-            (exit.error, exit.output) = (invalid_value("output"), String::new());
+    /// Returns whether a worker has given up a process that it was not told to stop.
+    fn update_worker_health(&mut self, id: ProcessId, exit: &Exit) -> bool {
+        let node = self.live_rank(id).expect("the rank is live").node.clone();
+        let is_expected_to_run = self.job(id.job).stop_reason().is_none()
+            && self
+                .rows
+                .workers
+                .get(&node)
+                .is_some_and(|worker| !worker.is_draining);
+        let is_fault = is_expected_to_run && exit.cause() == Cause::Interrupted;
+        if is_fault {
+            self.record_worker_fault(&node, id.job, &exit.error);
+        } else if is_expected_to_run {
+            self.reset_worker_faults(&node);
         }
-        let outcome = match exit.cause() {
-            Cause::Interrupted => Outcome::Lost,
-            Cause::Exited if exit.code == Some(0) && exit.error.is_empty() => Outcome::Succeeded,
-            Cause::Exited => Outcome::Failed,
+        is_fault
+    }
+
+    /// Ends a live rank, and its attempt if it was the last. `is_billed` is false if the worker
+    /// could not start it.
+    pub(super) fn end_rank(&mut self, id: ProcessId, mut exit: Exit, is_billed: bool) {
+        let job = self.job(id.job);
+        // Only a planted bug ends an attempt before all of its ranks.
+        let Some(lease) = &job.lease else { return };
+        let node = lease.ranks[id.rank as usize].node.clone();
+        let finished_at = if is_billed || lease.ranks.len() > 1 {
+            self.held_until(&node, lease.started_at)
+        } else {
+            lease.started_at
         };
-        if exit.error.is_empty() {
-            exit.error = format!("it exited with code {}", exit.code.unwrap_or_default());
+        let outcome = rank_outcome(&mut exit, self.max_output_bytes(job));
+        if outcome == Outcome::Lost
+            && let Some(message) = self.rollout_message(&node)
+        {
+            exit.error = message;
         }
-        self.update(id.job, |job| {
-            if let Some(lease) = &mut job.lease {
-                lease.ranks[id.rank as usize].outcome = Some(outcome);
+        let (now, is_level_2) = (self.now, self.is_level_2());
+        let max_losses = self.policy.max_lost_attempts;
+        // One update for all of it, because each update rebuilds the job's index entries.
+        let ended = self.update(id.job, |job| {
+            record_exit(job, id.rank, outcome, exit, is_level_2);
+            if job.live_ranks().next().is_some() && !planted!(GangEndsWithFirstRank) {
+                return None;
             }
-            if job.exit_code.is_none_or(|code| code == 0) {
-                job.exit_code = exit.code;
+            let attempt = close_lease(job, now, finished_at)?;
+            if let Some((state, message)) = final_state(job, &attempt, max_losses) {
+                job.finish(state, message, now);
             }
-            if id.rank == 0 {
-                job.output = exit.output;
-            }
-            // The owner of external Pods decides what the failure of one means for the others.
-            if outcome != Outcome::Succeeded && !job.is_external() && replaces_stop(job, outcome) {
-                set_stop(job, outcome, &exit.error);
-            }
+            Some(attempt)
         });
-        if planted!(GangEndsWithFirstRank) {
-            return self.end_attempt(id.job);
-        }
-        if self.job(id.job).live_ranks().next().is_none() {
-            self.end_attempt(id.job);
-        }
-    }
-
-    fn end_attempt(&mut self, id: JobId) {
-        let now = self.now;
-        let Some(attempt) = self.update(id, |job| close_lease(job, now)) else {
-            return;
-        };
-        self.record_usage(id, &attempt);
+        let Some(attempt) = ended else { return };
+        self.record_usage(id.job, &attempt);
         *self.outcomes.entry(attempt.outcome).or_default() += 1;
-        let job = self.job(id);
-        let state = match attempt.outcome {
-            Outcome::Succeeded => JobState::Succeeded,
-            Outcome::Cancelled => JobState::Cancelled,
-            Outcome::DeadlineExceeded => JobState::Failed,
-            _ if job.failures > job.spec.retries || job.is_external() => JobState::Failed,
-            _ => return,
-        };
-        self.finish(id, state, attempt.message);
-        self.advance_workflow_of(id);
+        if self.job(id.job).state.is_finished() {
+            self.notify_job(id.job);
+            self.advance_workflow_of(id.job);
+        }
     }
+}
+
+/// Also fills in the error of a rank that has not succeeded.
+fn rank_outcome(exit: &mut Exit, max_output_bytes: usize) -> Outcome {
+    if !is_valid_value(&exit.output, max_output_bytes) {
+        (exit.error, exit.output) = (invalid_value("output", max_output_bytes), String::new());
+    }
+    let outcome = match exit.cause() {
+        Cause::Interrupted => Outcome::Lost,
+        Cause::Exited if exit.code == Some(0) && exit.error.is_empty() => {
+            return Outcome::Succeeded;
+        }
+        Cause::Exited => Outcome::Failed,
+    };
+    if exit.error.is_empty() {
+        exit.error = format!("it exited with code {}", exit.code.unwrap_or_default());
+    }
+    outcome
+}
+
+fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit, is_level_2: bool) {
+    // The owner of external Pods decides what the failure of one means for the others.
+    let stops_others =
+        outcome != Outcome::Succeeded && !job.is_external() && replaces_stop(job, outcome);
+    if let Some(lease) = &mut job.lease {
+        lease.ranks[rank as usize].outcome = Some(outcome);
+    }
+    if job.exit_code.is_none_or(|code| code == 0) {
+        job.exit_code = exit.code;
+    }
+    if rank == 0 {
+        job.output = exit.output;
+    }
+    if stops_others {
+        set_stop(job, outcome, &exit.error);
+        job.failed_rank = if is_level_2 { rank } else { 0 };
+    }
+}
+
+/// The state and message with which an attempt ends its job. `None` if the job runs again.
+fn final_state(job: &Job, attempt: &PastAttempt, max_losses: u32) -> Option<(JobState, String)> {
+    let state = match attempt.outcome {
+        Outcome::Succeeded => JobState::Succeeded,
+        Outcome::Cancelled => JobState::Cancelled,
+        Outcome::DeadlineExceeded => JobState::Failed,
+        Outcome::Preempted | Outcome::Suspended if job.is_batch_job() => return None,
+        _ if job.failures > job.spec.retries || job.is_external() => JobState::Failed,
+        Outcome::Lost if job.losses >= max_losses && !is_maintenance(&attempt.message) => {
+            let message = format!(
+                "{} attempts were lost (scheduling.maxLostAttempts); the last: {}",
+                job.losses, attempt.message
+            );
+            return Some((JobState::Failed, message));
+        }
+        _ => return None,
+    };
+    Some((state, attempt.message.clone()))
+}
+
+/// Whether a drain or a rollout ended the attempt. That counts against neither job nor node.
+fn is_maintenance(message: &str) -> bool {
+    message.starts_with(DRAIN_MESSAGE) || message.starts_with(ROLLOUT_MESSAGE)
+}
+
+/// The nodes that a retry avoids, in the order of their latest failures.
+pub(super) fn failed_nodes(job: &Job) -> Vec<&String> {
+    let mut nodes = Vec::new();
+    for attempt in &job.past_attempts {
+        let has_failed = matches!(
+            attempt.outcome,
+            Outcome::Failed | Outcome::TimedOut | Outcome::Lost
+        );
+        if has_failed && !is_maintenance(&attempt.message) {
+            let node = attempt.failed_node.as_ref().unwrap_or(&attempt.node);
+            nodes.retain(|earlier| *earlier != node);
+            nodes.push(node);
+        }
+    }
+    nodes
 }
 
 /// The first reason stands, unless a later one ends the job.
@@ -170,13 +266,12 @@ fn replaces_stop(job: &Job, reason: Outcome) -> bool {
 fn set_stop(job: &mut Job, reason: Outcome, message: &str) {
     if let Some(lease) = &mut job.lease {
         lease.stop = Some(reason);
-        job.message = message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)]
-            .replace(char::is_control, " ");
+        job.message = printable(message);
     }
 }
 
 /// Ends the lease, and makes the job pending.
-fn close_lease(job: &mut Job, now: Millis) -> Option<PastAttempt> {
+fn close_lease(job: &mut Job, now: Millis, finished_at: Millis) -> Option<PastAttempt> {
     let lease = job.lease.take()?;
     // A job that finished before it noticed the stop has succeeded.
     let has_succeeded = lease
@@ -200,6 +295,7 @@ fn close_lease(job: &mut Job, now: Millis) -> Option<PastAttempt> {
             ));
             job.failures += 1;
         }
+        Outcome::Lost if is_maintenance(&job.message) => {}
         // The job itself may be what brings its nodes down.
         Outcome::Lost => {
             job.retry_at = Some(backoff(100, job.losses));
@@ -209,11 +305,13 @@ fn close_lease(job: &mut Job, now: Millis) -> Option<PastAttempt> {
         Outcome::Suspended | Outcome::DeadlineExceeded | Outcome::Cancelled => {}
     }
     job.state = JobState::Pending;
+    let failed_rank = std::mem::take(&mut job.failed_rank) as usize;
     let attempt = PastAttempt {
         attempt: job.attempt,
         node: lease.ranks.first()?.node.clone(),
+        failed_node: (failed_rank > 0).then(|| lease.ranks[failed_rank].node.clone()),
         started_at: lease.started_at,
-        finished_at: now.max(lease.started_at),
+        finished_at,
         outcome,
         message: job.message.clone(),
     };
@@ -224,10 +322,10 @@ fn close_lease(job: &mut Job, now: Millis) -> Option<PastAttempt> {
 }
 
 /// Outputs and checkpoint tokens become environment variables.
-fn is_valid_value(value: &str) -> bool {
-    value.len() <= MAX_OUTPUT_BYTES && !value.contains('\0')
+fn is_valid_value(value: &str, max_bytes: usize) -> bool {
+    value.len() <= max_bytes && !value.contains('\0')
 }
 
-fn invalid_value(what: &str) -> String {
-    format!("its {what} must be UTF-8 text of at most {MAX_OUTPUT_BYTES} bytes, without NUL")
+fn invalid_value(what: &str, max_bytes: usize) -> String {
+    format!("its {what} must be UTF-8 text of at most {max_bytes} bytes, without NUL")
 }

@@ -4,17 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::State;
-use super::rows::{RowKey, Workflow};
-use crate::job::{Job, JobState, Rank, WorkflowId};
-use crate::planted::planted;
+use super::attempts::failed_nodes;
+use super::graph::{Change, Size};
+use super::rows::RowKey;
+use super::workflow_rows::Workflow;
+use crate::job::{Job, Rank, WorkflowId};
 use crate::scheduler::{Backend, Class, JobId, Millis, Running, Slot, Snapshot};
-
-/// A number of jobs and the bytes of their specs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Size {
-    pub jobs: usize,
-    pub bytes: usize,
-}
+use crate::spec::MAX_OUTPUT_BYTES;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TenantIndex {
@@ -27,100 +23,6 @@ pub(super) struct TenantIndex {
     pub size: Size,
     pub jobs_with_logs: BTreeSet<JobId>,
     pub log_bytes: usize,
-}
-
-/// The DAG of a workflow.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Graph {
-    pub tasks: BTreeMap<String, TaskIndex>,
-    pub states: StateCounts,
-    pub size: Size,
-}
-
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct TaskIndex {
-    pub jobs: BTreeSet<JobId>,
-    pub states: StateCounts,
-    pub dependents: BTreeSet<String>,
-    pub jobs_with_output: BTreeSet<JobId>,
-    pub output_bytes: usize,
-}
-
-/// The number of jobs in each state, without zeros.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct StateCounts(pub BTreeMap<JobState, usize>);
-
-impl StateCounts {
-    /// The state of the jobs as a whole.
-    pub fn summary(&self) -> JobState {
-        use JobState::{
-            Cancelled, Failed, Pending, Running, Skipped, Succeeded, Suspended, UpstreamFailed,
-            Waiting,
-        };
-        let mut by_precedence = [
-            Running,
-            Pending,
-            Suspended,
-            Waiting,
-            Failed,
-            Cancelled,
-            UpstreamFailed,
-            Succeeded,
-        ]
-        .into_iter();
-        by_precedence
-            .find(|state| self.0.contains_key(state))
-            .unwrap_or(Skipped)
-    }
-}
-
-impl TaskIndex {
-    pub fn state(&self) -> JobState {
-        if planted!(FanOutJoinsEarly) && self.states.0.contains_key(&JobState::Succeeded) {
-            return JobState::Succeeded;
-        }
-        self.states.summary()
-    }
-}
-
-/// Whether a row's entries are added or removed. One function does both, so they cannot differ.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Change {
-    Add,
-    Remove,
-}
-
-impl Change {
-    fn set<T: Ord>(self, set: &mut BTreeSet<T>, item: T) {
-        match self {
-            Self::Add => set.insert(item),
-            Self::Remove => set.remove(&item),
-        };
-    }
-
-    fn map<K: Ord, V>(self, map: &mut BTreeMap<K, V>, key: K, value: V) {
-        match self {
-            Self::Add => map.insert(key, value),
-            Self::Remove => map.remove(&key),
-        };
-    }
-
-    fn sum(self, sum: &mut usize, amount: usize) {
-        match self {
-            Self::Add => *sum += amount,
-            Self::Remove => *sum -= amount,
-        }
-    }
-
-    fn size(self, sum: &mut Size, size: Size) {
-        self.sum(&mut sum.jobs, size.jobs);
-        self.sum(&mut sum.bytes, size.bytes);
-    }
-
-    fn state(self, counts: &mut StateCounts, state: JobState) {
-        self.sum(counts.0.entry(state).or_default(), 1);
-        counts.0.retain(|_, count| *count > 0);
-    }
 }
 
 impl State {
@@ -200,6 +102,7 @@ impl State {
             self.index_workflow(*id, workflow, Change::Add);
         }
         self.rows = rows;
+        self.absent_nodes = self.snapshot.nodes().len() - self.snapshot.node_usage().count();
     }
 
     fn index_workflow(&mut self, id: WorkflowId, workflow: &Workflow, change: Change) {
@@ -216,7 +119,7 @@ impl State {
     fn index_job(&mut self, job: &Job, change: Change) {
         let size = Size {
             jobs: 1,
-            bytes: job.size,
+            bytes: job.size + job.output.len().saturating_sub(MAX_OUTPUT_BYTES),
         };
         let tenant = self.tenants.entry(job.tenant.clone()).or_default();
         change.map(&mut tenant.by_revision, job.revision, job.id);
@@ -227,8 +130,7 @@ impl State {
         }
         if let Some(task) = &job.task {
             let graph = self.graphs.entry(task.workflow).or_default();
-            change.size(&mut graph.size, size);
-            index_task(graph, job, &task.depends_on, change);
+            graph.index(job, task, size, change);
         } else if let Some(at) = job.finished_at {
             change.set(&mut tenant.history, (at, job.id));
             change.size(&mut tenant.history_size, size);
@@ -256,15 +158,15 @@ impl State {
 
     pub(super) fn class(&mut self, job: &Job) -> Arc<Class> {
         let accounts = self.snapshot.account_ids(&job.tenant, &job.spec.queue);
-        Arc::new(
-            Class::new(
-                accounts,
-                job.priority,
-                job.spec.timeout_seconds.map(|seconds| seconds * 1000),
-                job.requirements(),
-            )
-            .after_preemptions(job.preemptions),
-        )
+        let timeout = job.spec.timeout_seconds.map(|seconds| seconds * 1000);
+        let mut class = Class::new(accounts, job.priority, timeout, job.requirements())
+            .after_preemptions(job.preemptions);
+        if job.lease.is_none() {
+            let nodes = failed_nodes(job).into_iter();
+            class.avoided_nodes = nodes.map(|node| self.snapshot.node_index(node)).collect();
+            class.needs_upgraded_node = self.was_interrupted_by_rollout(job);
+        }
+        Arc::new(class)
     }
 
     fn slots(&mut self, ranks: &[Rank]) -> Vec<Slot> {
@@ -301,26 +203,5 @@ fn index_log(tenant: &mut TenantIndex, job: &Job, change: Change) {
             &mut tenant.log_bytes,
             (job.log.end - job.log.start) as usize,
         );
-    }
-}
-
-fn index_task(graph: &mut Graph, job: &Job, dependencies: &BTreeSet<String>, change: Change) {
-    change.state(&mut graph.states, job.shown_state());
-    let task = graph.tasks.entry(job.spec.name.clone()).or_default();
-    let is_first = task.jobs.is_empty();
-    change.set(&mut task.jobs, job.id);
-    change.state(&mut task.states, job.shown_state());
-    if !job.output.is_empty() {
-        change.set(&mut task.jobs_with_output, job.id);
-        change.sum(&mut task.output_bytes, job.output.len() + 1);
-    }
-    // Edges are never removed.
-    for dependency in dependencies.iter().filter(|_| is_first) {
-        graph
-            .tasks
-            .entry(dependency.clone())
-            .or_default()
-            .dependents
-            .insert(job.spec.name.clone());
     }
 }

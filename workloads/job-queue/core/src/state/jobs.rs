@@ -4,7 +4,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use super::State;
-use super::index::Size;
+use super::graph::Size;
 use crate::api::Verb;
 use crate::error::{Error, Result, require};
 use crate::job::{Idempotency, Job, JobState, Outcome};
@@ -64,7 +64,12 @@ impl State {
             .policy
             .tenant(tenant)
             .ok_or_else(|| Error::Conflict(format!("tenant {tenant} is not in spec.tenants")))?;
+        if let Some(field) = spec.level_2_field() {
+            self.require_level_2(field)?;
+        }
         spec.complete(&self.policy, config)?;
+        self.check_webhooks(tenant, &spec.webhooks)?;
+        self.check_input_archive(tenant, &spec)?;
         let job = Job {
             tenant: tenant.into(),
             namespace: config.namespace.clone().filter(|_| spec.image.is_some()),
@@ -176,10 +181,8 @@ impl State {
 
     pub(super) fn finish(&mut self, id: JobId, state: JobState, message: String) {
         let now = self.now;
-        self.update(id, |job| {
-            (job.state, job.message, job.finished_at) = (state, message, Some(now));
-            (job.retry_at, job.nomination, job.is_suspended) = (None, Vec::new(), false);
-        });
+        self.update(id, |job| job.finish(state, message, now));
+        self.notify_job(id);
     }
 
     /// Prepares a finished job for a rerun, with new retries and a new deadline.
@@ -189,6 +192,7 @@ impl State {
             (job.state, job.submitted_at, job.finished_at, job.exit_code) =
                 (state, now, None, None);
             (job.failures, job.losses, job.message, job.output) = Default::default();
+            job.pod_state = None;
         });
     }
 

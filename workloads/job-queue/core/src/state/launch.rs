@@ -6,33 +6,24 @@ use quorate_wire::job_queue::{CPU, MAX_GPUS, MEMORY};
 
 use super::State;
 use crate::job::{Job, Rank};
-use crate::proto::Launch;
+use crate::proto::{Launch, Outputs, SecretKey};
 use crate::spec::input_variable;
 
 impl State {
     pub(super) fn environment(&self, job: &Job, rank: u32) -> BTreeMap<String, String> {
-        let task = job.task.as_ref();
         let own = [
             ("JOB_ID", Some(job.id.to_string())),
             ("ATTEMPT", Some(job.attempt.to_string())),
             ("RANK", Some(rank.to_string())),
             ("REPLICAS", Some(job.spec.replicas().to_string())),
             ("CHECKPOINT", job.checkpoint.clone()),
-            ("WORKFLOW_ID", task.map(|task| task.workflow.to_string())),
-            ("ITEM", task.and_then(|task| task.item.clone())),
         ];
         let mut env = job.spec.env.clone();
         env.extend(
             own.into_iter()
                 .filter_map(|(name, value)| Some((format!("QUORATE_{name}"), value?))),
         );
-        if let Some(task) = task {
-            env.extend(
-                task.depends_on
-                    .iter()
-                    .map(|name| (input_variable(name), self.task_output(task.workflow, name))),
-            );
-        }
+        env.extend(self.task_environment(job));
         env
     }
 
@@ -54,11 +45,37 @@ impl State {
         });
         env.insert("QUORATE_HOSTS".into(), hosts.collect::<Vec<_>>().join(","));
         let resources = &job.spec.resources;
+        let secret_env = job.spec.secret_env.clone().into_iter();
+        let inputs = self
+            .text_inputs(job)
+            .into_iter()
+            .filter(|input| input.is_in_environment);
         Launch {
             command: job.spec.command.clone(),
             env,
             cpu_millis: resources.get(CPU),
             memory_bytes: resources.get(MEMORY),
+            working_dir: job.spec.working_dir.clone().unwrap_or_default(),
+            token: self.attempt_token(job, number).unwrap_or_default(),
+            has_inputs: self.has_inputs(job),
+            outputs: job.spec.outputs.clone().map(|globs| Outputs { globs }),
+            secret_env: secret_env
+                .map(|(name, it)| {
+                    (
+                        name,
+                        SecretKey {
+                            secret: it.secret,
+                            key: it.key,
+                        },
+                    )
+                })
+                .collect(),
+            secrets: job.spec.secret_names().into_iter().cloned().collect(),
+            volumes: job.spec.volumes.clone(),
+            max_output_bytes: self.max_output_bytes(job) as u64,
+            input_variables: inputs
+                .map(|input| (input.task.to_owned(), input_variable(input.task)))
+                .collect(),
         }
     }
 }

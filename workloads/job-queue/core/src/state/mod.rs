@@ -5,34 +5,54 @@
 //!   has the same indexes.
 //! - A job has at most one lease. Its resources are released, and its usage is recorded, in the batch that ends the lease.
 //! - A request is validated completely before it changes anything.
+//! - Below feature level 2, no row or field is written that release 3 cannot read.
 
 mod attempts;
+mod billing;
+mod cordons;
 mod crons;
 mod describe;
+mod files;
+mod graph;
+mod health;
 mod history;
 mod index;
 mod jobs;
 mod launch;
 mod logs;
+mod nodes;
 mod overview;
 mod pods;
+mod renewals;
 mod requests;
+mod rollout;
 mod rows;
+mod task_inputs;
+mod task_release;
+mod tenants;
 #[cfg(test)]
 mod tests;
+mod webhooks;
 mod workers;
+mod workflow_documents;
+mod workflow_rows;
 mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_wire::job_queue::Policy;
+use quorate_wire::job_queue::{Policy, WorkerRollout};
 
+use crate::error::{Error, Result};
+use crate::files::FileIndex;
 use crate::job::{Job, Outcome, WorkflowId};
 use crate::proto::Write;
 use crate::scheduler::{JobId, Millis, Snapshot};
-use index::{Graph, TenantIndex};
+use graph::Graph;
+use health::WorkerHealth;
+use index::TenantIndex;
 pub use overview::{QueueReport, Report};
+use renewals::Renewal;
 use rows::RowKey;
 pub use rows::Rows;
 pub(crate) use workers::worker_name;
@@ -43,12 +63,16 @@ pub struct State {
     policy: Arc<Policy>,
     /// The wall clock.
     now: Millis,
+    /// The group's feature level.
+    level: u32,
     rows: Rows,
     /// The changes since the last batch.
     changed_rows: BTreeSet<RowKey>,
     writes: Vec<Write>,
 
     snapshot: Snapshot,
+    /// The nodes that were gone at the last rebuild, but that jobs still ran on or avoided.
+    absent_nodes: usize,
     tenants: BTreeMap<String, TenantIndex>,
     graphs: BTreeMap<WorkflowId, Graph>,
     timers: BTreeSet<(Millis, JobId)>,
@@ -56,6 +80,7 @@ pub struct State {
     jobs_on_node: BTreeMap<String, BTreeSet<JobId>>,
     /// The unfinished job of each external Pod, by UID.
     external_pods: BTreeMap<String, JobId>,
+    files: FileIndex,
 
     /// Whether a round could decide something new.
     needs_round: bool,
@@ -63,6 +88,14 @@ pub struct State {
     changed_nodes: BTreeSet<String>,
     /// Workers that get no new jobs, because they have not called recently.
     silent_workers: BTreeSet<String>,
+    worker_health: BTreeMap<String, WorkerHealth>,
+    /// The Secrets and volumes that each worker has reported.
+    worker_mounts: BTreeMap<String, BTreeSet<String>>,
+    /// By worker. All Kubernetes nodes share one entry.
+    renewals: BTreeMap<String, Renewal>,
+    rollout: WorkerRollout,
+    rollout_received_at: Millis,
+    reconcile_tenants_at: Millis,
     /// Each pool's size, and when demand last called for all of it.
     pool_targets: BTreeMap<String, (u32, Millis)>,
     /// Finished attempts since the last report.
@@ -73,13 +106,42 @@ impl State {
     /// Builds the indexes.
     pub fn new(rows: Rows, policy: Arc<Policy>, now: Millis) -> Self {
         let mut state = Self {
+            // The rows may be loaded before the controller has learned the level.
+            level: if rows.token_key.is_some() { 2 } else { 1 },
             rows,
             policy,
             now,
             ..Self::default()
         };
         state.rebuild_indexes();
+        state.index_files();
+        state.load_renewals();
         state
+    }
+
+    /// Sets the group's feature level.
+    pub fn set_level(&mut self, level: u32) {
+        self.level = level;
+        self.reconcile_tenants(None);
+    }
+
+    pub(crate) fn level(&self) -> u32 {
+        self.level
+    }
+
+    pub(crate) fn is_level_2(&self) -> bool {
+        self.level >= 2
+    }
+
+    /// Refuses a feature while a rollback to release 3 is possible.
+    pub(crate) fn require_level_2(&self, field: &str) -> Result<()> {
+        if self.is_level_2() {
+            return Ok(());
+        }
+        Err(Error::invalid(
+            field,
+            "needs feature level 2; wait until all schedulers and workers are upgraded",
+        ))
     }
 
     /// Sets the wall clock.
@@ -87,21 +149,30 @@ impl State {
         self.now = now;
     }
 
-    /// Applies a changed policy. Running jobs are not stopped for it.
+    /// Applies a changed policy. It stops running jobs only if their tenant's name is reused.
     pub fn set_policy(&mut self, policy: Arc<Policy>) {
-        self.policy = policy;
+        let previous = std::mem::replace(&mut self.policy, policy);
         self.rebuild_indexes();
+        self.reconcile_tenants(Some(&previous));
+        self.delete_cordons_of_removed_pools(&previous);
     }
 
     /// Does what depends only on time. Call it about once a second.
     pub fn maintain(&mut self) {
+        if self.reconcile_tenants_at <= self.now {
+            self.reconcile_tenants(None);
+        }
+        self.store_renewals();
+        self.end_quarantines();
+        self.expire_rollout_drains();
+        self.enforce_drains();
         self.run_crons();
         self.autoscale();
         self.prune_history();
+        self.maintain_files();
         // Removed nodes keep their place in the snapshot, which slows rounds down.
-        if self.snapshot.nodes().len()
-            > 2 * (self.snapshot.node_usage().count() + self.jobs_on_node.len()) + 1000
-        {
+        let present = self.snapshot.node_usage().count();
+        if self.snapshot.nodes().len() > 2 * (present + self.absent_nodes) + 1000 {
             self.rebuild_indexes();
         }
         self.needs_round = true;
@@ -112,12 +183,18 @@ impl State {
         &self.rows
     }
 
+    /// The scheduler's input, for simulations.
+    pub fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
     /// Rebuilds the indexes from the rows as a new leader would, for simulations.
     ///
     /// # Panics
     /// They differ from those that were updated in place.
     pub fn audit_indexes(&self) {
-        let rebuilt = Self::new(self.rows.clone(), self.policy.clone(), self.now);
+        let mut rebuilt = Self::new(self.rows.clone(), self.policy.clone(), self.now);
+        rebuilt.set_rollout(self.rollout.clone());
         for (name, index) in &self.tenants {
             assert_eq!(
                 index,

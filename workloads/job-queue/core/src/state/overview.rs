@@ -1,7 +1,8 @@
-//! Summaries of tenants, queues, nodes and usage, for the API and for metrics.
+//! Summaries of tenants, queues and usage, for the API and for metrics.
 
 use std::collections::BTreeMap;
 
+use quorate_wire::job_queue::{WorkerRollout, WorkerStatus};
 use serde_json::{Value, json};
 
 use super::State;
@@ -9,7 +10,7 @@ use super::describe::resource_seconds;
 use crate::api::Caller;
 use crate::job::Outcome;
 use crate::resources::Resources;
-use crate::scheduler::{AccountId, Backend, Millis, Node};
+use crate::scheduler::{AccountId, Millis};
 
 /// The figures of one queue.
 #[derive(Clone, Debug)]
@@ -43,6 +44,10 @@ pub struct Report {
     pub workers: BTreeMap<String, u32>,
     /// The size that each pool should have.
     pub needed_workers: BTreeMap<String, u32>,
+    /// The rollout that the leader applies.
+    pub rollout: WorkerRollout,
+    /// The workers that are busy, unhealthy or cordoned.
+    pub worker_statuses: BTreeMap<String, WorkerStatus>,
     /// The attempts that ended since the last report.
     pub outcomes: BTreeMap<Outcome, u64>,
 }
@@ -55,6 +60,8 @@ impl State {
             epoch,
             capacity: snapshot.total().clone(),
             needed_workers: self.needed_workers(),
+            rollout: self.rollout.clone(),
+            worker_statuses: self.worker_statuses(),
             ..Report::default()
         };
         for (accounts, queue) in snapshot.queues() {
@@ -124,44 +131,6 @@ impl State {
         queues
             .map(|([_, queue], _)| self.account_document(queue))
             .collect()
-    }
-
-    /// The nodes that the caller's jobs may use.
-    pub(super) fn node_documents(&self, caller: &Caller) -> Value {
-        let runs_pods = caller.tenant().is_none_or(|name| {
-            self.policy
-                .tenant(name)
-                .is_some_and(|tenant| tenant.namespace.is_some())
-        });
-        let is_visible = |node: &Node| {
-            node.tenant
-                .as_ref()
-                .is_none_or(|tenant| caller.sees(tenant))
-                && (runs_pods || node.backend == Backend::Worker)
-        };
-        let documents = self
-            .snapshot
-            .node_usage()
-            .filter(|(node, _)| is_visible(node))
-            .map(|(node, used)| {
-                let state = match node.backend {
-                    _ if node.is_schedulable => "Ready",
-                    Backend::Worker if self.silent_workers.contains(&node.name) => "Unreachable",
-                    Backend::Worker => "Draining",
-                    Backend::Kubernetes => "Unschedulable",
-                };
-                json!({
-                    "name": node.name,
-                    "pool": node.pool,
-                    "state": state,
-                    "capacity": node.capacity,
-                    "available": node.available,
-                    "allocated": used,
-                    "labels": node.labels,
-                    "taints": node.taints,
-                })
-            });
-        documents.collect()
     }
 
     pub(super) fn usage_documents(&self, caller: &Caller) -> Value {

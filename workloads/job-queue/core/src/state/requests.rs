@@ -3,12 +3,14 @@
 use serde_json::{Value, json};
 
 use super::State;
-use super::describe::{cron_document, job_document, job_summary};
+use super::describe::{job_document, job_summary};
 use super::jobs::Submission;
+use super::workflow_documents::cron_document;
 use crate::api::{Caller, Filter, Request};
 use crate::error::{Error, Result};
 use crate::job::{Job, WorkflowId};
 use crate::scheduler::JobId;
+use crate::spec::{JobSpec, WorkflowSpec};
 
 fn submitter(caller: &Caller) -> Result<&str> {
     match caller {
@@ -20,25 +22,26 @@ fn submitter(caller: &Caller) -> Result<&str> {
     }
 }
 
+fn cron_owner(caller: &Caller) -> Result<&str> {
+    caller
+        .tenant()
+        .ok_or_else(|| Error::invalid("tenant", "must name the owner of the cron job"))
+}
+
+/// The caller's name in the audit log.
+fn actor(caller: &Caller) -> String {
+    match caller {
+        Caller::Tenant(tenant) => format!("tenants/{tenant}"),
+        Caller::Admin(_) => "admin".to_owned(),
+    }
+}
+
 impl State {
     /// Handles a request. The response may be sent only after the next batch is committed.
     pub fn handle(&mut self, caller: &Caller, request: Request) -> Result<Value> {
-        let actor = match caller {
-            Caller::Tenant(tenant) => format!("tenants/{tenant}"),
-            Caller::Admin(_) => "admin".to_owned(),
-        };
+        let actor = actor(caller);
         Ok(match request {
-            Request::SubmitJob(spec, key) => {
-                let tenant = submitter(caller)?;
-                let idempotency = match self.deduplicate(tenant, key, &spec)? {
-                    Submission::Repeated(id) => return self.handle(caller, Request::GetJob(id)),
-                    Submission::New(idempotency) => idempotency,
-                };
-                let job = self.admit(tenant, *spec)?;
-                let id = self.enqueue(Job { idempotency, ..job })?;
-                self.audit(tenant, &actor, "submit", format!("jobs/{id}"));
-                job_document(self.job(id))
-            }
+            Request::SubmitJob(spec, key) => self.handle_job_submission(caller, *spec, key)?,
             Request::ChangeJob(id, verb) => {
                 let tenant = self.visible_job(caller, id)?.tenant.clone();
                 self.change_job(id, verb)?;
@@ -49,17 +52,7 @@ impl State {
             Request::ExplainJob(id) => self.explanation(self.visible_job(caller, id)?),
             Request::ListJobs(filter) => self.list_jobs(caller, &filter),
             Request::SubmitWorkflow(spec, key) => {
-                let tenant = submitter(caller)?;
-                let id = match self.deduplicate(tenant, key, &spec)? {
-                    Submission::Repeated(id) => {
-                        return self.handle(caller, Request::GetWorkflow(id));
-                    }
-                    Submission::New(idempotency) => {
-                        self.submit_workflow(tenant, spec, idempotency)?
-                    }
-                };
-                self.audit(tenant, &actor, "submit", format!("workflows/{id}"));
-                self.workflow_document(id)
+                self.handle_workflow_submission(caller, spec, key)?
             }
             Request::AddTasks(id, spec) => {
                 let tenant = submitter(caller).and(self.workflow_owner(caller, id))?;
@@ -78,6 +71,12 @@ impl State {
                 );
                 self.workflow_document(id)
             }
+            Request::RerunWorkflowFrom(id, task) => {
+                let tenant = self.workflow_owner(caller, id)?;
+                self.rerun_workflow(id, Some(&task))?;
+                self.audit(&tenant, &actor, "rerun", format!("workflows/{id}"));
+                self.workflow_document(id)
+            }
             Request::GetWorkflow(id) => self
                 .workflow_owner(caller, id)
                 .map(|_| self.workflow_document(id))?,
@@ -88,12 +87,19 @@ impl State {
                 cron_document(&cron)
             }
             Request::DeleteCron(name) => {
-                let tenant = caller.tenant().ok_or_else(|| {
-                    Error::invalid("tenant", "must name the owner of the cron job")
-                })?;
+                let tenant = cron_owner(caller)?;
                 let cron = self.delete_cron(tenant, &name)?;
                 self.audit(tenant, &actor, "delete", format!("crons/{name}"));
                 cron_document(&cron)
+            }
+            Request::PauseCron(name, is_paused) => {
+                let cron = self.pause_cron(cron_owner(caller)?, &name, is_paused)?;
+                let action = if is_paused { "pause" } else { "resume" };
+                self.audit(&cron.tenant, &actor, action, format!("crons/{name}"));
+                cron_document(&cron)
+            }
+            Request::TriggerCron(name, trigger, key) => {
+                self.trigger_cron(cron_owner(caller)?, &actor, &name, trigger, key)?
             }
             Request::ListCrons => {
                 json!({ "items": Value::from_iter(self.rows.crons.values().filter(|cron| caller.sees(&cron.tenant)).map(cron_document)) })
@@ -102,10 +108,48 @@ impl State {
             Request::ListQueues => json!({ "items": self.queue_documents(caller) }),
             Request::ListNodes => json!({ "items": self.node_documents(caller) }),
             Request::GetUsage => json!({ "items": self.usage_documents(caller) }),
+            Request::ChangeNode(name, verb, timeout) => {
+                self.change_node(caller, &name, verb, timeout)?
+            }
+            Request::GetChargeback(month) => self.chargeback(caller, month.as_deref())?,
+            Request::GetRecordStart(journal) => self.record_start(caller, journal).into(),
+            Request::SyncDeliveries(results) => self.sync_deliveries(results),
         })
     }
 
-    fn visible_job(&self, caller: &Caller, id: JobId) -> Result<&Job> {
+    fn handle_job_submission(
+        &mut self,
+        caller: &Caller,
+        spec: JobSpec,
+        key: Option<String>,
+    ) -> Result<Value> {
+        let tenant = submitter(caller)?;
+        let idempotency = match self.deduplicate(tenant, key, &spec)? {
+            Submission::Repeated(id) => return self.handle(caller, Request::GetJob(id)),
+            Submission::New(idempotency) => idempotency,
+        };
+        let job = self.admit(tenant, spec)?;
+        let id = self.enqueue(Job { idempotency, ..job })?;
+        self.audit(tenant, &actor(caller), "submit", format!("jobs/{id}"));
+        Ok(job_document(self.job(id)))
+    }
+
+    fn handle_workflow_submission(
+        &mut self,
+        caller: &Caller,
+        spec: WorkflowSpec,
+        key: Option<String>,
+    ) -> Result<Value> {
+        let tenant = submitter(caller)?;
+        let id = match self.deduplicate(tenant, key, &spec)? {
+            Submission::Repeated(id) => return self.handle(caller, Request::GetWorkflow(id)),
+            Submission::New(idempotency) => self.submit_workflow(tenant, spec, idempotency)?,
+        };
+        self.audit(tenant, &actor(caller), "submit", format!("workflows/{id}"));
+        Ok(self.workflow_document(id))
+    }
+
+    pub(super) fn visible_job(&self, caller: &Caller, id: JobId) -> Result<&Job> {
         let job = self
             .rows
             .jobs

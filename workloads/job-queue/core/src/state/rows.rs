@@ -8,13 +8,16 @@ use quorate_store::{Read, StateError};
 use serde::{Deserialize, Serialize};
 
 use super::State;
-use crate::job::{Idempotency, Job, WorkflowId};
+use super::workflow_rows::{Cron, Workflow};
+use crate::charges::Charges;
+use crate::delivery::Delivery;
+use crate::files::{BlobRow, TokenKey};
+use crate::job::{Job, WorkflowId};
 use crate::machine::{Counters, JobMachine};
 use crate::proto::write::Operation;
 use crate::proto::{Batch, Version, Write};
 use crate::resources::Resources;
 use crate::scheduler::{JobId, Millis};
-use crate::spec::CronSpec;
 use crate::storage::{scan, stored_key};
 
 /// All rows. Unknown rows and fields fail the load, so an older release never drops what a newer one wrote.
@@ -28,6 +31,13 @@ pub struct Rows {
     pub(super) crons: BTreeMap<String, Cron>,
     pub(super) workers: BTreeMap<String, Worker>,
     pub(super) tenants: BTreeMap<String, TenantRow>,
+    // The remaining rows need feature level 2.
+    pub(super) cordons: BTreeMap<String, Cordon>,
+    pub(super) tenant_settings: BTreeMap<String, TenantSettings>,
+    pub(super) charges: BTreeMap<String, Charges>,
+    pub(super) deliveries: BTreeMap<String, Delivery>,
+    pub(super) blobs: BTreeMap<String, BlobRow>,
+    pub(super) token_key: Option<TokenKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,31 +48,12 @@ pub(super) enum RowKey {
     Cron(String),
     Worker(String),
     Tenant(String),
-}
-
-/// Its tasks are the jobs that name it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Workflow {
-    pub tenant: String,
-    pub name: String,
-    pub idempotency: Option<Idempotency>,
-    pub submitted_at: Millis,
-    pub finished_at: Option<Millis>,
-    pub is_cancelled: bool,
-    pub is_suspended: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Cron {
-    pub tenant: String,
-    pub name: String,
-    pub spec: CronSpec,
-    pub next_at: Option<Millis>,
-    pub last_job: Option<JobId>,
-    /// Why the last run submitted no job.
-    pub message: String,
+    Cordon(String),
+    TenantSettings(String),
+    Charges(String),
+    Delivery(String),
+    Blob(String),
+    TokenKey,
 }
 
 /// The registration of an agent. It ends with the agent's lease.
@@ -99,6 +90,27 @@ pub(super) struct QueueUsage {
     pub run_time: Option<Millis>,
 }
 
+/// The administrator's cordon of a worker. It outlasts the worker's registration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Cordon {
+    /// When the jobs that still run there are requeued.
+    pub drain_deadline: Option<Millis>,
+}
+
+/// A tenant as the policy last had it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct TenantSettings {
+    /// The audited settings, by path.
+    pub values: BTreeMap<String, String>,
+    pub added_at: Millis,
+    pub is_removed: bool,
+    /// The last records of earlier tenants with this name.
+    pub usage_start: u64,
+    pub audit_start: u64,
+}
+
 impl Rows {
     /// Reads all rows and their version from a consistent view.
     pub fn load(view: &dyn Read) -> Result<(Version, Self), StateError> {
@@ -128,6 +140,14 @@ impl Rows {
             ["cron", name] => _ = self.crons.insert(name.into(), from_slice(json)?),
             ["worker", name] => _ = self.workers.insert(name.into(), from_slice(json)?),
             ["tenant", name] => _ = self.tenants.insert(name.into(), from_slice(json)?),
+            ["cordon", key] => _ = self.cordons.insert(key.into(), from_slice(json)?),
+            ["tenant-settings", key] => {
+                _ = self.tenant_settings.insert(key.into(), from_slice(json)?)
+            }
+            ["charges", key] => _ = self.charges.insert(key.into(), from_slice(json)?),
+            ["delivery", key] => _ = self.deliveries.insert(key.into(), from_slice(json)?),
+            ["blob", key] => _ = self.blobs.insert(key.into(), from_slice(json)?),
+            ["token-key"] => self.token_key = Some(from_slice(json)?),
             _ => return Err("unknown type of row".into()),
         }
         Ok(())
@@ -150,6 +170,15 @@ impl Rows {
             RowKey::Cron(name) => write(format!("row/cron/{name}"), self.crons.get(name)),
             RowKey::Worker(name) => write(format!("row/worker/{name}"), self.workers.get(name)),
             RowKey::Tenant(name) => write(format!("row/tenant/{name}"), self.tenants.get(name)),
+            RowKey::Cordon(key) => write(format!("row/cordon/{key}"), self.cordons.get(key)),
+            RowKey::TenantSettings(key) => write(
+                format!("row/tenant-settings/{key}"),
+                self.tenant_settings.get(key),
+            ),
+            RowKey::Charges(key) => write(format!("row/charges/{key}"), self.charges.get(key)),
+            RowKey::Delivery(key) => write(format!("row/delivery/{key}"), self.deliveries.get(key)),
+            RowKey::Blob(key) => write(format!("row/blob/{key}"), self.blobs.get(key)),
+            RowKey::TokenKey => write("row/token-key".into(), self.token_key.as_ref()),
         }
     }
 }

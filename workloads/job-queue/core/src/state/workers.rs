@@ -12,6 +12,7 @@ use crate::error::{Error, Result, require};
 use crate::job::{Job, Rank};
 use crate::proto::{Assignment, Exit, ProcessId, SyncRequest, SyncResponse};
 use crate::scheduler::{Millis, Node, workers_needed};
+use crate::spec::mount_names;
 
 /// Further processes start with the next call.
 const MAX_LAUNCH_BYTES: usize = 2 << 20;
@@ -71,6 +72,11 @@ impl State {
             is_draining: request.draining,
         };
         let has_changed = old != Some(&worker);
+        let mounts = mount_names(&request.secrets, &request.volumes);
+        if self.worker_mounts.get(&name) != Some(&mounts) {
+            self.worker_mounts.insert(name.clone(), mounts);
+            self.index_worker(&name);
+        }
         if self.silent_workers.remove(&name) || has_changed {
             self.changed_rows.insert(RowKey::Worker(name.clone()));
             self.rows.workers.insert(name.clone(), worker);
@@ -79,6 +85,7 @@ impl State {
         for report in request.reports {
             self.apply_report(report, |node| node == name);
         }
+        self.set_reported_problem(&name, &request.problem);
         if request.draining && !self.jobs_on_node.contains_key(&name) {
             self.expire_worker(&name);
         }
@@ -156,18 +163,19 @@ impl State {
     /// Removes a worker whose processes are known to have stopped.
     pub fn expire_worker(&mut self, name: &str) {
         for id in self.ranks_on(name).map(|(id, ..)| id).collect::<Vec<_>>() {
-            self.end_rank(
-                id,
-                Exit::interrupted(format!("the lease of worker {name} expired")),
-            );
+            let exit = Exit::interrupted(format!("the lease of worker {name} expired"));
+            self.end_rank(id, exit, true);
         }
         self.rows.workers.remove(name);
         self.silent_workers.remove(name);
+        self.worker_health.remove(name);
+        self.worker_mounts.remove(name);
+        self.renewals.remove(name);
         self.changed_rows.insert(RowKey::Worker(name.into()));
         self.index_worker(name);
     }
 
-    fn index_worker(&mut self, name: &str) {
+    pub(super) fn index_worker(&mut self, name: &str) {
         self.needs_round = true;
         let worker = self.rows.workers.get(name);
         let Some((worker, pool)) =
@@ -187,7 +195,13 @@ impl State {
                 .set(resource, worker.capacity.get(resource).min(*amount));
         }
         node.available = node.capacity.clone();
+        node.mounts = self.worker_mounts.get(name).cloned().unwrap_or_default();
+        node.is_outdated = self.rollout.outdated.contains(name);
+        node.is_out_of_service =
+            self.rows.cordons.contains_key(name) || self.worker_problem(name).is_some();
         node.is_schedulable = !worker.is_draining
+            && !node.is_out_of_service
+            && !self.rollout.draining.contains(name)
             && !self.silent_workers.contains(name)
             && worker.ordinal < self.pool_targets[&pool.name].0;
         self.snapshot.set_node(node);

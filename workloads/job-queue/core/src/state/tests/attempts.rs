@@ -26,7 +26,7 @@ fn a_retry_starts_clean_and_keeps_the_past_attempt() {
 #[test]
 fn backoff_doubles_up_to_ten_minutes_and_ten_attempts_are_listed() {
     for (exit, retries, first) in [(exited(1), 11, 1000), (Exit::interrupted("gone"), 0, 100)] {
-        let mut fixture = Fixture::new();
+        let mut fixture = Fixture::with(json!({ "maxLostAttempts": 12 }));
         let id = fixture.submit(json!({ "retries": retries })).unwrap();
         for earlier in 0..11 {
             fixture.end(0, exit.clone());

@@ -134,3 +134,21 @@ fn rows_of_a_newer_release_fail_the_load() {
         );
     }
 }
+
+#[test]
+fn a_workflow_counts_as_one_finished_job() {
+    let mut fixture = Fixture::new();
+    let earlier = fixture.submit(json!({})).unwrap();
+    let tasks = json!([{ "name": "t", "items": ["a", "b", "c", "d"] }]);
+    let workflow = fixture.workflow(None, tasks).unwrap();
+    for expected in [[true, true], [false, true], [false, false]] {
+        fixture.submit(json!({})).unwrap();
+        while !fixture.running().is_empty() {
+            fixture.exit(1, "");
+        }
+        fixture.wait(15_000);
+        let requests = [Request::GetJob(earlier), Request::GetWorkflow(workflow)];
+        assert_eq!(requests.map(|it| fixture.call(it).is_ok()), expected);
+    }
+    assert_eq!(fixture.state.rows.jobs.len(), 3);
+}

@@ -1,12 +1,22 @@
 //! Scenarios for the leader's state, with one scripted worker. After every step, a state loaded from the store must be equal.
 
 mod attempts;
+mod billing;
 mod crons;
+mod downtime;
 mod explanations;
+mod fan_outs;
+mod feature_level;
+mod files;
 mod history;
+mod job_access;
+mod log_frames;
+mod maintenance;
 mod pods;
 mod queries;
+mod tenants;
 mod validation;
+mod webhooks;
 mod workers;
 mod workflows;
 
@@ -106,12 +116,24 @@ impl Fixture {
     }
 
     fn with(settings: Value) -> Self {
+        Self::at_level(2, settings)
+    }
+
+    fn at_level(level: u32, settings: Value) -> Self {
         let mut state = State::new(Rows::default(), policy(settings), 0);
+        state.set_level(level);
+        state.ensure_token_key(&[7; 32]);
         state.sync_worker(sync_request(1, Vec::new())).unwrap();
         Self {
             state,
             store: MapStore::default(),
         }
+    }
+
+    /// Replaces the state by that of a new leader, after an outage of this length.
+    fn take_over(&mut self, outage: Millis) {
+        let rows = Rows::load(&self.store).unwrap().1;
+        self.state = State::new(rows, self.state.policy.clone(), self.state.now + outage);
     }
 
     fn wait(&mut self, millis: Millis) {
@@ -394,12 +416,6 @@ fn a_workflow_fans_out_passes_outputs_and_reruns_only_what_failed() {
         fixture.task_states(id),
         "Succeeded Succeeded Succeeded Skipped Succeeded Succeeded"
     );
-    fixture.wait(10_000);
-    assert_eq!(
-        fixture.state.rows.jobs.len(),
-        0,
-        "the workflow exceeds maxFinishedJobs"
-    );
 }
 
 #[test]
@@ -600,12 +616,9 @@ fn random_requests_keep_the_state_consistent() {
                         .unwrap()
                 })
                 .collect();
-            let _ = crate::spec::CronSpec {
-                schedule,
-                concurrency_policy: Default::default(),
-                job: Default::default(),
-            }
-            .next_after(0);
+            let cron =
+                from_value::<crate::spec::CronSpec>(json!({ "schedule": schedule, "job": {} }));
+            _ = cron.unwrap().parse_schedule().map(|it| it.next_after(0));
             match rng.u8(..8) {
                 0 => {
                     _ = from_value(json!({ "tasks": tasks.map(with_command) }))

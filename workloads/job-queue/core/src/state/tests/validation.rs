@@ -166,7 +166,6 @@ fn each_field_of_a_task_is_checked() {
         (json!({ "tasks": [] }), "tasks"),
         (json!({ "name": "a b", "tasks": [{ "name": "t" }] }), "name"),
         (json!({ "tasks": [{}] }), "tasks[0].name"),
-        (json!({ "tasks": [{ "name": "old" }] }), "tasks[0].name"),
     ] {
         assert_eq!(check(spec).unwrap(), field);
     }
@@ -194,10 +193,10 @@ fn the_size_of_a_workflow_is_limited_after_fan_out() {
         let task = json!({ "name": "t", "items": vec![1; count], "env": { "A": text(padding) } });
         fixture.workflow(None, json!([task]))
     };
-    // 10,000 jobs pass the workflow's limit, and then meet the tenant's.
-    assert!(matches!(submit(10_000, 0), Err(Error::LimitReached(_))));
-    assert_eq!(invalid_field(submit(10_001, 0)).unwrap(), "tasks");
-    assert_eq!(invalid_field(submit(600, 30_000)).unwrap(), "tasks");
+    // 50,000 jobs pass the workflow's limit, and then meet the tenant's.
+    assert!(matches!(submit(50_000, 0), Err(Error::LimitReached(_))));
+    assert_eq!(invalid_field(submit(50_001, 0)).unwrap(), "tasks");
+    assert_eq!(invalid_field(submit(2400, 30_000)).unwrap(), "tasks");
 }
 
 #[test]
@@ -225,7 +224,7 @@ fn max_jobs_counts_a_tenants_unfinished_jobs_and_applies_to_reruns() {
 #[test]
 fn a_tenant_may_have_128_mib_of_unfinished_specs() {
     let state = Fixture::new().state;
-    let check = |bytes| state.check_limits("a", index::Size { jobs: 1, bytes });
+    let check = |bytes| state.check_limits("a", graph::Size { jobs: 1, bytes });
     assert_eq!(check(128 << 20), Ok(()));
     assert!(matches!(
         check((128 << 20) + 1),

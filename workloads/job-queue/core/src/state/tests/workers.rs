@@ -5,13 +5,13 @@ use super::*;
 type Edit = fn(&mut SyncRequest);
 
 impl Fixture {
-    fn sync(&mut self, edit: Edit) -> Result<()> {
+    pub(super) fn sync(&mut self, edit: Edit) -> Result<()> {
         let mut request = sync_request(1, Vec::new());
         edit(&mut request);
         self.state.sync_worker(request)
     }
 
-    fn nodes(&mut self, field: &str) -> Value {
+    pub(super) fn nodes(&mut self, field: &str) -> Value {
         column(&self.items(Request::ListNodes), field)
     }
 
