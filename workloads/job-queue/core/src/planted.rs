@@ -21,4 +21,8 @@ quorate_planted::bugs! {
     FanOutJoinsEarly,
     /// An attempt ends when its first rank exits.
     GangEndsWithFirstRank,
+    /// Another tenant's reservation keeps a guaranteed job from starting.
+    ReservationBlocksGuaranteedJob,
+    /// Other tenants' guaranteed jobs can overtake a guaranteed gang for ever.
+    GuaranteedGangStarves,
 }

@@ -102,6 +102,11 @@ impl Resources {
                 .all(|(name, amount)| *amount <= capacity.get(name).saturating_sub(used.get(name)))
     }
 
+    /// Whether this request fits into `free`.
+    pub fn fits_in(&self, free: &Self) -> bool {
+        self.pairs(free).all(|(own, free)| own <= free)
+    }
+
     /// How many times this request fits into `free`.
     pub fn count_in(&self, free: &Self) -> u64 {
         self.pairs(free)

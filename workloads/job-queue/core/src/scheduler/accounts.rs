@@ -29,6 +29,21 @@ pub(super) struct WeightedShare {
     total: u64,
 }
 
+/// Which quotas cover a job, on top of what their accounts use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Guarantee {
+    /// It holds against other tenants.
+    pub by_tenant: bool,
+    /// It holds against the tenant's other queues.
+    pub by_queue: bool,
+}
+
+impl Guarantee {
+    pub fn is_any(self) -> bool {
+        self.by_tenant || self.by_queue
+    }
+}
+
 impl Account {
     pub(super) fn new(share: Share, parent: Option<AccountId>, is_configured: bool) -> Self {
         let mut limit = share.quota.clone();
@@ -60,6 +75,27 @@ impl Account {
                 .checked_div(request.get(name))
         });
         counts.min().unwrap_or(u64::MAX)
+    }
+
+    /// Lowers a request to what is left of the limit.
+    pub(super) fn clamp_to_limit(&self, used: &Resources, request: &mut Resources) {
+        for (name, limit) in &self.limit.0 {
+            request.set(
+                name,
+                request.get(name).min(limit.saturating_sub(used.get(name))),
+            );
+        }
+    }
+
+    pub(super) fn has_quota(&self) -> bool {
+        self.quota.iter().next().is_some()
+    }
+
+    /// False only if the quota guarantees no further request of at least this size.
+    pub(super) fn may_guarantee(&self, used: &Resources, least: &Resources) -> bool {
+        self.quota
+            .iter()
+            .any(|(name, quota)| least.get(name).max(1) <= quota.saturating_sub(used.get(name)))
     }
 
     /// Whether the quota covers the dominant resource of a request. `used` includes the request.

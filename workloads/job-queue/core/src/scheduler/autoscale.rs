@@ -1,6 +1,6 @@
 //! Estimates the workers that the running and pending jobs need. Demand beyond a quota does not count.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_wire::job_queue::WorkerPool;
 
@@ -19,8 +19,22 @@ struct Demand<'a> {
     /// In fractions of workers.
     workers: f64,
     schedulable: u32,
+    out_of_service: Vec<&'a str>,
     /// Whether a job could use another worker, and fits on none of the present ones.
     has_blocked_job: bool,
+}
+
+impl Demand<'_> {
+    /// The smallest size at which this many workers are in service.
+    fn size_with(&self, in_service: u32) -> u32 {
+        let names = self.out_of_service.iter();
+        let ordinals: BTreeSet<u32> = names
+            .filter_map(|name| name.rsplit_once('-')?.1.parse().ok())
+            .collect();
+        ordinals
+            .into_iter()
+            .fold(in_service, |size, ordinal| size + u32::from(ordinal < size))
+    }
 }
 
 /// The size of each pool within its bounds. A job counts for the first pools that can run it.
@@ -30,6 +44,7 @@ pub fn workers_needed(snapshot: &Snapshot) -> BTreeMap<String, u32> {
         template: Node::worker(pool, 0),
         workers: 0.0,
         schedulable: 0,
+        out_of_service: Vec::new(),
         has_blocked_job: false,
     };
     let mut pools: Vec<_> = snapshot.policy.worker_pools.iter().map(demand).collect();
@@ -38,7 +53,11 @@ pub fn workers_needed(snapshot: &Snapshot) -> BTreeMap<String, u32> {
             .iter_mut()
             .find(|pool| pool.template.pool == node.pool)
         {
-            pool.workers += used.dominant_share(&node.capacity);
+            if node.is_out_of_service {
+                pool.out_of_service.push(&node.name);
+            } else {
+                pool.workers += used.dominant_share(&node.capacity);
+            }
             pool.schedulable += u32::from(node.is_schedulable);
         }
     }
@@ -47,8 +66,7 @@ pub fn workers_needed(snapshot: &Snapshot) -> BTreeMap<String, u32> {
         .queues()
         .filter(|([_, id], _)| snapshot.accounts[*id].is_configured)
     {
-        for (position, (_, head)) in queue.heads.iter().take(MAX_CLASSES_PER_QUEUE).enumerate() {
-            let class = &queue.pending[head];
+        for (position, class) in queue.heads.values().take(MAX_CLASSES_PER_QUEUE).enumerate() {
             let within_limits = accounts
                 .map(|id| snapshot.accounts[id].count_within_limit(&usage[id], &class.total));
             let jobs = within_limits
@@ -78,7 +96,9 @@ pub fn workers_needed(snapshot: &Snapshot) -> BTreeMap<String, u32> {
         });
         (
             it.pool.name.clone(),
-            size.min(it.pool.max_replicas).max(it.pool.min_replicas),
+            it.size_with(size)
+                .min(it.pool.max_replicas)
+                .max(it.pool.min_replicas),
         )
     });
     sizes.collect()
@@ -118,7 +138,8 @@ fn add_demand(
                 .max(0.0);
             pool.workers += workers;
             ranks -= workers * per_worker;
-            if rank.affinity.is_none() && pool.schedulable < pool.pool.max_replicas {
+            let present = pool.schedulable + pool.out_of_service.len() as u32;
+            if rank.affinity.is_none() && present < pool.pool.max_replicas {
                 pool.has_blocked_job |= std::mem::take(&mut is_blocked);
             }
         }

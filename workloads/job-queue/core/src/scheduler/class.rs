@@ -1,7 +1,7 @@
 //! Scheduling equivalence classes, and the scheduler's basic types.
 
 use super::accounts::AccountId;
-use super::node::Requirements;
+use super::node::{Backend, Requirements};
 use crate::resources::Resources;
 
 /// Job IDs grow in the order of submission.
@@ -26,6 +26,10 @@ pub struct Class {
     pub total: Resources,
     /// The ranks (the processes of a gang) in order, as runs of equal requirements.
     pub ranks: Vec<(Requirements, u32)>,
+    /// The nodes on which attempts failed or were lost, oldest first. They are the last choice.
+    pub avoided_nodes: Vec<usize>,
+    /// Whether outdated nodes are excluded, because a rollout has interrupted the job already.
+    pub needs_upgraded_node: bool,
 }
 
 impl Class {
@@ -47,11 +51,13 @@ impl Class {
             timeout,
             total,
             ranks,
+            avoided_nodes: Vec::new(),
+            needs_upgraded_node: false,
         }
     }
 
-    /// The class of a job that was preempted this often. After the second time it no longer preempts, which bounds the
-    /// preemptions that any set of jobs can cause.
+    /// The class of a job that was preempted this often. After the second time it preempts only to
+    /// reclaim its tenant's quota, which ends cycles of preemptions.
     #[must_use]
     pub fn after_preemptions(self, count: u32) -> Self {
         Self {
@@ -70,6 +76,22 @@ impl Class {
         self.ranks
             .iter()
             .flat_map(|(requirements, count)| std::iter::repeat_n(requirements, *count as usize))
+    }
+
+    pub(super) fn tenant(&self) -> AccountId {
+        self.accounts[0]
+    }
+
+    pub(super) fn first_rank(&self) -> &Requirements {
+        &self.ranks[0].0
+    }
+
+    pub(super) fn runs_pods(&self) -> bool {
+        self.first_rank().backend == Backend::Kubernetes
+    }
+
+    pub(super) fn is_delegated(&self) -> bool {
+        self.ranks.iter().all(|(rank, _)| rank.is_delegated)
     }
 
     pub(super) fn is_gang(&self) -> bool {

@@ -1,50 +1,20 @@
-//! Says why a job is pending, or why it could never start. Messages name no job or node of another tenant.
+//! Says why a job is pending. Messages name no job or node of another tenant.
 
 use std::cmp::Reverse;
 
 use quorate_wire::job_queue::Amounts;
-use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::accounts::AccountId;
+use super::blocker::Blocker;
 use super::class::{Class, JobId, Millis, NEVER};
+use super::feasibility::{limit_message, missing_toleration, no_match};
 use super::ledger::{Free, Ledger};
-use super::node::{Backend, Mismatch, Node, Requirements};
+use super::node::Requirements;
+use super::order::Candidate;
 use super::placement::{Choice, place};
 use super::reservation::{earliest_fit, earliest_quota};
 use super::round::{Decision, Round};
 use super::snapshot::Snapshot;
 use crate::resources::Resources;
-
-/// What keeps a job from starting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum Blocker {
-    /// The limit of its queue or tenant.
-    Quota,
-    /// No node has enough free resources.
-    Capacity,
-    /// Not all of its ranks fit at once.
-    Gang,
-    /// Every matching node has a taint that it does not tolerate.
-    Taint,
-    /// No node matches its selector.
-    Selector,
-    /// Its affinity or anti-affinity excludes the nodes with room.
-    Affinity,
-    /// The free resources are reserved for an earlier job.
-    Reservation,
-    /// Its victims are still stopping.
-    Preemption,
-    /// Its queue is not configured, or the scheduler has not reached it there.
-    Queue,
-    /// A task that it depends on has not finished.
-    Dependency,
-    /// It waits for its next retry.
-    Backoff,
-    /// It is suspended.
-    Suspended,
-}
 
 /// Why a job is not running.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,7 +40,7 @@ pub fn explain(
     let queue = &snapshot.queues[&class.queue()];
     let mut round = Round::new(snapshot, now, 0);
     round.run(Some(class));
-    let starving = queue.starving(&snapshot.policy, now);
+    let starving = queue.starving(&snapshot.policy, now).map(|(id, _)| id);
     let order = |id: JobId, class: &Class| (starving != Some(id), Reverse(class.priority), id);
     let ahead = queue
         .pending
@@ -88,12 +58,21 @@ pub fn explain(
             Some(now),
         )
     } else if round.placed.contains_key(&id) {
-        let start = now + snapshot.policy.grace_period_seconds * 1000;
+        let is_nomination = |it: &Decision| matches!(it, Decision::Nominate(job, _) if *job == id);
+        let is_nominated =
+            snapshot.nominations.contains_key(&id) || round.plan.iter().any(is_nomination);
+        let (wait, reason) = match round.preemption.deferred_for {
+            _ if is_nominated => (0, "the jobs that it preempts are stopping"),
+            0 => (0, "other jobs are stopping"),
+            wait => (
+                wait,
+                "it preempts other jobs once they have run for minRunSeconds",
+            ),
+        };
         (
             Some(Blocker::Preemption),
-            "the jobs that it preempts are stopping, and their resources are reserved for it"
-                .into(),
-            Some(start),
+            format!("{reason}, and their resources are reserved for it"),
+            Some(now + wait + snapshot.policy.grace_period_seconds * 1000),
         )
     } else if !snapshot.accounts[class.queue()].is_configured {
         (
@@ -102,11 +81,19 @@ pub fn explain(
             None,
         )
     } else {
-        let (blocker, message) = diagnose(snapshot, &round, class, now);
+        let job = round.candidate(id, class);
+        let (blocker, mut message) = diagnose(snapshot, &round, job, now);
+        if class.is_gang()
+            && matches!(blocker, Blocker::Gang | Blocker::Reservation)
+            && !job.guarantee.by_tenant
+            && snapshot.policy.tenants.len() > 1
+        {
+            message += "; it borrows beyond its tenant's guaranteed quota, so it may wait while other tenants' jobs start";
+        }
         (
             Some(blocker),
             message,
-            expected_start(snapshot, &round, class, &ahead, now, run_time),
+            expected_start(snapshot, &round, job, &ahead, now, run_time),
         )
     };
     Some(Explanation {
@@ -120,10 +107,10 @@ pub fn explain(
 fn diagnose(
     snapshot: &Snapshot,
     round: &Round<'_>,
-    class: &Class,
+    job: Candidate<'_>,
     now: Millis,
 ) -> (Blocker, String) {
-    let ledgers = [&round.held, &round.planned];
+    let (class, ledgers) = (job.class, [&round.held, &round.planned]);
     if let Some(message) = ledgers
         .iter()
         .find_map(|ledger| quota_message(snapshot, class, ledger))
@@ -133,7 +120,7 @@ fn diagnose(
     if let Err(rank) = place(snapshot, class, &ledgers, Choice::First) {
         return diagnose_nodes(snapshot, class, rank, ledgers);
     }
-    match reservation_holder(snapshot, round, class, now) {
+    match reservation_holder(snapshot, round, job, now) {
         Some(holder) => {
             let is_own = snapshot.pending[&holder].accounts[0] == class.accounts[0];
             let holder = if is_own {
@@ -141,11 +128,13 @@ fn diagnose(
             } else {
                 "another tenant's job".into()
             };
+            let reason = match class.timeout {
+                Some(_) => "its timeoutSeconds is too long for it to run first",
+                None => "without timeoutSeconds it cannot run first",
+            };
             (
                 Blocker::Reservation,
-                format!(
-                    "the free resources are reserved for {holder}; a job may use them only if timeouts show that it ends in time"
-                ),
+                format!("the free resources are reserved for {holder}; {reason}"),
             )
         }
         None => (
@@ -158,20 +147,18 @@ fn diagnose(
 fn reservation_holder(
     snapshot: &Snapshot,
     round: &Round<'_>,
-    class: &Class,
+    job: Candidate<'_>,
     now: Millis,
 ) -> Option<JobId> {
+    let class = job.class;
     let (end, mut ledgers) = (class.latest_end(now), vec![&round.held, &round.planned]);
-    let of_nodes = round
-        .reservations
-        .overlapping(class, end)
-        .find(|(_, ledger)| {
-            ledgers.push(ledger);
-            place(snapshot, class, &ledgers, Choice::First).is_err()
-        });
+    let of_nodes = round.reservations.nodes_for(job, end).find(|(_, ledger)| {
+        ledgers.push(ledger);
+        place(snapshot, class, &ledgers, Choice::First).is_err()
+    });
     round
         .reservations
-        .quota_holder(snapshot, class, end)
+        .quota_holder(snapshot, job, end)
         .or(of_nodes.map(|(job, _)| job))
 }
 
@@ -184,58 +171,40 @@ fn quota_message(snapshot: &Snapshot, class: &Class, ledger: &Ledger) -> Option<
     ))
 }
 
-fn limit_message(snapshot: &Snapshot, class: &Class, id: AccountId, resource: &str) -> String {
-    let account = &snapshot.accounts[id];
-    let level = if account.parent.is_some() {
-        "queue"
-    } else {
-        "tenant"
-    };
-    let [needed, limit] = [class.total.get(resource), account.limit.get(resource)]
-        .map(|amount| Amounts::format(resource, amount));
-    format!(
-        "it needs {resource}={needed}, but {level} {} has a quota limit of {limit}",
-        account.share.name
-    )
-}
-
-/// Why none of the nodes passes the rank's filters. `None` if one does.
-fn no_match<'n>(
-    tenant: &str,
+/// Why the rank could not start even if the nodes were idle, if a filter is the cause.
+fn diagnose_filters(
+    snapshot: &Snapshot,
+    class: &Class,
     rank: &Requirements,
-    nodes: impl Iterator<Item = &'n Node>,
 ) -> Option<(Blocker, String)> {
-    let mismatches: Option<Vec<_>> = nodes
-        .map(|node| Some((rank.mismatch(tenant, node)?, node)))
-        .collect();
-    Some(
-        match mismatches?
-            .into_iter()
-            .max_by_key(|(mismatch, _)| *mismatch)
-        {
-            Some((Mismatch::Taint, node)) => {
-                let key = &rank.untolerated(node)?.key;
-                (
-                    Blocker::Taint,
-                    format!(
-                        "every matching node has a taint that it does not tolerate, such as {key}"
-                    ),
-                )
-            }
-            Some((Mismatch::Selector, _)) => (
-                Blocker::Selector,
-                "no node matches its nodeSelector and nodeAffinity".into(),
-            ),
-            _ if rank.backend == Backend::Worker => (
-                Blocker::Capacity,
-                "no worker is available to its tenant".into(),
-            ),
-            _ => (
-                Blocker::Capacity,
-                "no Kubernetes node is available; see the JobQueue's conditions".into(),
-            ),
-        },
-    )
+    let tenant = snapshot.tenant_name(class);
+    let matching = snapshot
+        .nodes
+        .iter()
+        .filter(|node| rank.allows(tenant, node) && rank.resources.fits_in(&node.capacity));
+    let usable = matching.clone().filter(|node| node.is_schedulable);
+    let mounted = usable
+        .clone()
+        .filter(|node| rank.mounts.is_subset(&node.mounts));
+    let message = if matching.count() == 0 {
+        let nodes = snapshot.nodes.iter().filter(|node| node.is_schedulable);
+        return no_match(tenant, rank, nodes.clone()).or_else(|| {
+            let message = missing_toleration(tenant, rank, 1, nodes.map(|node| (node, 1)))?;
+            Some((Blocker::Taint, message))
+        });
+    } else if usable.count() == 0 {
+        "every node that could run it is cordoned, draining, unhealthy or unreachable".into()
+    } else if mounted.clone().count() == 0 {
+        let mounts = Vec::from_iter(rank.mounts.iter().map(String::as_str)).join(", ");
+        format!(
+            "no worker of its tenant has mounted {mounts}; workers mount what spec.tenants grants when they restart"
+        )
+    } else if class.needs_upgraded_node && mounted.clone().all(|node| node.is_outdated) {
+        "a rollout has interrupted it once, so it waits for an upgraded worker".into()
+    } else {
+        return None;
+    };
+    Some((Blocker::Capacity, message))
 }
 
 fn diagnose_nodes(
@@ -244,8 +213,7 @@ fn diagnose_nodes(
     rank: &Requirements,
     ledgers: [&Ledger; 2],
 ) -> (Blocker, String) {
-    let schedulable = snapshot.nodes.iter().filter(|node| node.is_schedulable);
-    if let Some(blocked) = no_match(snapshot.tenant_name(class), rank, schedulable) {
+    if let Some(blocked) = diagnose_filters(snapshot, class, rank) {
         return blocked;
     }
     let (mut fitting, mut allowed, mut most_free) = (0, 0, Resources::default());
@@ -291,7 +259,7 @@ fn diagnose_nodes(
 fn expected_start(
     snapshot: &Snapshot,
     round: &Round<'_>,
-    class: &Class,
+    job: Candidate<'_>,
     ahead: &[&Class],
     now: Millis,
     run_time: impl Fn(&Class) -> Option<Millis>,
@@ -311,8 +279,9 @@ fn expected_start(
         }
         (at != NEVER).then_some(at)
     };
+    let class = job.class;
     let mut start = room_at(class)?;
-    if let Some(holder) = reservation_holder(snapshot, round, class, now) {
+    if let Some(holder) = reservation_holder(snapshot, round, job, now) {
         start = start.max(room_at(&snapshot.pending[&holder])?);
     }
     let share = |resources: &Resources| resources.dominant_share(&snapshot.total);
@@ -326,73 +295,4 @@ fn expected_start(
         .map(|class| Some(share(&class.total) * run_time(class)? as f64))
         .sum();
     Some(start.saturating_add((work? / rate) as Millis))
-}
-
-/// Checks that a job could start if all pools were at their maximum and idle.
-///
-/// # Errors
-/// The reason why it could not.
-pub fn check_feasible(snapshot: &Snapshot, class: &Class) -> Result<(), String> {
-    for id in class.accounts {
-        if let Some(resource) = snapshot.accounts[id].exceeded(&Resources::default(), &class.total)
-        {
-            return Err(limit_message(snapshot, class, id, resource));
-        }
-    }
-    let tenant = snapshot.tenant_name(class);
-    let pools = snapshot
-        .policy
-        .worker_pools
-        .iter()
-        .filter(|pool| pool.max_replicas > 0);
-    let pools: Vec<_> = pools
-        .map(|pool| (Node::worker(pool, 0), u64::from(pool.max_replicas)))
-        .collect();
-    for (rank, count) in &class.ranks {
-        let nodes: Vec<_> = match rank.backend {
-            Backend::Worker => {
-                if let Some((_, message)) =
-                    no_match(tenant, rank, pools.iter().map(|(node, _)| node))
-                {
-                    return Err(message);
-                }
-                pools
-                    .iter()
-                    .filter(|(node, _)| rank.allows(tenant, node))
-                    .map(|(node, count)| (node, *count))
-                    .collect()
-            }
-            // The labels and taints of these nodes change at run time, so only their sizes count.
-            Backend::Kubernetes => snapshot
-                .nodes
-                .iter()
-                .filter(|node| node.backend == rank.backend)
-                .map(|node| (node, 1))
-                .collect(),
-        };
-        let counts = nodes
-            .iter()
-            .map(|(node, nodes)| (Free::whole(node).count_ranks(rank), *nodes));
-        let fitting = match rank.affinity {
-            Some(_) => counts.map(|(ranks, _)| ranks).max().unwrap_or(0),
-            None => counts.fold(0, |sum: u64, (ranks, nodes)| {
-                sum.saturating_add(ranks.saturating_mul(nodes))
-            }),
-        };
-        match nodes.iter().map(|(node, _)| &node.capacity).max() {
-            Some(largest) if fitting == 0 => {
-                return Err(format!(
-                    "it needs {} on one node, and the largest has {largest}",
-                    rank.resources
-                ));
-            }
-            Some(_) if fitting < u64::from(*count) => {
-                return Err(format!(
-                    "it needs {count} replicas at once, and at most {fitting} fit"
-                ));
-            }
-            _ => {}
-        }
-    }
-    Ok(())
 }

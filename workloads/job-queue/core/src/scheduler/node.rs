@@ -1,12 +1,15 @@
 //! Nodes, and the filters that do not depend on their load: backend, dedication, selectors and taints.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_wire::job_queue::WorkerPool;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::resources::Resources;
+
+/// The node of a delegated rank that was admitted without room on any real node.
+pub const UNBOUND_NODE: &str = "node/";
 
 /// What runs a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,6 +42,12 @@ pub struct Node {
     pub tenant: Option<String>,
     /// False while it is cordoned or unreachable.
     pub is_schedulable: bool,
+    /// Whether it is cordoned or unhealthy, so that its pool needs another worker in its place.
+    pub is_out_of_service: bool,
+    /// Whether a rollout is going to restart it. Jobs prefer other nodes.
+    pub is_outdated: bool,
+    /// The Secrets and volumes that a worker has mounted.
+    pub mounts: BTreeSet<String>,
 }
 
 impl Node {
@@ -65,6 +74,7 @@ impl Node {
                 .collect(),
             tenant: pool.tenant.clone(),
             is_schedulable: true,
+            ..Self::default()
         }
     }
 }
@@ -174,6 +184,12 @@ pub struct Requirements {
     pub affinity: Option<String>,
     /// No two running processes of this group share a node.
     pub anti_affinity: Option<String>,
+    /// Whether kube-scheduler picks the node. The slot is then provisional, or [`UNBOUND_NODE`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_delegated: bool,
+    /// The Secrets and volumes that its worker must have. Only dedicated pools have any.
+    #[serde(skip)]
+    pub mounts: BTreeSet<String>,
 }
 
 /// The first filter that rejects a node. A later variant is closer to a match.
@@ -181,6 +197,7 @@ pub struct Requirements {
 pub(super) enum Mismatch {
     Backend,
     Tenant,
+    SharedPool,
     Selector,
     Taint,
 }
@@ -195,6 +212,8 @@ impl Requirements {
             Some(Mismatch::Backend)
         } else if node.tenant.as_ref().is_some_and(|owner| owner != tenant) {
             Some(Mismatch::Tenant)
+        } else if node.tenant.is_none() && !self.mounts.is_empty() {
+            Some(Mismatch::SharedPool)
         } else if !self.selector_terms.is_empty() && !self.selector_terms.iter().any(matches) {
             Some(Mismatch::Selector)
         } else {

@@ -11,6 +11,10 @@ use super::snapshot::Snapshot;
 /// How many fitting nodes are scored. A larger cluster is sampled, as kube-scheduler does.
 const MAX_SCORED_NODES: usize = 100;
 
+/// Why a node is a last choice: its position among the job's avoided nodes, then whether it is
+/// outdated. It outweighs any score.
+type Penalty = (Option<usize>, bool);
+
 /// How to choose among the nodes that fit.
 #[derive(Clone, Copy)]
 pub(super) enum Choice<'a> {
@@ -42,8 +46,12 @@ pub(super) fn place<'c>(
     for (rank, count) in &class.ranks {
         let request = &rank.resources;
         let score = |node: usize, free: &Free| match choice {
-            Choice::First => Score::default(),
-            Choice::Best { scorer, .. } => scorer.score(&nodes[node], free, request),
+            Choice::First => Default::default(),
+            Choice::Best { scorer, .. } => {
+                let avoided = class.avoided_nodes.iter().rposition(|it| *it == node);
+                let penalty: Penalty = (avoided, nodes[node].is_outdated);
+                (penalty, scorer.score(&nodes[node], free, request))
+            }
         };
         let together = if rank.affinity.is_some() {
             u64::from(*count)
@@ -57,9 +65,12 @@ pub(super) fn place<'c>(
             };
             ledgers.iter().all(fits) && snapshot.is_eligible(class, rank, *node)
         });
-        let mut candidates: Vec<(Score, usize, Free)> = Vec::new();
+        let mut candidates: Vec<((Penalty, Score), usize, Free)> = Vec::new();
         for _ in 0..u64::from(*count) / together {
-            while candidates.len() < sample
+            // The sample grows until it has a node without a penalty.
+            let is_preferred = |(penalty, _): (Penalty, Score)| penalty == Penalty::default();
+            let mut has_preferred = candidates.iter().any(|it| is_preferred(it.0));
+            while (candidates.len() < sample || !has_preferred)
                 && let Some(node) = unseen.next()
             {
                 let free = left
@@ -67,7 +78,9 @@ pub(super) fn place<'c>(
                     .cloned()
                     .unwrap_or_else(|| Free::of(&nodes[node], node, ledgers));
                 if free.count_ranks(rank) >= together {
-                    candidates.push((score(node, &free), node, free));
+                    let score = score(node, &free);
+                    has_preferred |= is_preferred(score);
+                    candidates.push((score, node, free));
                 }
             }
             let best =

@@ -1,15 +1,16 @@
 //! The scheduler's input: nodes, accounts, and pending and running jobs. It is updated in place between rounds.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_wire::job_queue::{Policy, Share};
+use quorate_wire::job_queue::{Policy, Scoring, Share};
 
-use super::accounts::{Account, AccountId, WeightedShare};
+use super::accounts::{Account, AccountId, Guarantee, WeightedShare};
 use super::class::{Class, JobId, Millis, Slot};
 use super::ledger::{Ledger, NodeUsage};
-use super::node::{Node, Requirements};
+use super::node::{Node, Requirements, UNBOUND_NODE};
+use super::queue::Queue;
+use super::scoring::RequestCounts;
 use crate::resources::Resources;
 
 /// A job that holds resources.
@@ -28,75 +29,8 @@ pub struct Running {
 }
 
 impl Running {
-    /// The minimum run time doubles with each preemption, so every job eventually gets enough time to finish.
-    pub(super) fn is_preemptible(&self, policy: &Policy, now: Millis) -> bool {
-        let min_run = (policy.min_run_seconds * 1000).saturating_mul(1 << self.preemptions.min(32));
-        !self.is_stopping && now.saturating_sub(self.started_at) >= min_run
-    }
-
     fn end_key(&self, id: JobId) -> (Millis, Millis, JobId) {
         (self.class.latest_end(self.started_at), self.started_at, id)
-    }
-}
-
-/// The order of jobs within a queue.
-pub(super) type Position = (Reverse<i32>, JobId);
-
-/// The jobs of one queue.
-#[derive(Clone, Debug, Default)]
-pub struct Queue {
-    pub(super) pending: BTreeMap<JobId, Arc<Class>>,
-    pub(super) classes: BTreeMap<Arc<Class>, BTreeSet<JobId>>,
-    /// The first job of each class.
-    pub(super) heads: BTreeSet<Position>,
-    /// The priority of each running job.
-    pub(super) running: BTreeSet<(i32, JobId)>,
-    /// The oldest pending job, and since when it has been the oldest.
-    pub oldest: Option<(JobId, Millis)>,
-}
-
-impl Queue {
-    /// The number of pending jobs.
-    pub fn pending_jobs(&self) -> usize {
-        self.pending.len()
-    }
-
-    /// The number of running jobs.
-    pub fn running_jobs(&self) -> usize {
-        self.running.len()
-    }
-
-    /// The sum of the pending jobs' requests.
-    pub fn demand(&self) -> Resources {
-        let mut demand = Resources::default();
-        for (class, jobs) in &self.classes {
-            demand.add_times(&class.total, jobs.len() as u64);
-        }
-        demand
-    }
-
-    /// The job that goes first because it has been the oldest for too long.
-    pub(super) fn starving(&self, policy: &Policy, now: Millis) -> Option<JobId> {
-        let (id, since) = self.oldest?;
-        (now.saturating_sub(since) >= policy.starvation_seconds * 1000
-            && self.pending.contains_key(&id))
-        .then_some(id)
-    }
-
-    fn change_class(
-        &mut self,
-        class: &Arc<Class>,
-        change: impl FnOnce(&mut BTreeSet<JobId>) -> bool,
-    ) {
-        let jobs = self.classes.entry(class.clone()).or_default();
-        if let Some(head) = jobs.first() {
-            self.heads.remove(&(Reverse(class.priority), *head));
-        }
-        change(jobs);
-        match jobs.first() {
-            Some(head) => _ = self.heads.insert((Reverse(class.priority), *head)),
-            None => _ = self.classes.remove(class),
-        }
     }
 }
 
@@ -106,10 +40,10 @@ pub struct Snapshot {
     pub(super) policy: Arc<Policy>,
     /// A removed node keeps its index, without capacity.
     pub(super) nodes: Vec<Node>,
-    node_indexes: BTreeMap<String, usize>,
+    pub(super) node_indexes: BTreeMap<String, usize>,
     pub(super) total: Resources,
     pub(super) accounts: Vec<Account>,
-    account_ids: BTreeMap<(Option<AccountId>, String), AccountId>,
+    account_ids: BTreeMap<Option<AccountId>, BTreeMap<String, AccountId>>,
     pub(super) queues: BTreeMap<AccountId, Queue>,
     pub(super) pending: BTreeMap<JobId, Arc<Class>>,
     /// The slots that preemptors have reserved.
@@ -121,8 +55,8 @@ pub struct Snapshot {
     pub(super) held: Ledger,
     /// The jobs that are not stopping.
     pub(super) active: Ledger,
-    /// The number of pending and running ranks by request.
-    pub(super) request_counts: BTreeMap<Resources, u64>,
+    /// Empty unless fragmentation is scored.
+    pub(super) request_counts: RequestCounts,
 }
 
 impl Snapshot {
@@ -147,7 +81,9 @@ impl Snapshot {
             self.queues.insert(id, Queue::default());
         }
         self.account_ids
-            .insert((account.parent, account.share.name.clone()), id);
+            .entry(account.parent)
+            .or_default()
+            .insert(account.share.name.clone(), id);
         self.accounts.push(account);
         self.held.accounts.push(Resources::default());
         self.active.accounts.push(Resources::default());
@@ -156,7 +92,11 @@ impl Snapshot {
 
     /// The accounts of a queue. Those that the policy lacks are added as not configured.
     pub fn account_ids(&mut self, tenant: &str, queue: &str) -> [AccountId; 2] {
-        let mut id = |parent, name: &str| match self.account_ids.get(&(parent, name.to_owned())) {
+        let mut id = |parent, name: &str| match self
+            .account_ids
+            .get(&parent)
+            .and_then(|ids| ids.get(name))
+        {
             Some(id) => *id,
             None => self.add_account(Account::new(
                 Share {
@@ -206,12 +146,10 @@ impl Snapshot {
     pub fn add_pending(&mut self, id: JobId, class: Arc<Class>, nomination: Vec<Slot>) {
         self.count_requests(&class, u64::saturating_add);
         let queue = self.queues.entry(class.queue()).or_default();
-        let class = queue
-            .classes
-            .get_key_value(&class)
-            .map_or(class, |(shared, _)| shared.clone());
-        queue.change_class(&class, |jobs| jobs.insert(id));
-        queue.pending.insert(id, class.clone());
+        let class = queue.add_pending(id, class);
+        if class.is_delegated() {
+            self.node_index(UNBOUND_NODE);
+        }
         self.pending.insert(id, class);
         if !nomination.is_empty() {
             self.nominations.insert(id, nomination);
@@ -240,8 +178,7 @@ impl Snapshot {
         if let Some(class) = self.pending.remove(&id) {
             self.count_requests(&class, u64::saturating_sub);
             let queue = self.queues.entry(class.queue()).or_default();
-            queue.change_class(&class, |jobs| jobs.remove(&id));
-            queue.pending.remove(&id);
+            queue.remove_pending(id);
             self.nominations.remove(&id);
         }
         if let Some(job) = self.running.remove(&id) {
@@ -259,17 +196,8 @@ impl Snapshot {
     }
 
     fn count_requests(&mut self, class: &Class, combine: fn(u64, u64) -> u64) {
-        for (rank, count) in &class.ranks {
-            match combine(
-                self.request_counts
-                    .get(&rank.resources)
-                    .copied()
-                    .unwrap_or(0),
-                u64::from(*count),
-            ) {
-                0 => self.request_counts.remove(&rank.resources),
-                sum => self.request_counts.insert(rank.resources.clone(), sum),
-            };
+        if self.policy.scoring == Scoring::LeastFragmentation {
+            self.request_counts.change(class, combine);
         }
     }
 
@@ -352,7 +280,24 @@ impl Snapshot {
     }
 
     pub(super) fn is_eligible(&self, class: &Class, rank: &Requirements, node: usize) -> bool {
-        self.nodes[node].is_schedulable && rank.allows(self.tenant_name(class), &self.nodes[node])
+        let node = &self.nodes[node];
+        node.is_schedulable
+            && !(node.is_outdated && class.needs_upgraded_node)
+            && rank.allows(self.tenant_name(class), node)
+            && rank.mounts.is_subset(&node.mounts)
+    }
+
+    /// The guarantee of a job that `ledger` does not include.
+    pub(super) fn guarantee(&self, class: &Class, ledger: &Ledger) -> Guarantee {
+        let [by_tenant, by_queue] = class.accounts.map(|id| {
+            let mut used = ledger.accounts[id].clone();
+            used.add(&class.total);
+            self.accounts[id].guarantees(&class.total, &used, &self.total)
+        });
+        Guarantee {
+            by_tenant,
+            by_queue,
+        }
     }
 
     pub(super) fn weighted_share(&self, account: AccountId, ledger: &Ledger) -> WeightedShare {

@@ -77,3 +77,18 @@ fn different_pending_jobs_share_one_quota() {
     cluster.run_until(SECOND);
     assert_eq!(workers_needed(&cluster.snapshot)["w"], 3);
 }
+
+#[test]
+fn a_worker_that_is_out_of_service_is_replaced_while_there_is_demand() {
+    for (jobs, broken, needed) in [(0, 0, 2), (1, 0, 2), (2, 0, 3), (2, 1, 3), (1, 1, 2)] {
+        let pools =
+            json!([{ "name": "w", "minReplicas": 2, "maxReplicas": 9, "capacity": { "cpu": 1 } }]);
+        let mut cluster = cluster(0, json!({}), json!({ "workerPools": pools }));
+        cluster.change_node(broken, |node| {
+            (node.is_schedulable, node.is_out_of_service) = (false, true)
+        });
+        cluster.add(jobs, "a", json!({}), HOUR);
+        cluster.run_until(SECOND);
+        assert_eq!(workers_needed(&cluster.snapshot)["w"], needed);
+    }
+}

@@ -43,7 +43,8 @@ fn a_blocked_job_reports_the_free_capacity() {
         let id = cluster.add(1, "a", fields, HOUR)[0];
         cluster.run_until(SECOND);
         let why = cluster.why(id);
-        assert_eq!((why.blocker, &*why.message), (Some(blocker), message));
+        assert_eq!(why.blocker, Some(blocker));
+        assert_eq!(why.message.split("; it borrows").next(), Some(message));
     }
 }
 
@@ -114,7 +115,11 @@ fn a_job_is_feasible_if_it_fits_on_idle_pools_of_maximum_size() {
     let mut cluster = cluster(0, json!({}), settings);
     for (tenant, fields, reason) in [
         ("a", json!({ "replicas": 8 }), None),
-        ("a", json!({ "replicas": 9 }), Some("at most 8 fit")),
+        (
+            "a",
+            json!({ "replicas": 9 }),
+            Some("add a toleration for ssd"),
+        ),
         (
             "a",
             json!({ "replicas": 10 }),
@@ -123,18 +128,28 @@ fn a_job_is_feasible_if_it_fits_on_idle_pools_of_maximum_size() {
         ("a", json!({ "replicas": 4, "affinity": "g" }), None),
         (
             "a",
-            json!({ "replicas": 5, "affinity": "g" }),
+            json!({ "replicas": 5, "affinity": "g", "nodeSelector": { "pool": "w" } }),
             Some("at most 4 fit"),
         ),
         (
             "a",
-            json!({ "replicas": 3, "antiAffinity": "g" }),
+            json!({ "replicas": 4, "antiAffinity": "g" }),
             Some("at most 2 fit"),
         ),
         (
             "a",
             json!({ "resources": { "cpu": 5 } }),
+            Some("add a toleration for ssd"),
+        ),
+        (
+            "a",
+            json!({ "resources": { "gpu": 1 } }),
             Some("the largest has cpu=4"),
+        ),
+        (
+            "a",
+            json!({ "resources": { "gpu": 1 }, "image": "x" }),
+            None,
         ),
         (
             "a",
@@ -151,5 +166,36 @@ fn a_job_is_feasible_if_it_fits_on_idle_pools_of_maximum_size() {
             (Err(message), Some(reason)) => assert!(message.ends_with(reason), "{message}"),
             (result, _) => assert_eq!(result.err().as_deref(), reason),
         }
+    }
+}
+
+#[test]
+fn a_filter_is_not_reported_as_a_lack_of_free_capacity() {
+    let taint: fn(&mut Node) = |node| {
+        let (key, value, effect) = ("big".into(), String::new(), "NoSchedule".into());
+        node.taints.push(Taint { key, value, effect });
+    };
+    for (change, message) in [
+        (taint, "add a toleration for big"),
+        (|node| node.is_schedulable = false, "is cordoned"),
+        (|node| node.mounts.clear(), "has mounted secret/s"),
+        (
+            |node| node.is_outdated = true,
+            "waits for an upgraded worker",
+        ),
+    ] {
+        let pools = [("small", 1), ("big", 4)].map(|(name, cpu)| json!({ "name": name, "minReplicas": 1, "capacity": { "cpu": cpu }, "tenant": "a" }));
+        let mut cluster = cluster(0, json!({}), json!({ "workerPools": pools }));
+        cluster.change_node(1, |node| _ = node.mounts.insert("secret/s".into()));
+        cluster.change_node(1, change);
+        let id = cluster.add(1, "a", json!({ "resources": { "cpu": 2 } }), HOUR)[0];
+        cluster.class_mut(id).needs_upgraded_node = true;
+        cluster.class_mut(id).ranks[0]
+            .0
+            .mounts
+            .insert("secret/s".into());
+        cluster.run_until(SECOND);
+        let why = cluster.why(id);
+        assert!(why.message.contains(message), "{why:?}");
     }
 }

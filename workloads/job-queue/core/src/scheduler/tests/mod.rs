@@ -2,7 +2,9 @@
 
 mod autoscaling;
 mod explanations;
+mod guarantees;
 mod placement;
+mod pods;
 mod preemption;
 mod reservations;
 
@@ -39,6 +41,17 @@ impl Replay {
         (0..count)
             .map(|_| self.submit(self.now, tenant, &spec, duration))
             .collect()
+    }
+
+    /// The class of a job that has not arrived yet.
+    fn class_mut(&mut self, id: JobId) -> &mut Class {
+        std::sync::Arc::make_mut(&mut self.jobs.get_mut(&id).unwrap().class)
+    }
+
+    fn change_node(&mut self, index: usize, change: impl FnOnce(&mut Node)) {
+        let mut node = self.snapshot.nodes[index].clone();
+        change(&mut node);
+        self.snapshot.set_node(node);
     }
 
     fn running(&self, jobs: &[JobId]) -> usize {

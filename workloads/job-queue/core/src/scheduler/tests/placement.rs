@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::scheduler::ledger::Free;
+use crate::scheduler::round::Round;
 
 #[test]
 fn expressions_and_tolerations_match_as_in_kubernetes() {
@@ -128,5 +129,60 @@ fn only_a_cluster_of_over_100_nodes_is_sampled() {
         let jobs = cluster.add(10, "a", json!({}), HOUR);
         cluster.run_until(1);
         assert_eq!(cluster.nodes_of(&jobs) != Vec::from_iter(0..10), is_sampled);
+    }
+}
+
+#[test]
+fn outdated_nodes_and_those_of_failed_attempts_are_the_last_choice() {
+    for (needs_upgraded_node, nodes) in [(false, &[3, 2, 1, 0][..]), (true, &[3, 1, 0])] {
+        let mut cluster = cluster(4, json!({ "cpu": 1 }), json!({}));
+        cluster.change_node(2, |node| node.is_outdated = true);
+        let jobs = cluster.add(4, "a", json!({}), HOUR);
+        for id in &jobs {
+            cluster.class_mut(*id).avoided_nodes = vec![1, 0];
+            cluster.class_mut(*id).needs_upgraded_node = needs_upgraded_node;
+        }
+        cluster.run_until(SECOND);
+        assert_eq!(cluster.nodes_of(&jobs), nodes);
+    }
+}
+
+#[test]
+fn a_sample_includes_the_only_upgraded_node() {
+    let mut cluster = cluster(400, json!({ "cpu": 8 }), json!({}));
+    (0..399).for_each(|at| cluster.change_node(at, |node| node.is_outdated = true));
+    let jobs = cluster.add(8, "a", json!({}), HOUR);
+    cluster.run_until(1);
+    assert_eq!(cluster.nodes_of(&jobs), [399; 8]);
+}
+
+#[test]
+fn a_round_visits_few_of_many_distinct_requests_and_finds_the_one_that_fits() {
+    // The backlog waits for nodes, for quota, and behind a reservation of each.
+    for (capacity, quota, first_cpu) in [(2, 99, 1), (99, 2, 1), (4, 99, 4), (99, 4, 4)] {
+        let settings = json!({
+            "tenants": [{ "name": "a", "quota": { "cpu": quota } }],
+            "workerPools": [
+                { "name": "w", "minReplicas": 1, "capacity": { "cpu": capacity, "memory": "1Gi" } },
+                { "name": "idle", "minReplicas": 1, "capacity": { "cpu": 9, "memory": "1Gi" }, "taints": { "k": "" } },
+            ],
+        });
+        let mut cluster = cluster(0, json!({}), settings);
+        cluster.add(2, "a", json!({}), HOUR);
+        cluster.add(1, "a", json!({ "resources": { "cpu": first_cpu } }), HOUR);
+        for memory in 1..1000 {
+            cluster.add(
+                1,
+                "a",
+                json!({ "resources": { "cpu": 1, "memory": memory } }),
+                HOUR,
+            );
+        }
+        let small = cluster.add(1, "a", json!({ "resources": { "memory": 1 } }), HOUR);
+        cluster.run_until(1);
+        assert_eq!((cluster.running(&small), cluster.attempts()), (1, 3));
+        let mut round = Round::new(&cluster.snapshot, 1, 0);
+        round.run(None);
+        assert_eq!(round.visited, 16, "{capacity} {quota}");
     }
 }
