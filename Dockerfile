@@ -2,9 +2,9 @@
 #
 # `cargo xtask image` builds the binaries in the release profile and selects the files, with or without Docker.
 FROM rust:1.95.0-bookworm AS build
-# libclang generates RocksDB's bindings.
+# libclang generates RocksDB's bindings. BusyBox goes into the image, for the jobs on JobQueue workers.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libclang-dev \
+ && apt-get install -y --no-install-recommends busybox-static libclang-dev \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /quorate
 COPY . .
@@ -14,5 +14,5 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 
 FROM scratch
 COPY --from=build /image/ /
-ENV PATH=/usr/local/bin
+ENV PATH=/usr/local/bin:/usr/bin:/bin
 USER 65532:65532

@@ -14,10 +14,12 @@ spec:
   replicas: 3
 
   # With `maxReplicas`, a pool grows for pending jobs. It may also have `labels`, `taints` and a dedicated `tenant`.
+  # On Kubernetes, each worker's pod requests this `capacity`.
   workerPools:
-    - { name: worker, minReplicas: 2, capacity: { cpu: "2", memory: 2Gi } }
+    - { name: worker, minReplicas: 2, capacity: { cpu: "1", memory: 1Gi } }
 
   # Each tenant gets a token in the Secret demo-job-tenant-NAME. Tenants and queues may have a `quota` and a `borrowingLimit`.
+  # A tenant with a dedicated pool or a `namespace` may be granted `secrets` and `volumes`.
   tenants:
     - { name: default, weight: 1, queues: [{ name: default, weight: 1 }] }
 
@@ -30,6 +32,8 @@ spec:
   #  starvationSeconds: 600
   #  leaseSeconds: 20
   #  scaleInDelaySeconds: 60
+  #  drainTimeoutSeconds: 3600
+  #  maxLostAttempts: 10
 
   # For each tenant.
   #limits:
@@ -37,6 +41,11 @@ spec:
   #  maxFinishedJobs: 10000
   #  maxRecords: 1000000
   #  maxLogBytes: 268435456
+  #  maxFileBytes: 4294967296
+
+  # Job files are kept in the schedulers' `storage`, unless `files` names a bucket or a volume: see docs/kinds/job-queue-files.md.
+
+  # `webhooks` and `pricing` are described in docs/kinds/job-queue-reporting.md.
 
   #storage:
   #  size: 10Gi
@@ -44,7 +53,7 @@ spec:
   #    whenDeleted: Retain
   #    whenScaled: Retain
 
-  # On Kubernetes, commands run in the `image`. The default image has no shell or tools: see docs/kinds/job-queue-operations.md.
+  # On Kubernetes, commands run in the `image`. The default image has only BusyBox: see docs/kinds/job-queue-operations.md.
 
   #resources:
   #  requests:

@@ -1,7 +1,7 @@
 //! Writes a container image in the format of `docker save`: a tar of layers, a config and a manifest. The same files give the
 //! same bytes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -11,6 +11,9 @@ use sha2::{Digest, Sha256};
 
 /// The directory of the binaries.
 pub const PROGRAMS: &str = "/usr/local/bin";
+
+/// The `PATH` of every image.
+pub const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// An image. It never runs as root.
 #[derive(Debug, Default)]
@@ -23,6 +26,8 @@ pub struct Image {
     pub env: Vec<String>,
     /// Files that change together share a layer, so that images can share unchanged layers.
     pub layers: Vec<Vec<File>>,
+    /// The targets of symbolic links, by absolute path. They belong to the first layer.
+    pub links: BTreeMap<PathBuf, PathBuf>,
 }
 
 /// A file of an image, owned by root.
@@ -41,15 +46,16 @@ impl Image {
     pub fn archive(&self) -> Result<(Vec<u8>, String)> {
         let mut image = tar::Builder::new(Vec::new());
         let (mut digests, mut names) = (Vec::new(), Vec::new());
+        let mut links = self.links.clone();
         for layer in &self.layers {
-            let layer = tar_of(layer)?;
+            let layer = tar_of(layer, &std::mem::take(&mut links))?;
             let digest = hex(&layer);
             let name = format!("{digest}.tar");
             append(&mut image, &name, 0o644, &layer)?;
             digests.push(format!("sha256:{digest}"));
             names.push(name);
         }
-        let mut env = vec![format!("PATH={PROGRAMS}")];
+        let mut env = vec![format!("PATH={PATH}")];
         env.extend(self.env.iter().cloned());
         let config = json!({
             "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" },
@@ -72,7 +78,7 @@ impl Image {
     }
 }
 
-fn tar_of(files: &[File]) -> Result<Vec<u8>> {
+fn tar_of(files: &[File], links: &BTreeMap<PathBuf, PathBuf>) -> Result<Vec<u8>> {
     let mut layer = tar::Builder::new(Vec::new());
     let mut files: Vec<&File> = files.iter().collect();
     files.sort_by_key(|file| &file.path);
@@ -85,7 +91,9 @@ fn tar_of(files: &[File]) -> Result<Vec<u8>> {
     // Directories get explicit entries, or the extractor would choose their permissions.
     let folders: BTreeSet<&Path> = files
         .iter()
-        .flat_map(|file| file.path.ancestors().skip(1))
+        .map(|file| &file.path)
+        .chain(links.keys())
+        .flat_map(|path| path.ancestors().skip(1))
         .filter(|folder| folder.parent().is_some())
         .collect();
     for folder in folders {
@@ -95,6 +103,11 @@ fn tar_of(files: &[File]) -> Result<Vec<u8>> {
     }
     for file in files {
         append(&mut layer, inside(&file.path)?, file.mode, &file.content)?;
+    }
+    for (path, target) in links {
+        let mut header = header(0o777);
+        header.set_entry_type(tar::EntryType::Symlink);
+        layer.append_link(&mut header, inside(path)?, target)?;
     }
     Ok(layer.into_inner()?)
 }
@@ -131,7 +144,6 @@ fn hex(data: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::io::Read;
 
     use super::*;
@@ -188,24 +200,29 @@ mod tests {
         let found = format!("sha256:{}", hex(&entries[layer].1));
         assert_eq!(config["rootfs"]["diff_ids"][0], found);
         assert_eq!(config["config"]["User"], "65532:65532");
-        let env = serde_json::json!(["PATH=/usr/local/bin", "A=1"]);
+        let env = serde_json::json!(["PATH=/usr/local/bin:/usr/bin:/bin", "A=1"]);
         assert_eq!(config["config"]["Env"], env);
     }
 
     #[test]
     fn a_layer_includes_parent_directories() {
-        let layer = tar_of(&image(&[("/usr/bin/a", "1")]).layers[0]).unwrap();
+        let links = [("/bin/b".into(), "/usr/bin/a".into())].into();
+        let layer = tar_of(&image(&[("/usr/bin/a", "1")]).layers[0], &links).unwrap();
         let entries = entries(&layer);
         assert_eq!(
             entries.keys().collect::<Vec<_>>(),
-            ["usr", "usr/bin", "usr/bin/a"]
+            ["bin", "bin/b", "usr", "usr/bin", "usr/bin/a"]
         );
-        assert!(entries.values().all(|(mode, _)| *mode == 0o755));
+        assert!(
+            entries
+                .iter()
+                .all(|(path, (mode, _))| *mode == 0o755 || path == "bin/b")
+        );
     }
 
     #[test]
     fn a_relative_path_is_rejected() {
-        let error = tar_of(&image(&[("a", "1")]).layers[0]).unwrap_err();
+        let error = tar_of(&image(&[("a", "1")]).layers[0], &BTreeMap::new()).unwrap_err();
         assert!(error.to_string().contains("absolute"));
     }
 }

@@ -11,6 +11,13 @@
     workerPools:
       - { name: gpu, minReplicas: 0, maxReplicas: 8, capacity: { cpu: 8, gpu: 2 }, tenant: ml, taints: { gpu: "" } }
 - { case: a pool is replaced, old: {}, spec: { workerPools: [{ name: large }] } }
+- case: grants, webhooks, prices and a file store
+  spec:
+    tenants: [{ name: a, secrets: [db], volumes: [data] }]
+    workerPools: [{ name: a, tenant: a }]
+    webhooks: [{ name: ci, url: "https://ci.example.com?from=jobs", tenants: [a] }, { name: chat, urlSecret: chat }]
+    pricing: { currency: EUR, perHour: { cpu: "0.04", gpu: 2 } }
+    files: { volume: { claimName: files } }
 
 # --- refused
 - { case: two schedulers, spec: { replicas: 2 }, error: "replicas must be 1, 3 or 5" }
@@ -34,3 +41,15 @@
   spec: { tenants: [{ name: a, namespace: jobs }, { name: b, namespace: jobs }] }
   error: belongs to another tenant
   by: Guard
+- { case: a grant that no job can use, spec: { tenants: [{ name: a, secrets: [db] }] }, error: dedicated pool, by: Guard }
+- { case: a path as a grant, spec: { tenants: [{ name: a, namespace: a, volumes: [../b] }] }, error: is not the name of, by: Guard }
+- { case: a file store without a location, spec: { files: {} }, error: exactly one of s3 and volume }
+- { case: a webhook without a URL, spec: { webhooks: [{ name: a }] }, error: exactly one of url and urlSecret }
+- { case: a webhook in capitals, spec: { webhooks: [{ name: A, urlSecret: a }] }, error: a name must be a DNS label }
+- { case: a webhook twice, spec: { webhooks: [{ name: a, urlSecret: a }, { name: a, urlSecret: b }] }, error: listed twice, by: Guard }
+- { case: a password in a URL, spec: { webhooks: [{ name: a, url: "https://u:p@example.com" }] }, error: without credentials, by: Guard }
+- { case: a webhook by FTP, spec: { webhooks: [{ name: a, url: "ftp://example.com" }] }, error: http or https, by: Guard }
+- { case: a webhook of an unknown tenant, spec: { webhooks: [{ name: a, urlSecret: a, tenants: [b] }] }, error: not one of, by: Guard }
+- { case: a formula as a currency, spec: { pricing: { currency: "=1", perHour: {} } }, error: must consist of letters }
+- { case: a negative price, spec: { pricing: { currency: EUR, perHour: { cpu: "-1" } } }, error: must be a price, by: Guard }
+- { case: a price that would be rounded, spec: { pricing: { currency: EUR, perHour: { cpu: "0.0000001" } } }, error: 6 decimals, by: Guard }

@@ -166,6 +166,7 @@ fn final_state(cluster: &FakeCluster) -> FinalState {
 mod tests {
     mod commit_log;
     mod geo_store;
+    mod job_queue;
 
     use quorate_plan::testing::all;
     use quorate_plan::{ErrorBudget, Observed};

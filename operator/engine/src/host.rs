@@ -127,6 +127,14 @@ pub trait Host: Send {
         std::future::ready(Ok(()))
     }
 
+    /// Deletes a token's Secret if it exists and [`TokenSecret::is_generated`].
+    fn delete_token(
+        &mut self,
+        _secret: &TokenSecret,
+    ) -> impl Future<Output = Result<(), HostError>> + Send {
+        std::future::ready(Ok(()))
+    }
+
     /// Issues or renews a certificate if that is due, and returns its Secret once that exists. The default suits a host that
     /// starts no real pods.
     fn ensure_certificate(

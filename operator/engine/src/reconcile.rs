@@ -66,14 +66,14 @@ pub async fn reconcile<H: Host>(
         Err(rejected) => return reject(host, kind, expectations, &seen, rejected).await,
     };
     let now = host.now();
-    let decision = desired.decide(&seen.observed, now);
+    let mut decision = desired.decide(&seen.observed, now);
     let schedule =
         expectations.schedule(&*desired, &seen.observed, &decision, kind.volatile(), now);
 
     let mut ongoing: Vec<_> = decision.refusals.iter().map(Refused::event).collect();
     emit_new_events(host, expectations, &decision.events).await;
     emit_new_events(host, expectations, &ongoing).await;
-    let done = execute(host, expectations, &*desired, &decision, seen.observed).await;
+    let done = execute(host, expectations, &*desired, &mut decision, seen.observed).await;
     if let Err(failure) = &done {
         let refused: Vec<_> = failure.event().into_iter().collect();
         emit_new_events(host, expectations, &refused).await;
@@ -126,9 +126,20 @@ async fn execute<H: Host>(
     host: &mut H,
     expectations: &mut Expectations,
     desired: &dyn AnyDesired,
-    decision: &Decision<Box<dyn AnyStatus>>,
+    decision: &mut Decision<Box<dyn AnyStatus>>,
     observed: Observed,
 ) -> Result<Objects<Applied>, HostError> {
+    if decision.stage.is_some() {
+        let removed = desired.removed_tokens(&observed);
+        for secret in &removed.to_replace {
+            host.delete_token(secret).await?;
+            host.ensure_token(secret).await?;
+        }
+        for secret in &removed.to_delete {
+            host.delete_token(secret).await?;
+        }
+        decision.status.set_removed_tokens(removed.remaining);
+    }
     let applied = apply(host, expectations, desired, decision, observed).await?;
     for action in &decision.actions {
         expectations.before_action(action, host.now());

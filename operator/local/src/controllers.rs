@@ -2,7 +2,6 @@
 //! garbage collection.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
@@ -14,6 +13,7 @@ use serde_json::{Value, json};
 use crate::env::CLUSTER_DOMAIN;
 use crate::node::{Node, is_owned_by};
 use crate::process_spec::address;
+use crate::remove_tree::remove_tree;
 use crate::state_dir::{Durability, replace_file};
 use crate::store::{ObjectKey, StoreError};
 
@@ -224,7 +224,7 @@ fn finalize_claims(node: &Node) {
             continue;
         }
         let folder = node.dir.volume(namespace, name);
-        match fs::remove_dir_all(&folder) {
+        match remove_tree(&folder) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 node.notify_once(format!(
                     "claim {name}: cannot remove {}: {error}; remove it yourself",

@@ -296,6 +296,19 @@ impl Host for LocalHost {
         Ok(())
     }
 
+    async fn delete_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {
+        let (key, ..) = self.resource()?;
+        let store = &self.node.store;
+        let live: Option<Secret> = store.get_as("secrets", &key.namespace, secret.name());
+        if let Some(live) = live.filter(|live| secret.is_generated(&live.metadata)) {
+            let key = ObjectKey::new("secrets", &key.namespace, secret.name());
+            store
+                .delete(&key, live.metadata.uid.as_deref())
+                .map_err(failure)?;
+        }
+        Ok(())
+    }
+
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let (key, _, uid) = self.resource()?;
         let mut value = serde_json::to_value(&object)

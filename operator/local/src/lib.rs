@@ -34,6 +34,7 @@ mod predict;
 mod probe;
 mod process;
 mod process_spec;
+mod remove_tree;
 mod resources;
 mod rows;
 mod schema;

@@ -271,7 +271,28 @@ impl Mounts {
         mounts
             .0
             .sort_by_key(|(path, _)| std::cmp::Reverse(path.len()));
+        mounts.link_nested()?;
         Ok(mounts)
+    }
+
+    /// Makes a mount that lies directly within another one visible there, as a symbolic link.
+    fn link_nested(&self) -> anyhow::Result<()> {
+        for (path, folder) in &self.0 {
+            let link = path
+                .rsplit_once('/')
+                .and_then(|(parent, name)| Some(Path::new(self.host_path(parent)?).join(name)));
+            let Some(link) = link else { continue };
+            match std::fs::read_link(&link) {
+                Ok(target) if target == Path::new(folder) => continue,
+                // The state folder has moved.
+                Ok(_) => std::fs::remove_file(&link)?,
+                Err(_) if link.exists() => continue,
+                Err(_) => {}
+            }
+            std::os::unix::fs::symlink(folder, &link)
+                .with_context(|| format!("cannot create {}", link.display()))?;
+        }
+        Ok(())
     }
 
     /// The directory mounted at exactly this path.
@@ -400,9 +421,11 @@ fn contents(
     }
     if let Some(source) = &volume.secret {
         let name = source.secret_name.as_deref().unwrap_or_default();
-        let secret: Secret = store
-            .get_as("secrets", namespace, name)
-            .ok_or_else(|| missing("Secret", name))?;
+        let secret: Secret = match store.get_as("secrets", namespace, name) {
+            Some(secret) => secret,
+            None if source.optional == Some(true) => return Ok(Vec::new()),
+            None => return Err(missing("Secret", name)),
+        };
         found.extend(
             secret
                 .data

@@ -23,6 +23,7 @@ use crate::node::{Node, RunMode};
 use crate::pod_status::{ContainerState, PodReport};
 use crate::process::{Exit, Process};
 use crate::process_spec::{ProcessSpec, address, grace_period, prepare_process};
+use crate::remove_tree::remove_tree;
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, now};
 
@@ -371,7 +372,7 @@ impl Supervisor {
                 "`quorate up` ended; the next one starts it again".to_owned(),
             ),
             StopReason::Delete => {
-                let _ = std::fs::remove_dir_all(self.files.folder().join("mounts"));
+                let _ = remove_tree(&self.files.folder().join("mounts"));
                 // A conflict or a missing object means that the pod was replaced or deleted.
                 let _ = self.node.store.remove(&self.key, Some(&self.uid));
             }

@@ -530,6 +530,11 @@ impl Host for KubeHost {
         self.tokens.ensure(&api, secret).await
     }
 
+    async fn delete_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {
+        let api = self.api()?;
+        self.tokens.delete(&api, secret).await
+    }
+
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let seen = self.seen()?;
         let (kind, name) = (object.kind(), object.name().to_owned());

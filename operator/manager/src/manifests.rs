@@ -150,8 +150,9 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
             &["persistentvolumeclaims", "pods"],
             &["delete", "list", "patch", "watch"],
         ),
-        // Secrets are read by name, and never listed. Missing tokens are created, and issued certificates are renewed.
-        rule("", &["secrets"], &["create", "get", "update"]),
+        // Secrets are read by name, and never listed. Tokens are created and deleted, and issued
+        // certificates are renewed.
+        rule("", &["secrets"], &["create", "delete", "get", "update"]),
         rule(
             "cert-manager.io",
             &["certificates"],

@@ -1,11 +1,11 @@
-//! Creates the Secrets of generated tokens. The operator may not watch Secrets, so it polls for them.
+//! Creates and deletes the Secrets of generated tokens. The operator may not watch Secrets, so it polls for them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use kube::api::PostParams;
+use kube::api::{DeleteParams, PostParams, Preconditions};
 use quorate_engine::HostError;
 use quorate_plan::TokenSecret;
 
@@ -38,6 +38,26 @@ impl TokenSecrets {
         }
         self.0
             .insert(name.to_owned(), (secret.clone(), Instant::now()));
+        Ok(())
+    }
+
+    /// Deletes the Secret if the operator generated it.
+    pub async fn delete(
+        &mut self,
+        api: &Api<Secret>,
+        secret: &TokenSecret,
+    ) -> Result<(), HostError> {
+        let name = secret.name();
+        self.0.remove(name);
+        let failed = |error| failure(&format!("Secret {name}"), error);
+        let live = api.get_metadata_opt(name).await.map_err(failed)?;
+        if let Some(live) = live.filter(|live| secret.is_generated(&live.metadata)) {
+            let params = DeleteParams::default().preconditions(Preconditions {
+                uid: live.metadata.uid,
+                resource_version: None,
+            });
+            api.delete(name, &params).await.map_err(failed)?;
+        }
         Ok(())
     }
 }

@@ -34,7 +34,7 @@ use crate::maintenance::{self, Maintenance};
 use crate::pool::rollout_plan::RolloutPlan;
 use crate::pool::{
     self, BackupSource, Backups, KindNames, ManagedCertificate, ObservedMembers, Pool, PoolName,
-    SourceState, TokenSecret, revision,
+    RemovedTokens, SourceState, TokenSecret, revision,
 };
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
@@ -104,7 +104,8 @@ pub trait Kind: Send + Sync + 'static {
     }
     /// For fake members: the kind-specific status after a kind-specific request (path and body), or the initial one for `None`.
     /// A file of their ConfigMap counts as a request: the path is its name, and the body has `pool` and `content`.
-    /// Returns `None` for a request that does not belong to this kind.
+    /// Returns `None` for a request that does not belong to this kind, and a
+    /// [`merge_patch`](crate::fake::merge_patch) for one that changes only some fields.
     fn fake_kind_status(_asked: Option<(&str, &Value)>) -> Option<Value> {
         None
     }
@@ -154,6 +155,11 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
         None
     }
 
+    /// The record of [`RemovedTokens::remaining`], if the kind's tokens depend on its spec.
+    fn removed_tokens(&mut self) -> Option<&mut Vec<String>> {
+        None
+    }
+
     /// Whether clients may have written to the resource, so that its backup must not be restored again.
     fn has_served(&mut self) -> bool {
         self.common().stable.is_some()
@@ -174,6 +180,8 @@ impl KindStatus for Status {
 pub trait AnyStatus: Debug + Send + Sync {
     /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
+    /// Records [`RemovedTokens::remaining`].
+    fn set_removed_tokens(&mut self, tokens: Vec<String>);
     /// The status as JSON.
     fn json(&self) -> Value;
 }
@@ -181,6 +189,12 @@ pub trait AnyStatus: Debug + Send + Sync {
 impl<S: KindStatus> AnyStatus for S {
     fn common(&mut self) -> &mut Status {
         KindStatus::common(self)
+    }
+
+    fn set_removed_tokens(&mut self, tokens: Vec<String>) {
+        if let Some(recorded) = self.removed_tokens() {
+            *recorded = tokens;
+        }
     }
 
     fn json(&self) -> Value {
@@ -438,6 +452,10 @@ pub trait AnyDesired: Send + Sync {
     fn build(&self, stage: &Stage) -> Objects<Prepared>;
     /// The Secrets with generated tokens that its pods mount.
     fn token_secrets(&self) -> Vec<TokenSecret>;
+    /// The generated tokens that the spec no longer has.
+    fn removed_tokens(&self, _observed: &Observed) -> RemovedTokens {
+        RemovedTokens::default()
+    }
     /// The certificate to issue, unless the spec names a Secret.
     fn certificate(&self) -> Option<ManagedCertificate> {
         None
@@ -693,6 +711,15 @@ impl<K: Kind> AnyDesired for Desired<K> {
 
     fn token_secrets(&self) -> Vec<TokenSecret> {
         self.pools.iter().flat_map(TokenSecret::of).collect()
+    }
+
+    fn removed_tokens(&self, observed: &Observed) -> RemovedTokens {
+        let mut status = self.resource.status().cloned().unwrap_or_default();
+        status
+            .removed_tokens()
+            .map_or_else(RemovedTokens::default, |recorded| {
+                RemovedTokens::of(&self.pools, || K::pools(&self.valid), recorded, observed)
+            })
     }
 
     fn slo(&self) -> Slo {

@@ -1,6 +1,6 @@
 //! Checks that the Dockerfile and kind-config.yaml agree with the sources whose values they repeat.
 
-use quorate_cluster::archive::PROGRAMS;
+use quorate_cluster::archive::PATH;
 use quorate_plan::USER;
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ fn the_dockerfile_matches_the_toolchain_and_xtask_image() {
     for start in [
         format!("FROM rust:{}", env!("CARGO_PKG_RUST_VERSION")),
         format!("USER {USER}:{USER}\n"),
-        format!("ENV PATH={PROGRAMS}\n"),
+        format!("ENV PATH={PATH}\n"),
     ] {
         assert!(dockerfile.contains(&format!("\n{start}")), "no {start}");
     }

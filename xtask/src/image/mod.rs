@@ -1,5 +1,6 @@
 //! `cargo xtask image`: builds one small container image with every shipped binary, without Docker.
 
+mod busybox;
 #[cfg(test)]
 mod docker;
 mod program;
@@ -39,6 +40,9 @@ pub struct BuildImage {
     /// Include only the binaries that --bin names, which loads much faster.
     #[arg(long, requires = "bin")]
     alone: bool,
+    /// Leave out BusyBox, which only the jobs on JobQueue workers need.
+    #[arg(long)]
+    no_shell: bool,
     /// Set an environment variable in the image.
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
@@ -152,13 +156,18 @@ impl BuildImage {
                 path,
             });
         }
-        Ok(Image {
+        let mut image = Image {
             name: self.tag.clone(),
             // Each pod specifies its binary.
             entrypoint: Vec::new(),
             env: self.env.clone(),
             layers,
-        })
+            ..Image::default()
+        };
+        if !self.no_shell && !self.alone {
+            busybox::add_to(&mut image)?;
+        }
+        Ok(image)
     }
 }
 
@@ -188,6 +197,11 @@ fn lay_out(image: &Image, root: &Path) -> Result<()> {
         std::fs::write(&path, &file.content)?;
         std::fs::set_permissions(&path, PermissionsExt::from_mode(file.mode))?;
     }
+    for (path, target) in &image.links {
+        let path = root.join(path.strip_prefix("/")?);
+        std::fs::create_dir_all(path.parent().context("no parent folder")?)?;
+        std::os::unix::fs::symlink(target, path)?;
+    }
     Ok(())
 }
 
@@ -201,7 +215,7 @@ mod tests {
             #[command(flatten)]
             make: BuildImage,
         }
-        let line = [&["image"], arguments].concat();
+        let line = [&["image", "--no-shell"], arguments].concat();
         let line = <Line as clap::Parser>::try_parse_from(line)?;
         line.make.image(&crate::workspace()?)
     }
@@ -215,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_image_has_a_binary_per_layer_their_libraries_once_and_no_shell() {
+    fn the_image_has_a_binary_per_layer_and_their_libraries_once() {
         let replaced = replaced();
         let arguments: Vec<&str> = replaced.iter().map(String::as_str).collect();
         let image = made(&arguments).unwrap();
@@ -224,7 +238,7 @@ mod tests {
         assert_eq!(paths().collect::<BTreeSet<_>>().len(), paths().count());
         assert!(paths().any(|path| path == Path::new("/usr/local/bin/quorate-raft-cluster")));
         assert!(paths().any(|path| path == Path::new("/etc/passwd")));
-        assert!(!paths().any(|path| path.ends_with("sh")));
+        assert!(image.links.is_empty());
         assert!(image.entrypoint.is_empty());
 
         assert_eq!(made(&["--alone", arguments[0]]).unwrap().layers.len(), 2);

@@ -2,8 +2,10 @@
 
 mod amounts;
 mod policy;
+mod rollout;
 mod status;
 
 pub use amounts::*;
 pub use policy::*;
+pub use rollout::*;
 pub use status::*;

@@ -20,7 +20,14 @@ pub const TENANT_TOKEN_PREFIX: &str = "tenant-";
 /// Precedes a worker pool's name in the name of its token.
 pub const POOL_TOKEN_PREFIX: &str = "pool-";
 
-/// The whole file.
+/// The key of a webhook's URL in its Secret.
+pub const WEBHOOK_URL_KEY: &str = "url";
+
+const DEFAULT_MAX_LOST_ATTEMPTS: u32 = 10;
+const DEFAULT_DRAIN_TIMEOUT_SECONDS: u64 = 3600;
+const DEFAULT_MAX_FILE_BYTES: u64 = 4 << 30;
+
+/// The whole file. Keys that release 3 lacks are omitted while they have their defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Policy {
@@ -39,6 +46,32 @@ pub struct Policy {
     pub max_finished_jobs: usize,
     pub max_records: u64,
     pub max_log_bytes: u64,
+    #[serde(skip_serializing_if = "is_default_max_lost_attempts")]
+    pub max_lost_attempts: u32,
+    #[serde(skip_serializing_if = "is_default_drain_timeout")]
+    pub drain_timeout_seconds: u64,
+    /// The total size of each tenant's stored files.
+    #[serde(skip_serializing_if = "is_default_max_file_bytes")]
+    pub max_file_bytes: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub webhooks: Vec<Webhook>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub currency: String,
+    /// Millionths of the currency for one hour of a core, a GiB of memory, or a unit.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub prices: BTreeMap<String, u64>,
+}
+
+fn is_default_max_lost_attempts(attempts: &u32) -> bool {
+    *attempts == DEFAULT_MAX_LOST_ATTEMPTS
+}
+
+fn is_default_drain_timeout(seconds: &u64) -> bool {
+    *seconds == DEFAULT_DRAIN_TIMEOUT_SECONDS
+}
+
+fn is_default_max_file_bytes(bytes: &u64) -> bool {
+    *bytes == DEFAULT_MAX_FILE_BYTES
 }
 
 impl Default for Policy {
@@ -64,6 +97,12 @@ impl Default for Policy {
             max_finished_jobs: 10_000,
             max_records: 1_000_000,
             max_log_bytes: 256 << 20,
+            max_lost_attempts: DEFAULT_MAX_LOST_ATTEMPTS,
+            drain_timeout_seconds: DEFAULT_DRAIN_TIMEOUT_SECONDS,
+            max_file_bytes: DEFAULT_MAX_FILE_BYTES,
+            webhooks: Vec::new(),
+            currency: String::new(),
+            prices: BTreeMap::new(),
         }
     }
 }
@@ -117,6 +156,10 @@ pub struct Tenant {
     pub share: Share,
     pub namespace: Option<String>,
     pub queues: Vec<Share>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<String>,
 }
 
 impl Default for Tenant {
@@ -125,6 +168,8 @@ impl Default for Tenant {
             share: Share::default(),
             namespace: None,
             queues: vec![Share::default()],
+            secrets: Vec::new(),
+            volumes: Vec::new(),
         }
     }
 }
@@ -140,4 +185,15 @@ pub struct WorkerPool {
     pub labels: BTreeMap<String, String>,
     pub taints: BTreeMap<String, String>,
     pub tenant: Option<String>,
+}
+
+/// A destination for notifications. It has either `url` or `url_secret`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Webhook {
+    pub name: String,
+    pub url: Option<String>,
+    pub url_secret: Option<String>,
+    /// The tenants that may use it. If empty, all may.
+    pub tenants: Vec<String>,
 }

@@ -39,11 +39,13 @@ pub struct JobQueueWorkerPool {
     /// The number of workers up to which the pool grows for pending jobs. Defaults to `minReplicas`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replicas: Option<i32>,
-    /// What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name.
+    /// What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name. At its default,
+    /// it follows the requests in the pool's `resources`.
     #[serde(default = "default_capacity")]
     #[schemars(schema_with = "crate::quantity::map_schema")]
     pub capacity: BTreeMap<String, Quantity>,
-    /// Requests and limits of each worker's pod. Set them to match `capacity`. Defaults to `spec.resources`.
+    /// Requests and limits of each worker's pod. Defaults to `spec.resources`. CPU and memory
+    /// requests that are missing or at their default follow a `capacity` other than the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
     /// Labels for the selectors of jobs.

@@ -20,10 +20,12 @@ pub struct JobQueueScheduling {
     /// The time between SIGTERM and SIGKILL when a job is stopped.
     #[schemars(range(min = 0, max = 3600))]
     pub grace_period_seconds: i64,
-    /// How long a job runs before it can be preempted. The time doubles with each of its preemptions.
+    /// How long a job runs before it can be preempted. The time doubles with each of its preemptions,
+    /// except against a tenant that reclaims its quota.
     #[schemars(range(min = 0, max = 86_400))]
     pub min_run_seconds: i64,
     /// A job that has been the oldest in its queue for this long goes first, whatever its priority and share.
+    /// Only jobs within a guaranteed quota go before it.
     #[schemars(range(min = 1, max = 604_800))]
     pub starvation_seconds: i64,
     /// The default and maximum `timeoutSeconds` of submitted jobs. It bounds how long a reservation keeps capacity idle.
@@ -36,6 +38,13 @@ pub struct JobQueueScheduling {
     /// How long demand must stay low before workers are drained.
     #[schemars(range(min = 0, max = 86_400))]
     pub scale_in_delay_seconds: i64,
+    /// How long a rollout waits for the jobs on each worker before it interrupts them. It is also
+    /// the default timeout of `quorate jobs drain`.
+    #[schemars(range(min = 0, max = 31_536_000))]
+    pub drain_timeout_seconds: i64,
+    /// A job fails once this many of its attempts were lost, whatever its `retries`.
+    #[schemars(range(min = 1, max = 1000))]
+    pub max_lost_attempts: i32,
 }
 
 /// A node scoring strategy.
@@ -56,7 +65,8 @@ pub struct JobQueueLimits {
     /// Unfinished jobs, with all tasks of unfinished workflows. Further submissions are refused.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub max_jobs: i64,
-    /// Finished jobs that are kept. The oldest are deleted.
+    /// Finished jobs that are kept. The oldest are deleted. A workflow counts as one, and the tasks
+    /// of finished workflows are limited to the larger of this number and 50,000.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub max_finished_jobs: i64,
     /// Usage records that are kept, and likewise audit records. Usage totals are kept for good.
@@ -65,6 +75,9 @@ pub struct JobQueueLimits {
     /// Bytes of job logs that are kept. The logs of the oldest jobs are deleted.
     #[schemars(range(min = 1_048_576))]
     pub max_log_bytes: i64,
+    /// Bytes of input files, output files and complete logs that are kept.
+    #[schemars(range(min = 1_048_576))]
+    pub max_file_bytes: i64,
 }
 
 impl Default for JobQueueScheduling {
@@ -80,6 +93,8 @@ impl Default for JobQueueScheduling {
             max_timeout_seconds: None,
             lease_seconds: policy.lease_seconds.cast_signed(),
             scale_in_delay_seconds: policy.scale_in_delay_seconds.cast_signed(),
+            drain_timeout_seconds: policy.drain_timeout_seconds.cast_signed(),
+            max_lost_attempts: policy.max_lost_attempts.cast_signed(),
         }
     }
 }
@@ -92,6 +107,7 @@ impl Default for JobQueueLimits {
             max_finished_jobs: policy.max_finished_jobs as i64,
             max_records: policy.max_records.cast_signed(),
             max_log_bytes: policy.max_log_bytes.cast_signed(),
+            max_file_bytes: policy.max_file_bytes.cast_signed(),
         }
     }
 }

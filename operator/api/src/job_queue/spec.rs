@@ -1,8 +1,11 @@
 //! The spec of a JobQueue and its validation rules.
 
+use super::files::JobQueueFiles;
 use super::pool::{DEFAULT_POOL, JobQueueWorkerPool};
+use super::pricing::JobQueuePricing;
 use super::scheduling::{JobQueueLimits, JobQueueScheduling};
 use super::tenant::{JobQueueTenant, default_tenants};
+use super::webhook::JobQueueWebhook;
 use crate::Storage;
 use crate::rules::Rule;
 use crate::spec::custom_resource;
@@ -93,6 +96,16 @@ custom_resource! {
         /// Limits for each tenant. A change restarts no pod.
         #[serde(default)]
         pub limits: JobQueueLimits,
+        /// The only destinations that jobs and workflows may notify.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 64))]
+        pub webhooks: Vec<JobQueueWebhook>,
+        /// Prices for the chargeback report. A change restarts no pod.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub pricing: Option<JobQueuePricing>,
+        /// The store for job files and complete logs. Defaults to the schedulers' own volumes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub files: Option<JobQueueFiles>,
         /// The volume of each scheduler. Workers have none.
         #[serde(default)]
         pub storage: Storage,

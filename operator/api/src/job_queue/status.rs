@@ -1,5 +1,6 @@
 //! The status that the operator reports for a JobQueue.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,7 +23,7 @@ pub struct JobQueueStatus {
     /// The pod of the leading scheduler.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Ready workers out of all workers, such as `2/3`.
+    /// Ready workers out of all workers, such as `2/3`. Unhealthy and cordoned ones are not ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_workers: Option<String>,
     /// Jobs that hold resources. It is refreshed every 30 s.
@@ -39,6 +40,31 @@ pub struct JobQueueStatus {
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub members: Vec<MemberSummary>,
+    /// The workers' part of a rollout in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker_rollout: Option<JobQueueWorkerRollout>,
+    /// The tokens of removed tenants and pools whose generated Secrets are still to be deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed_tokens: Vec<String>,
+}
+
+/// A rollout that has reached the workers.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct JobQueueWorkerRollout {
+    /// Identifies the rollout and its rollback. It appears in the attempts that they interrupt.
+    pub id: String,
+    /// The worker that is being drained or restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draining: Option<JobQueueDrain>,
+}
+
+/// The drain of one worker.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct JobQueueDrain {
+    /// The worker, as `POOL-ORDINAL`.
+    pub worker: String,
+    /// The start of `scheduling.drainTimeoutSeconds`.
+    pub since: Time,
 }
 
 /// One worker pool.
@@ -53,4 +79,17 @@ pub struct JobQueuePoolStatus {
     /// Number of Ready pods.
     #[serde(default)]
     pub ready_replicas: i32,
+    /// The workers that were taken out of service because they cannot run jobs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unhealthy: Vec<String>,
+    /// The workers that an administrator has cordoned or drained.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cordoned: Vec<String>,
+    /// Set if the pool offers more than its pods request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// Whether neither of `capacity` and `resources` follows the other, because an earlier release
+    /// created the pool.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_sizing: bool,
 }

@@ -49,6 +49,16 @@ pub struct JobQueueTenant {
     #[serde(default = "default_queues")]
     #[schemars(length(min = 1, max = 32))]
     pub queues: Vec<JobQueueQueue>,
+    /// The Secrets that its jobs may use. Its dedicated pools mount them from the JobQueue's
+    /// namespace, and its Pods from `namespace`. A change drains and restarts those pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), inner(length(max = 253)))]
+    pub secrets: Vec<String>,
+    /// The PersistentVolumeClaims that its jobs may use, mounted like `secrets`. A claim must exist,
+    /// and needs `ReadWriteMany` for use on several nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 253)))]
+    pub volumes: Vec<String>,
 }
 
 /// A queue of a tenant.
@@ -97,5 +107,7 @@ pub(super) fn default_tenants() -> Vec<JobQueueTenant> {
         borrowing_limit: BTreeMap::new(),
         namespace: None,
         queues: default_queues(),
+        secrets: Vec::new(),
+        volumes: Vec::new(),
     }]
 }

@@ -1,8 +1,8 @@
 //! The validated backup and restore settings of a resource.
 
 use chrono::DateTime;
-use croner::Cron;
-use jiff::Timestamp;
+use croner::parser::CronParser;
+use jiff::{SignedDuration, Timestamp};
 use kube::core::ObjectMeta;
 use quorate_api::{Backup, BackupStatus, RestoreFrom, S3Location, VolumeLocation};
 use quorate_wire::{
@@ -127,17 +127,32 @@ fn count_doubtful(status: &BackupStatus, keep: usize) -> usize {
 }
 
 fn next_after(schedule: &str, time: Timestamp) -> Option<i64> {
+    if let Some(interval) = schedule.strip_prefix("@every ") {
+        let interval: SignedDuration = interval.trim().parse().ok()?;
+        let seconds = interval.as_secs();
+        let is_valid = interval.subsec_nanos() == 0 && (1..=8760 * 3600).contains(&seconds);
+        // Multiples of the interval since the epoch, so that the schedule does not drift.
+        return is_valid.then(|| (time.as_second() / seconds + 1) * seconds);
+    }
+    let schedule = if schedule == "@midnight" {
+        "@daily"
+    } else {
+        schedule
+    };
     // A seventh field is the year, which would end the schedule.
     let schedule =
         Some(schedule).filter(|it| it.is_ascii() && it.split_whitespace().count() <= 6)?;
-    let next = schedule
-        .parse::<Cron>()
+    let next = CronParser::builder()
+        .sloppy_ranges(true)
+        .build()
+        .parse(schedule)
         .ok()?
         .find_next_occurrence(&DateTime::from_timestamp(time.as_second(), 0)?, false);
     Some(next.ok()?.timestamp())
 }
 
-fn locate(
+/// Validates the `s3` or `volume` block at `path`.
+pub(crate) fn locate(
     path: &str,
     s3: Option<&S3Location>,
     volume: Option<&VolumeLocation>,
@@ -208,4 +223,23 @@ fn locate(
         "folder names of letters, digits, '-', '_' and '.', such as prod/store",
     );
     Some((BackupLocation { prefix, s3: bucket }, mount))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schedule_takes_the_forms_of_a_cron_job() {
+        for (schedule, next) in [
+            ("0/15 * * * *", Some(900)),
+            ("@every 1h30m", Some(5400)),
+            ("@midnight", Some(86_400)),
+            ("@every 0s", None),
+            ("@every 1.5s", None),
+        ] {
+            let time = Timestamp::from_second(100).unwrap();
+            assert_eq!(next_after(schedule, time), next, "{schedule}");
+        }
+    }
 }

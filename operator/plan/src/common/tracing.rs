@@ -1,27 +1,16 @@
 //! Validates `spec.tracing`, and finds out where its collector runs.
 
-use std::net::IpAddr;
-
 use quorate_api as api;
 
 use super::check::{ValidationErrors, is_dns_subdomain};
+use super::endpoint::{EndpointHost, locate};
 
 /// A validated `spec.tracing`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Tracing {
     pub spec: api::Tracing,
-    pub host: CollectorHost,
+    pub host: EndpointHost,
     pub port: u16,
-}
-
-/// The collector's location, as far as a NetworkPolicy can select it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum CollectorHost {
-    Loopback,
-    Address(IpAddr),
-    OwnNamespace,
-    Namespace(String),
-    Unknown,
 }
 
 impl Tracing {
@@ -55,7 +44,7 @@ impl Tracing {
             return None;
         };
         let egress = policy.and_then(|policy| policy.egress.as_ref());
-        if host == CollectorHost::Unknown && egress.is_some_and(Vec::is_empty) {
+        if host == EndpointHost::Unknown && egress.is_some_and(Vec::is_empty) {
             errors.add("spec.networkPolicy.egress", "needs a rule for the collector, unless tracing.endpoint names SERVICE.NAMESPACE.svc");
         }
         Some(Self {
@@ -64,32 +53,4 @@ impl Tracing {
             port,
         })
     }
-}
-
-fn locate(endpoint: &str) -> Option<(CollectorHost, u16)> {
-    let (scheme, rest) = endpoint.split_once("://")?;
-    let authority = rest.split('/').next()?.to_ascii_lowercase();
-    let (host, port) = match authority
-        .rsplit_once(':')
-        .filter(|_| !authority.ends_with(']'))
-    {
-        Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)?),
-        None => (&*authority, if scheme == "https" { 443 } else { 80 }),
-    };
-    let address = match host.strip_prefix('[') {
-        Some(rest) => Some(IpAddr::V6(rest.strip_suffix(']')?.parse().ok()?)),
-        None => host.parse().ok().map(IpAddr::V4),
-    };
-    let host = match (address, &host.split('.').collect::<Vec<_>>()[..]) {
-        (Some(address), _) if address.is_loopback() => CollectorHost::Loopback,
-        (Some(address), _) => CollectorHost::Address(address),
-        _ if !is_dns_subdomain(host.strip_suffix('.').unwrap_or(host)) => return None,
-        (_, ["localhost"]) => CollectorHost::Loopback,
-        (_, [_]) => CollectorHost::OwnNamespace,
-        (_, [_, namespace, "svc", ..]) if namespace.len() < 64 => {
-            CollectorHost::Namespace((*namespace).into())
-        }
-        _ => CollectorHost::Unknown,
-    };
-    Some((host, port))
 }

@@ -11,6 +11,7 @@ use quorate_wire::{
 use serde_json::{Value, json};
 
 use super::group::{FakeGroup, Id, RequestError, format_id, parse_id};
+use super::kind_status;
 use crate::{AnyKind, Object, Voters, component};
 
 #[derive(Clone, Debug)]
@@ -296,7 +297,7 @@ impl FakeMembers {
                 let body = json!({ "pool": component(&config.metadata), "content": content });
                 self.kind.fake_kind_status(Some((file, &body)))
             });
-            status.kind_status = loaded.or(status.kind_status);
+            kind_status::update(&mut status.kind_status, loaded);
         }
         Some(status)
     }
@@ -327,7 +328,7 @@ impl FakeMembers {
     pub fn handle_kind_request(&mut self, path: &str, body: &Value) -> bool {
         let shown = self.kind.fake_kind_status(Some((path, body)));
         let is_known = shown.is_some();
-        self.status_template.kind_status = shown.or(self.status_template.kind_status.take());
+        kind_status::update(&mut self.status_template.kind_status, shown);
         is_known
     }
 

@@ -2,6 +2,8 @@
 //! plan`, the simulator and the operator's tests.
 
 pub mod group;
+mod kind_status;
 mod members;
 
+pub use kind_status::merge_patch;
 pub use members::{FakeMembers, healthy_group, healthy_member, healthy_voter};

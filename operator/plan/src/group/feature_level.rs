@@ -10,14 +10,29 @@ use crate::pool::{Reason, Step};
 impl Group<'_> {
     /// Raises the level to the highest that all members support, once their revision is stable.
     pub(crate) fn raise_feature_level(&self) -> Step {
+        self.raise_feature_level_if(self.view.is_settled())
+    }
+
+    /// Raises the level of a new resource before it becomes Ready. It has no revision to return to.
+    pub(crate) fn raise_initial_feature_level(&self) -> Step {
+        let is_new = self
+            .view
+            .old_status
+            .is_some_and(|old| old.stable.is_none() && old.rollout.is_none());
+        let step = self.raise_feature_level_if(is_new);
+        if step.actions.is_empty() {
+            return step;
+        }
+        step.and(Step::waits(Reason::FORMING, "raising the feature level"))
+    }
+
+    fn raise_feature_level_if(&self, is_final: bool) -> Step {
         let Some(lead) = &self.leader_view else {
             return Step::default();
         };
         let known = match planted!(RaisesBeforePromotion) {
             true => self.level_supported_by(lead.ordinal),
-            false => self
-                .level_supported_by_all()
-                .filter(|_| self.view.is_settled()),
+            false => self.level_supported_by_all().filter(|_| is_final),
         };
         let Some(level) = known.filter(|known| *known > self.level(lead)) else {
             return Step::default();

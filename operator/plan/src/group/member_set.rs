@@ -165,7 +165,10 @@ impl<'a> MemberSet<'a> for Group<'a> {
     }
 
     fn ready_message(&self) -> String {
-        format!("{} members are voters", self.voters())
+        match self.voters() {
+            1 => "1 member is a voter".to_owned(),
+            voters => format!("{voters} members are voters"),
+        }
     }
 
     fn needs_scaling(&self) -> bool {

@@ -27,6 +27,18 @@ pub fn update_status(
     generation: Option<i64>,
     status: &mut Status,
 ) -> Option<Event> {
+    update_status_with_warning(member_sets, step, None, generation, status)
+}
+
+/// [`update_status`] with a kind-specific cause for `Degraded`. It has the lowest priority, and does
+/// not affect `Ready`.
+pub fn update_status_with_warning(
+    member_sets: &[&dyn MemberSet<'_>],
+    step: &Step,
+    warning: Option<ReasonMessage>,
+    generation: Option<i64>,
+    status: &mut Status,
+) -> Option<Event> {
     // Corruption in one pool comes before the symptoms that it causes in the others.
     let problems = member_sets
         .iter()
@@ -48,7 +60,14 @@ pub fn update_status(
         .first()
         .and_then(|member_set| error_budget_allows(member_set.view()).err());
     status.chaos_refused_by = refused.map(|(refusal, _)| refusal.name().to_owned());
-    set_conditions(member_sets, step, problem.as_ref(), generation, status);
+    set_conditions(
+        member_sets,
+        step,
+        problem.as_ref(),
+        warning.as_ref(),
+        generation,
+        status,
+    );
     let ready = condition(&status.conditions, ConditionType::Ready);
     if let Some(first) = member_sets.first()
         && ready.is_some_and(|ready| ready.status == "True")
@@ -56,7 +75,7 @@ pub fn update_status(
         status.stable = Some(first.view().pool.release.clone());
         record_stable_templates(member_sets, status);
     }
-    degraded_event(member_sets, problem?)
+    degraded_event(member_sets, problem.or(warning)?)
 }
 
 /// A revision can be `Ready` on every member and still fail its clients, so the one before it is remembered too.
@@ -132,6 +151,7 @@ fn set_conditions(
     member_sets: &[&dyn MemberSet<'_>],
     step: &Step,
     problem: Option<&ReasonMessage>,
+    warning: Option<&ReasonMessage>,
     generation: Option<i64>,
     status: &mut Status,
 ) {
@@ -157,7 +177,7 @@ fn set_conditions(
             (Reason::AS_SPECIFIED, "no change is in progress".to_owned()),
         ),
     }
-    match problem.cloned() {
+    match problem.or(warning).cloned() {
         Some(problem) => set(ConditionType::Degraded, true, problem),
         None => set(
             ConditionType::Degraded,

@@ -324,7 +324,10 @@ impl<'a> MemberSet<'a> for Independent<'a> {
     }
 
     fn ready_message(&self) -> String {
-        format!("{} members are serving", self.view.wanted())
+        match self.view.wanted() {
+            1 => "1 member is serving".to_owned(),
+            members => format!("{members} members are serving"),
+        }
     }
 
     fn needs_scaling(&self) -> bool {

@@ -21,6 +21,7 @@ mod member_set;
 mod observed_members;
 mod predicates;
 mod prune;
+mod removed_tokens;
 pub(crate) mod repair;
 mod report;
 pub(crate) mod revision;
@@ -38,7 +39,9 @@ pub(crate) use backup::Backups;
 pub use backup_source::{BackupSource, SourceState};
 pub use build::{ManagedCertificate, TokenSecret, is_member_service};
 pub(crate) use canary::advance_canary;
-pub(crate) use conditions::{finish_status, set_invalid_conditions, update_status};
+pub(crate) use conditions::{
+    finish_status, set_invalid_conditions, update_status, update_status_with_warning,
+};
 pub(crate) use decision::build_decision;
 pub(crate) use gate::{PhaseResult, before_all, before_scaling, before_upgrades, run_phases};
 pub use independent::Independent;
@@ -47,12 +50,14 @@ pub(crate) use observed_members::VOLUME;
 pub use observed_members::{Member, ObservedMembers};
 pub(crate) use predicates::{error_budget_allows, is_idle, may_create_pods, may_reconcile};
 pub(crate) use prune::{delete_disabled_policies, prune};
+pub use removed_tokens::RemovedTokens;
 pub(crate) use report::{member_entries, report_status, saturating};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use spec::{
     CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,
     Secret,
 };
+pub(crate) use spec::{Mount, MountSource};
 pub(crate) use step::refuse;
 pub use step::{Phase, Reason, ReasonMessage, RefusalMessage, SetChange, Step};
 pub use view::View;

@@ -35,6 +35,12 @@ pub fn revoke_restart(view: &View<'_>) -> Step {
 
 /// Updates the next member once the previous one has recovered.
 pub fn roll(member_set: &dyn MemberSet<'_>) -> Step {
+    roll_with(member_set, &|_| Step::default())
+}
+
+/// [`roll`] with a phase for the member that may restart now, such as a drain. The restart waits
+/// while that phase is busy.
+pub fn roll_with(member_set: &dyn MemberSet<'_>, before_restart: &dyn Fn(i32) -> Step) -> Step {
     let view = member_set.view();
     if view.has_new_template {
         return Step::waits(
@@ -57,9 +63,14 @@ pub fn roll(member_set: &dyn MemberSet<'_>) -> Step {
     }
     match highest_outdated(view) {
         Some(ordinal) if updated(view, ordinal) >= max_updated(view) => hold(member_set, ordinal),
-        Some(ordinal) => upgrade(member_set, ordinal),
+        Some(ordinal) => upgrade(member_set, ordinal, before_restart),
         None => settle(member_set),
     }
+}
+
+/// Whether a canary step limits the number of members at the new revision.
+pub fn is_limited(view: &View<'_>) -> bool {
+    max_updated(view) < i32::MAX
 }
 
 /// How many members may run the new revision now. Zero until the rollout is recorded in status.
@@ -132,7 +143,11 @@ pub fn failure_reason<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -
     wrong.unwrap_or_else(|| lacks().to_owned())
 }
 
-fn upgrade(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
+fn upgrade(
+    member_set: &dyn MemberSet<'_>,
+    ordinal: i32,
+    before_restart: &dyn Fn(i32) -> Step,
+) -> Step {
     let view = member_set.view();
     let (member, pool) = (view.member(ordinal), view.pool.name.name);
     let granted = ordinal >= view.partition();
@@ -142,6 +157,10 @@ fn upgrade(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
     let fence = || Step::default().partition(pool, ordinal + 1);
     match allowed {
         Ok(()) => {
+            let prepared = before_restart(ordinal);
+            if prepared.is_busy() {
+                return prepared.and(fence());
+            }
             let pod = view.pod_name(ordinal);
             let restart_impact = member_set.restart_impact(&member);
             // The progress message is what `quorate plan` prints.
@@ -155,7 +174,8 @@ fn upgrade(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
             });
             // The controller does this too, but not while some other pod is not ready.
             let deletion = restart(&member).filter(|_| granted);
-            Step::with_actions(deletion)
+            prepared
+                .and(Step::with_actions(deletion))
                 .and(restart_impact.unwrap_or_default())
                 .and(Step::waits(
                     Reason::UPGRADING,
@@ -262,14 +282,17 @@ fn highest_outdated(view: &View<'_>) -> Option<i32> {
     if planted!(RollbackKeepsPods) && view.is_rolled_back() {
         return None;
     }
-    let replicas = view.replicas()?;
-    let outdated = |ordinal: &i32| {
-        let member = view.member(*ordinal);
-        // A missing pod above the partition is recreated at the newest revision.
-        match member.pod {
-            Some(_) => !view.is_updated(&member),
-            None => *ordinal < view.partition() && view.is_between_revisions(),
-        }
-    };
-    (0..replicas).rev().find(outdated)
+    (0..view.replicas()?)
+        .rev()
+        .find(|ordinal| is_outdated(view, *ordinal))
+}
+
+/// Whether the member must restart to get the StatefulSet's newest revision.
+pub fn is_outdated(view: &View<'_>, ordinal: i32) -> bool {
+    let member = view.member(ordinal);
+    // A missing pod above the partition is recreated at the newest revision.
+    match member.pod {
+        Some(_) => !view.is_updated(&member),
+        None => ordinal < view.partition() && view.is_between_revisions(),
+    }
 }

@@ -187,6 +187,23 @@ pub struct Secret {
     pub path: &'static str,
 }
 
+/// A user's Secret or claim in the member's container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mount {
+    pub path: String,
+    pub source: MountSource,
+}
+
+/// The content of a [`Mount`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MountSource {
+    /// The folder is empty while the Secret is missing.
+    OptionalSecret(String),
+    Secret(String),
+    Claim(String),
+    EmptyDir,
+}
+
 /// A port on which other resources or outside clients reach individual members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalPort {
@@ -222,6 +239,14 @@ pub struct Pool {
     pub program: Program,
     /// Kind-specific flags, for settings that an older image must refuse rather than ignore.
     pub(crate) flags: Vec<String>,
+    /// Kind-specific mounts, parents first.
+    pub(crate) mounts: Vec<Mount>,
+    /// The variable that tells a member its own image.
+    pub(crate) image_variable: Option<&'static str>,
+    /// The URLs that members call, for the egress rules.
+    pub(crate) egress_urls: Vec<String>,
+    /// The namespaces whose pods are clients, in addition to `spec.networkPolicy.clients`.
+    pub(crate) client_namespaces: Vec<String>,
     /// What they can authenticate with.
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
@@ -252,6 +277,10 @@ impl Pool {
             members,
             program,
             flags: Vec::new(),
+            mounts: Vec::new(),
+            image_variable: None,
+            egress_urls: Vec::new(),
+            client_namespaces: Vec::new(),
             credentials: Credentials::default(),
             external_port: None,
             remote_endpoints: Vec::new(),
@@ -291,6 +320,8 @@ impl Pool {
                 ..before.common
             },
             flags: before.flags,
+            mounts: before.mounts,
+            image_variable: before.image_variable,
             credentials: before.credentials,
             program: Program {
                 // Whether there is such a file is part of the template.

@@ -23,12 +23,15 @@ pub(super) const SCHEDULERS: PoolName = PoolName::new("scheduler", "");
 pub(super) const DEFAULT_POOLS: [PoolName; 2] =
     [SCHEDULERS, PoolName::new(DEFAULT_POOL, DEFAULT_POOL)];
 
+/// The port of the HTTP API.
+pub(super) const CLIENT_PORT: Port = Port::new("client", 8083, Audience::Clients);
+
 /// The gRPC port for workers.
 pub(super) const AGENT_PORT: Port = Port::new("agent", 7075, Audience::Workers);
 
 /// The schedulers' ports. Followers forward requests to the leader's bus port.
 pub(super) const PORTS: [Port; 6] = [
-    Port::new("client", 8083, Audience::Clients),
+    CLIENT_PORT,
     Port::PEER,
     Port::ADMIN,
     Port::HEALTH,
@@ -45,3 +48,6 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 
 /// The name of the policy file in the schedulers' ConfigMap.
 pub(super) const POLICY_FILE: &str = "policy.json";
+
+/// The variable that tells a worker what it offers.
+pub(super) const CAPACITY_VARIABLE: &str = "QUORATE_CAPACITY";

@@ -1,11 +1,14 @@
 //! The reconcile of a JobQueue. The schedulers are a Raft group. The leader drains workers and reports how many each pool needs,
 //! and the operator resizes the pools to that.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use quorate_api::{JobQueue, JobQueueStatus};
 use quorate_wire::job_queue::WorkerPool;
 
 use super::constants::GROUP;
+use super::drain::Drain;
 use super::status;
 use super::validate::ValidJobQueue;
 use crate::pool::{
@@ -62,25 +65,40 @@ where
         .map(|pool| Independent::new(view(pool), None).with_precondition(has_leader(&group)));
     let workers: Vec<_> = workers.collect();
 
+    let drain = Drain::new(
+        &group,
+        listed(valid, &workers),
+        old.and_then(|old| old.worker_rollout.as_ref()),
+        Duration::from_secs(valid.policy.drain_timeout_seconds),
+    );
+
+    let mut status = old.cloned().unwrap_or_default();
     let deleting = resource.metadata.deletion_timestamp.is_some();
-    let result = pool::run_phases(&member_sets(&group, &workers), deleting, || {
-        phases(valid, &group, &workers).and(pool::prune(&desired.pools, observed))
+    let mut result = pool::run_phases(&member_sets(&group, &workers), deleting, || {
+        let mut step = phases(valid, &group, &workers, &drain);
+        status.worker_rollout = drain.finish(&mut step);
+        step.and(pool::prune(&desired.pools, observed))
     });
     let group = group.after(&result.step);
     let member_sets = member_sets(&group, &workers);
-    let mut status = old.cloned().unwrap_or_default();
     status.group = group.record().cloned();
     let members: Vec<_> = member_sets
         .iter()
         .map(|set| &set.view().observed_members)
         .collect();
     status::report(resource, &members, &mut status);
-    let degraded_event = pool::update_status(
+    if result.applies {
+        let events = status::report_overcommit(valid, &mut status);
+        result.step.events.splice(..0, events);
+    }
+    let degraded_event = pool::update_status_with_warning(
         &member_sets,
         &result.step,
+        report.and_then(|(_, report)| status::warning(&valid.policy, &report)),
         resource.metadata.generation,
         &mut status.common,
     );
+    status::mention_cordoned(&mut status);
     pool::build_decision(&member_sets, result, status, degraded_event)
 }
 
@@ -113,14 +131,20 @@ fn has_leader(group: &Group<'_>) -> Result<(), RefusalMessage> {
     }
 }
 
+/// The pools of the spec. Removed pools come last, and have no template to upgrade to.
+fn listed<'s, 'a>(valid: &ValidJobQueue, workers: &'s [Independent<'a>]) -> &'s [Independent<'a>] {
+    let listed = valid.workers.iter().filter(|(pool, _)| !pool.is_removed);
+    &workers[..listed.count()]
+}
+
 /// The schedulers are repaired and upgraded before the workers.
-fn phases<'a>(valid: &ValidJobQueue, group: &Group<'a>, workers: &[Independent<'a>]) -> Step {
-    // Removed pools come last, and have no template to upgrade to.
-    let listed = &workers[..valid
-        .workers
-        .iter()
-        .filter(|(pool, _)| !pool.is_removed)
-        .count()];
+fn phases<'a>(
+    valid: &ValidJobQueue,
+    group: &Group<'a>,
+    workers: &[Independent<'a>],
+    drain: &Drain<'_, 'a>,
+) -> Step {
+    let listed = listed(valid, workers);
     let sets = &member_sets(group, listed);
     let each = |step: fn(&Independent<'a>) -> Step| {
         listed.iter().map(step).fold(Step::default(), Step::and)
@@ -133,9 +157,18 @@ fn phases<'a>(valid: &ValidJobQueue, group: &Group<'a>, workers: &[Independent<'
             &|_| before_upgrades(sets, group.join()),
             &|_| before_upgrades(sets, each(Independent::replace_failed_first_revision)),
             &|_| before_upgrades(sets, group.scale_before_upgrading()),
-            &|_| group.raise_feature_level(),
+            &|_| raise_feature_level(group, listed),
             &|_| before_scaling(sets, pool::advance_canary(sets)),
-            &|_| before_scaling(sets, roll(sets)),
+            &|_| {
+                let step = roll(group, listed, drain);
+                if !drain.waits_for_jobs() {
+                    return before_scaling(sets, step);
+                }
+                pools()
+                    .filter(|(pool, _)| may_scale_during_drain(pool.view()))
+                    .map(|(pool, policy)| scale(pool, policy))
+                    .fold(step, Step::and)
+            },
             &|_| group.scale(),
             &|_| claims::release(group),
             &|before| volumes::recreate_set(group, before),
@@ -144,20 +177,36 @@ fn phases<'a>(valid: &ValidJobQueue, group: &Group<'a>, workers: &[Independent<'
                     .map(|(pool, policy)| scale(pool, policy))
                     .fold(Step::default(), Step::and)
             },
+            &|_| group.raise_initial_feature_level(),
         ]);
         progress.and(volumes::grow(group.view()))
     })
 }
 
-/// Upgrades one pool after another.
-fn roll(sets: &[&dyn MemberSet<'_>]) -> Step {
-    sets.iter().fold(Step::default(), |step, set| {
-        let next = match step.is_busy() {
-            true => rollout::revoke_restart(set.view()),
-            false => rollout::roll(*set),
+/// New features need the workers too, so the level waits for their upgrade.
+fn raise_feature_level(group: &Group<'_>, workers: &[Independent<'_>]) -> Step {
+    if workers.iter().any(|pool| rollout::is_needed(pool.view())) {
+        return Step::default();
+    }
+    group.raise_feature_level()
+}
+
+/// Upgrades the schedulers, and then one pool after another.
+fn roll(group: &Group<'_>, workers: &[Independent<'_>], drain: &Drain<'_, '_>) -> Step {
+    workers.iter().fold(rollout::roll(group), |step, pool| {
+        let next = if step.is_busy() {
+            rollout::revoke_restart(pool.view())
+        } else {
+            rollout::roll_with(pool, &|ordinal| drain.before_restart(pool.view(), ordinal))
         };
         step.and(next)
     })
+}
+
+/// A pool with outdated workers may only grow, unless its new pods would exceed a canary step.
+fn may_scale_during_drain(pool: &View<'_>) -> bool {
+    let grows = pool.replicas() < Some(pool.wanted());
+    !rollout::is_needed(pool) || grows && !pool.has_new_template && !rollout::is_limited(pool)
 }
 
 /// Drained workers hold nothing, so they are all removed at once.

@@ -2,10 +2,15 @@
 
 mod constants;
 mod decide;
+mod drain;
 #[cfg(feature = "testing")]
 mod example;
+mod fake;
 mod monitoring;
+mod mounts;
 mod pools;
+mod reporting;
+mod sizing;
 mod status;
 mod validate;
 mod workers;
@@ -13,7 +18,7 @@ mod workers;
 use jiff::Timestamp;
 use quorate_api::{JobQueue, JobQueueStatus, Status};
 use quorate_wire::GroupRequest;
-use quorate_wire::job_queue::{Policy, SchedulerStatus};
+use quorate_wire::job_queue::WorkerRollout;
 use serde_json::Value;
 
 use crate::pool::{KindNames, Pool, PoolName};
@@ -24,8 +29,14 @@ use crate::{
 };
 
 pub use constants::JobQueues;
-use constants::{BINARY, DEFAULT_POOLS, GROUP, NAMES, POLICY_FILE, SCHEDULERS};
+use constants::{BINARY, DEFAULT_POOLS, GROUP, NAMES, SCHEDULERS};
 pub use validate::{ValidJobQueue, validate};
+
+/// The admin requests to the schedulers.
+const REQUESTS: [&str; 8] = {
+    let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
+    [a, b, c, d, e, f, g, WorkerRollout::NAME]
+};
 
 impl Kind for JobQueues {
     type Resource = JobQueue;
@@ -38,7 +49,7 @@ impl Kind for JobQueues {
     const POOLS: &'static [PoolName] = &DEFAULT_POOLS;
     const SERVING_POOLS: usize = 1;
     const VOLATILE: &'static [&'static str] = &["runningJobs", "pendingJobs"];
-    const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
+    const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
 
@@ -51,6 +62,7 @@ impl Kind for JobQueues {
 
     fn migrate(resource: &mut Value, objects: StoredObjects<'_>) {
         workers::restore_status(resource, objects);
+        sizing::mark_legacy_pools(resource, objects);
     }
 
     fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Invalid>> {
@@ -65,17 +77,8 @@ impl Kind for JobQueues {
         Some(GROUP.voters)
     }
 
-    /// A fake scheduler has no jobs, so each pool needs its minimum.
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
-        let (_, file) = request.filter(|(name, _)| *name == POLICY_FILE)?;
-        let policy: Policy = serde_json::from_str(file["content"].as_str()?).ok()?;
-        let pools = policy.worker_pools.into_iter();
-        let needed_workers = pools.map(|pool| (pool.name, pool.min_replicas)).collect();
-        serde_json::to_value(SchedulerStatus {
-            needed_workers,
-            ..SchedulerStatus::default()
-        })
-        .ok()
+        fake::status(request)
     }
 
     fn classes() -> Vec<RequestClass> {
@@ -134,6 +137,10 @@ impl KindStatus for JobQueueStatus {
 
     fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
         Some(&mut self.backup)
+    }
+
+    fn removed_tokens(&mut self) -> Option<&mut Vec<String>> {
+        Some(&mut self.removed_tokens)
     }
 
     fn clear_observed(&mut self) {

@@ -6,6 +6,7 @@ use crate::slo::{
 };
 
 const STALLED_ALERT: &str = "QuorateQueueStalled";
+const UNHEALTHY_ALERT: &str = "QuorateWorkerUnhealthy";
 const MAX_HEAD_WAIT_SECONDS: i64 = 3600;
 
 pub(super) fn classes() -> Vec<RequestClass> {
@@ -26,6 +27,15 @@ pub(super) fn alerts() -> Vec<AlertSpec> {
             when: AlertCondition::Above(MAX_HEAD_WAIT_SECONDS),
             minutes: 5,
             summary: "the same job has been the oldest in queue {{ $labels.tenant }}/{{ $labels.queue }} for an hour".into(),
+        },
+        AlertSpec {
+            name: UNHEALTHY_ALERT,
+            severity: Severity::Ticket,
+            series: Series::of("quorate_job_queue_unhealthy_workers"),
+            by: &["pool"],
+            when: AlertCondition::Above(0),
+            minutes: 5,
+            summary: "a worker of pool {{ $labels.pool }} cannot run jobs and is out of service".into(),
         },
     ]
 }
@@ -73,9 +83,12 @@ pub(super) fn panels() -> KindPanels {
     let capacity = vec![
         Panel::chart("Allocation", "percentunit", "The fraction of each resource that jobs hold.")
             .query(format!("{} / {}", gauge("resource", "allocated"), gauge("resource", "capacity")), "{{resource}}"),
-        Panel::chart("Workers", "short", "Workers with a lease, and the number that demand calls for.")
+        Panel::chart("Workers", "short", "Workers with a lease, those out of service, and the number that demand calls for.")
             .query(gauge("pool", "workers"), "{{pool}}")
-            .query(gauge("pool", "needed_workers"), "{{pool}} needed"),
+            .query(gauge("pool", "needed_workers"), "{{pool}} needed")
+            .query(gauge("pool", "unhealthy_workers"), "{{pool}} unhealthy")
+            .query(gauge("pool", "cordoned_workers"), "{{pool}} cordoned")
+            .alerts(&[UNHEALTHY_ALERT]),
         Panel::chart("Attempts", "ops", "Finished attempts by outcome.")
             .query("sum by (outcome) (rate(quorate_job_queue_attempts_total{$pods}[$__rate_interval]))", "{{outcome}}")
             .when_empty("No attempts"),

@@ -3,14 +3,19 @@
 use quorate_api::Pods;
 use quorate_wire::job_queue::{ADMIN_TOKEN, POOL_TOKEN_PREFIX, TENANT_TOKEN_PREFIX};
 
-use super::constants::{AGENT_PORT, BINARY, POLICY_FILE, PORTS, SCHEDULERS};
+use super::constants::{
+    AGENT_PORT, BINARY, CAPACITY_VARIABLE, CLIENT_PORT, POLICY_FILE, PORTS, SCHEDULERS,
+};
+use super::mounts;
 use super::validate::ValidJobQueue;
+use crate::common::canonical;
 use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
+use crate::common::names::CLIENT;
 use crate::pool::{Credentials, LiveFile, Pool, Port, Problem, Program};
 
 /// A scheduler keeps serving with its previous policy, and without the API server.
-const PROBLEMS: [Problem; 3] = [
+const PROBLEMS: [Problem; 5] = [
     Problem {
         code: "BadPolicy",
         affects_readiness: false,
@@ -21,6 +26,14 @@ const PROBLEMS: [Problem; 3] = [
     },
     Problem {
         code: "KubernetesBackendFailing",
+        affects_readiness: false,
+    },
+    Problem {
+        code: "WebhookFailing",
+        affects_readiness: false,
+    },
+    Problem {
+        code: "FileStoreFailing",
         affects_readiness: false,
     },
 ];
@@ -81,7 +94,30 @@ fn schedulers(valid: &ValidJobQueue) -> Pool {
         uses_api_server,
         runs_user_code: false,
     };
+    if uses_api_server {
+        configure_staging(&mut pool, valid);
+    }
+    let webhooks = || policy.webhooks.iter();
+    let secrets: Vec<_> = webhooks().filter_map(|it| it.url_secret.clone()).collect();
+    mounts::add_secrets(&mut pool, &canonical::set(&secrets), &valid.env);
+    pool.egress_urls = webhooks().filter_map(|it| it.url.clone()).collect();
+    if let Some((location, mount)) = &valid.files {
+        mounts::add_file_store(&mut pool, location, mount);
+    }
     pool
+}
+
+/// The Pods of jobs transfer files with containers that run the schedulers' image and call the API.
+fn configure_staging(pool: &mut Pool, valid: &ValidJobQueue) {
+    let scheme = if pool.tls.is_some() { "https" } else { "http" };
+    let (namespace, port) = (pool.owner.namespace(), CLIENT_PORT.number);
+    let url = format!("{scheme}://{}{CLIENT}.{namespace}.svc:{port}", pool.set);
+    pool.program.environment.push(("QUORATE_CLIENT_URL", url));
+    pool.image_variable = Some("QUORATE_STAGING_IMAGE");
+    let tenants = valid.policy.tenants.iter();
+    pool.client_namespaces = tenants
+        .filter_map(|tenant| tenant.namespace.clone())
+        .collect();
 }
 
 fn workers(valid: &ValidJobQueue) -> impl Iterator<Item = Pool> {
@@ -104,7 +140,7 @@ fn workers(valid: &ValidJobQueue) -> impl Iterator<Item = Pool> {
         // Not in the file, because it must change together with the pod's resources.
         program
             .environment
-            .push(("QUORATE_CAPACITY", policy.capacity.to_string()));
+            .push((CAPACITY_VARIABLE, policy.capacity.to_string()));
         let mut pool = Pool::new(
             &valid.common,
             workers.pool,
@@ -125,6 +161,14 @@ fn workers(valid: &ValidJobQueue) -> impl Iterator<Item = Pool> {
             uses_api_server: false,
             runs_user_code: true,
         };
+        if let Some(tenant) = policy
+            .tenant
+            .as_ref()
+            .and_then(|name| valid.policy.tenant(name))
+        {
+            mounts::add_secrets(&mut pool, &tenant.secrets, &valid.env);
+            mounts::add_volumes(&mut pool, &tenant.volumes, &valid.env);
+        }
         pool
     })
 }

@@ -1,10 +1,13 @@
 //! The JobQueue fields of a resource's status.
 
 use quorate_api::{JobQueue, JobQueuePoolStatus, JobQueueStatus};
-use quorate_wire::job_queue::SchedulerStatus;
+use quorate_wire::job_queue::{Policy, SchedulerStatus};
 
-use super::workers::workers;
-use crate::{ObservedMembers, pool};
+use super::sizing;
+use super::validate::ValidJobQueue;
+use super::workers::{worker_name, workers};
+use crate::pool::{self, Reason, ReasonMessage};
+use crate::{Event, ObservedMembers, Platform};
 
 /// The ordinal and the report of the latest leader among the schedulers.
 pub(super) fn leader(schedulers: &ObservedMembers<'_>) -> Option<(i32, SchedulerStatus)> {
@@ -37,24 +40,120 @@ pub(super) fn report(
         .as_ref()
         .map(|report| pool::saturating(report.pending_jobs));
     status.members = pool::member_entries(&[schedulers], |summary, _| summary);
-    let pools = workers(resource)
+    let reported = report.map(|report| report.workers).unwrap_or_default();
+    let recorded = std::mem::take(&mut status.worker_pools);
+    let (mut in_service, mut total) = (0, 0);
+    for (workers, observed) in workers(resource).into_iter().zip(pools) {
+        let old = recorded.iter().find(|old| old.name == workers.spec.name);
+        let mut pool = JobQueuePoolStatus {
+            name: workers.spec.name,
+            replicas: observed.count_pods(|_| true),
+            warning: old.and_then(|old| old.warning.clone()),
+            legacy_sizing: old.is_some_and(|old| old.legacy_sizing),
+            ..JobQueuePoolStatus::default()
+        };
+        for member in observed.members.values() {
+            let name = worker_name(&pool.name, member.ordinal);
+            let worker = reported.get(&name);
+            let is_unhealthy = worker.is_some_and(|worker| worker.problem.is_some());
+            let is_cordoned = worker.is_some_and(|worker| worker.cordoned);
+            pool.unhealthy.extend(is_unhealthy.then(|| name.clone()));
+            pool.cordoned.extend(is_cordoned.then_some(name));
+            pool.ready_replicas += i32::from(member.is_ready());
+            in_service += i32::from(member.is_ready() && !is_unhealthy && !is_cordoned);
+        }
+        total += pool.replicas;
+        if !workers.is_removed || pool.replicas > 0 {
+            status.worker_pools.push(pool);
+        }
+    }
+    status.ready_workers = Some(format!("{in_service}/{total}"));
+}
+
+/// Records which pools offer more than they request, and returns an event for each new warning.
+pub(super) fn report_overcommit(valid: &ValidJobQueue, status: &mut JobQueueStatus) -> Vec<Event> {
+    let mut events = Vec::new();
+    // Both lists begin with the pools of the spec.
+    for (pool, (workers, resources)) in status.worker_pools.iter_mut().zip(&valid.workers) {
+        let resources = resources.as_ref().unwrap_or(&valid.common.resources);
+        // `quorate up` ignores requests.
+        let applies = !workers.is_removed && valid.env.platform != Platform::Local;
+        let warning = sizing::overcommit(&workers.spec, resources).filter(|_| applies);
+        if warning != pool.warning {
+            events.extend(warning.clone().map(|message| Event {
+                warning: true,
+                reason: "PoolOvercommitted",
+                message,
+            }));
+        }
+        pool.warning = warning;
+    }
+    events
+}
+
+/// A cause for `Degraded` that neither affects `Ready` nor stops a rollout, which may be its fix.
+pub(super) fn warning(policy: &Policy, report: &SchedulerStatus) -> Option<ReasonMessage> {
+    if report.rollout.is_none() {
+        let field = field_after_release_3(policy)?;
+        let message = format!("the schedulers' release ignores {field}: upgrade spec.image");
+        return Some((Reason("UnsupportedSetting"), message));
+    }
+    let workers = report.workers.iter();
+    let mut unhealthy = workers.filter_map(|(name, worker)| Some((name, worker.problem.as_ref()?)));
+    let (name, problem) = unhealthy.next()?;
+    let others = match unhealthy.count() {
+        0 => String::new(),
+        count => format!("; status.workerPools lists {count} more"),
+    };
+    Some((
+        Reason("WorkerUnhealthy"),
+        format!("{name} gets no jobs: {problem}{others}"),
+    ))
+}
+
+fn field_after_release_3(policy: &Policy) -> Option<&'static str> {
+    let default = Policy::default();
+    let tenants = || policy.tenants.iter();
+    // Release 3 behaves as with a timeout of 0.
+    let has_drain_timeout =
+        ![0, default.drain_timeout_seconds].contains(&policy.drain_timeout_seconds);
+    let fields = [
+        ("webhooks", !policy.webhooks.is_empty()),
+        ("pricing", !policy.prices.is_empty()),
+        (
+            "tenants[].secrets",
+            tenants().any(|it| !it.secrets.is_empty()),
+        ),
+        (
+            "tenants[].volumes",
+            tenants().any(|it| !it.volumes.is_empty()),
+        ),
+        ("scheduling.drainTimeoutSeconds", has_drain_timeout),
+        (
+            "scheduling.maxLostAttempts",
+            policy.max_lost_attempts != default.max_lost_attempts,
+        ),
+        (
+            "limits.maxFileBytes",
+            policy.max_file_bytes != default.max_file_bytes,
+        ),
+    ];
+    fields
         .into_iter()
-        .zip(pools)
-        .filter_map(|(workers, observed)| {
-            let ready = observed.members.values().filter(|member| member.is_ready());
-            let pool = JobQueuePoolStatus {
-                name: workers.spec.name,
-                replicas: observed.count_pods(|_| true),
-                ready_replicas: ready.count().try_into().unwrap_or(i32::MAX),
-            };
-            (!workers.is_removed || pool.replicas > 0).then_some(pool)
-        });
-    status.worker_pools = pools.collect();
-    let sum =
-        |count: fn(&JobQueuePoolStatus) -> i32| status.worker_pools.iter().map(count).sum::<i32>();
-    status.ready_workers = Some(format!(
-        "{}/{}",
-        sum(|pool| pool.ready_replicas),
-        sum(|pool| pool.replicas)
-    ));
+        .find_map(|(field, is_set)| is_set.then_some(field))
+}
+
+/// Adds the number of cordoned workers to `Ready`. A cordon is deliberate, so it degrades nothing.
+pub(super) fn mention_cordoned(status: &mut JobQueueStatus) {
+    let count: usize = status
+        .worker_pools
+        .iter()
+        .map(|pool| pool.cordoned.len())
+        .sum();
+    let mut conditions = status.common.conditions.iter_mut();
+    if count > 0
+        && let Some(ready) = conditions.find(|condition| condition.type_ == "Ready")
+    {
+        ready.message += &format!("; cordoned workers: {count}");
+    }
 }

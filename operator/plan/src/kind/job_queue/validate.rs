@@ -4,12 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::spec::KindSpec;
-use quorate_api::{JobQueue, JobQueueScoring, JobQueueTenant, JobQueueWorkerPool, Resources};
+use quorate_api::{
+    JobQueue, JobQueueScoring, JobQueueSpec, JobQueueTenant, JobQueueWorkerPool, Resources,
+};
+use quorate_wire::BackupLocation;
 use quorate_wire::job_queue::{Amounts, GPU, MAX_GPUS, Policy, Scoring, Share, Tenant, WorkerPool};
 
 use super::constants::NAMES;
+use super::reporting;
 use super::workers::{Workers, workers};
-use crate::common::backup::BackupPlan;
+use crate::common::backup::{BackupMount, BackupPlan, locate};
+use crate::common::canonical;
 use crate::common::check::{Checked, ValidationErrors, is_dns_subdomain};
 use crate::common::pods::checked_resources;
 use crate::common::rules::Rules;
@@ -24,6 +29,8 @@ pub struct ValidJobQueue {
     /// In the order of `policy.worker_pools`, each with the resources of its pods.
     pub(super) workers: Vec<(Workers, Option<Checked<Resources>>)>,
     pub(super) policy: Policy,
+    /// `spec.files`.
+    pub(super) files: Option<(BackupLocation, BackupMount)>,
     /// For the schedulers' DNS names.
     pub(super) env: Env,
 }
@@ -37,6 +44,7 @@ pub fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Inv
     let (scheduling, limits) = (&spec.scheduling, &spec.limits);
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     check_namespaces(&spec.tenants, env, &mut errors);
+    check_grants(spec, &mut errors);
     let workers = workers(resource);
     let policy = Policy {
         tenants: (0..)
@@ -64,7 +72,24 @@ pub fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Inv
         max_finished_jobs: limits.max_finished_jobs.unsigned_abs() as usize,
         max_records: limits.max_records.unsigned_abs(),
         max_log_bytes: limits.max_log_bytes.unsigned_abs(),
+        max_lost_attempts: scheduling.max_lost_attempts.unsigned_abs(),
+        drain_timeout_seconds: scheduling.drain_timeout_seconds.unsigned_abs(),
+        max_file_bytes: limits.max_file_bytes.unsigned_abs(),
+        webhooks: reporting::webhooks(spec, &mut errors),
+        currency: spec
+            .pricing
+            .as_ref()
+            .map_or_else(String::new, |pricing| pricing.currency.clone()),
+        prices: reporting::prices(spec, &mut errors),
     };
+    let files = spec.files.as_ref().and_then(|files| {
+        locate(
+            "spec.files",
+            files.s3.as_ref(),
+            files.volume.as_ref(),
+            &mut errors,
+        )
+    });
     let workers = (0..).zip(workers).map(|(at, pool): (usize, _)| {
         let path = format!("spec.workerPools[{at}].resources");
         let resources = pool
@@ -101,6 +126,7 @@ pub fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Inv
         },
         replicas: spec.replicas,
         policy,
+        files,
         env: env.clone(),
     };
     errors.into_result(valid)
@@ -122,6 +148,25 @@ fn check_namespaces(tenants: &[JobQueueTenant], env: &Env, errors: &mut Validati
                 field,
                 "needs Kubernetes, because `quorate up` runs no images: remove it",
             );
+        }
+    }
+}
+
+fn check_grants(spec: &JobQueueSpec, errors: &mut ValidationErrors) {
+    for (at, tenant) in spec.tenants.iter().enumerate() {
+        let mut pools = spec.worker_pools.iter();
+        let is_isolated = tenant.namespace.is_some()
+            || pools.any(|pool| pool.tenant.as_ref() == Some(&tenant.name));
+        for (field, kind, names) in [
+            ("secrets", "Secret", &tenant.secrets),
+            ("volumes", "PersistentVolumeClaim", &tenant.volumes),
+        ] {
+            let field = format!("spec.tenants[{at}].{field}");
+            if let Some(name) = names.iter().find(|name| !is_dns_subdomain(name)) {
+                errors.add(field, format!("{name:?} is not the name of a {kind}"));
+            } else if !names.is_empty() && !is_isolated {
+                errors.add(field, "needs a dedicated pool (workerPools[].tenant) or a namespace, because jobs in a shared pool can read each other's files");
+            }
         }
     }
 }
@@ -174,6 +219,8 @@ fn tenant(at: usize, spec: &JobQueueTenant, errors: &mut ValidationErrors) -> Te
             &spec.borrowing_limit,
         ),
         namespace: spec.namespace.clone(),
+        secrets: canonical::set(&spec.secrets),
+        volumes: canonical::set(&spec.volumes),
     }
 }
 

@@ -4,6 +4,7 @@ use quorate_api::{JobQueue, JobQueueWorkerPool};
 use serde_json::{Value, json};
 
 use super::constants::SCHEDULERS;
+use super::sizing;
 use crate::common::owner::component;
 use crate::pool::PoolName;
 use crate::{ShortName, StoredObjects};
@@ -12,8 +13,14 @@ use crate::{ShortName, StoredObjects};
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Workers {
     pub pool: PoolName,
+    /// Includes the derived capacity or requests.
     pub spec: JobQueueWorkerPool,
     pub is_removed: bool,
+}
+
+/// The name by which the schedulers know a worker.
+pub(super) fn worker_name(pool: &str, ordinal: i32) -> String {
+    format!("{pool}-{ordinal}")
 }
 
 /// The pools of the spec, then the removed ones that the status lists.
@@ -23,7 +30,19 @@ pub(super) fn workers(resource: &JobQueue) -> Vec<Workers> {
         .status
         .iter()
         .flat_map(|status| &status.worker_pools);
-    let removed = recorded.filter(|pool| listed.iter().all(|listed| listed.name != pool.name));
+    let sized = |pool: &JobQueueWorkerPool| {
+        if recorded
+            .clone()
+            .any(|it| it.name == pool.name && it.legacy_sizing)
+        {
+            pool.clone()
+        } else {
+            sizing::derive(pool, &resource.spec.resources)
+        }
+    };
+    let removed = recorded
+        .clone()
+        .filter(|pool| listed.iter().all(|listed| listed.name != pool.name));
     let removed = removed.map(|pool| {
         (
             JobQueueWorkerPool {
@@ -35,7 +54,7 @@ pub(super) fn workers(resource: &JobQueue) -> Vec<Workers> {
     });
     let all = listed
         .iter()
-        .map(|pool| (pool.clone(), false))
+        .map(|pool| (sized(pool), false))
         .chain(removed);
     all.filter_map(|(spec, is_removed)| {
         let name = ShortName::new(&spec.name)?;

@@ -7,6 +7,7 @@ mod certificate;
 mod config;
 mod disruption_budget;
 mod flags;
+mod mounts;
 mod network;
 mod services;
 mod statefulset;
@@ -23,6 +24,7 @@ pub(crate) use config::with_current_backup_file;
 pub use services::is_member_service;
 pub(crate) use statefulset::stateful_set;
 pub use tokens::TokenSecret;
+pub(crate) use tokens::mounted_tokens;
 
 use super::spec::Pool;
 use crate::{Env, Object, PoolStage};

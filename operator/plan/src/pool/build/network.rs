@@ -9,8 +9,8 @@ use k8s_openapi::api::networking::v1::{
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::tracing;
+use crate::common::endpoint::{EndpointHost, locate};
 use crate::common::owner::matching;
-use crate::common::tracing::CollectorHost;
 use crate::pool::{Audience, Pool};
 use crate::{Env, Platform};
 
@@ -52,7 +52,15 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
         .map(|namespace| vec![members.clone(), operator(namespace)]);
     // The resource's own pods also keep the list from being empty, which would admit everything.
     let clients = pool.network_policy.clients.as_deref();
-    let clients = clients.map(|clients| [&[pods(pool.owner.all())], clients].concat());
+    let namespaces = pool.client_namespaces.iter().map(|name| NetworkPolicyPeer {
+        namespace_selector: Some(matching([(NAMESPACE.into(), name.clone())].into())),
+        ..NetworkPolicyPeer::default()
+    });
+    let built_in: Vec<_> = [pods(pool.owner.all())]
+        .into_iter()
+        .chain(namespaces)
+        .collect();
+    let clients = clients.map(|clients| [&built_in, clients].concat());
     // The operator polls the health port.
     let operator_audiences: &[_] = match clients {
         Some(_) => &[Audience::Operator, Audience::Kubelet],
@@ -91,7 +99,8 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
         .collect()
 }
 
-/// The spec's rules, after those for the resource's own pods, DNS and the trace collector.
+/// The spec's rules, after those for the resource's own pods, DNS, the trace collector and the
+/// pool's other destinations.
 /// `None` leaves egress alone.
 fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
     let specified = pool.network_policy.egress.as_deref()?;
@@ -115,20 +124,27 @@ fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
         to: None,
         ports: Some(ports.collect()),
     };
-    Some([&[own, dns], collector(pool).as_slice(), specified].concat())
+    let collector = tracing::of(pool).map(|tracing| (tracing.host.clone(), tracing.port));
+    let others = pool.egress_urls.iter().filter_map(|url| locate(url));
+    let mut rules = vec![own, dns];
+    for (host, port) in collector.into_iter().chain(others) {
+        let rule = egress_to(pool, &host, port).filter(|rule| !rules.contains(rule));
+        rules.extend(rule);
+    }
+    rules.extend_from_slice(specified);
+    Some(rules)
 }
 
-/// The rule for the trace collector. A name outside the cluster gets none, because the rule would
+/// The rule for one destination. A name outside the cluster gets none, because the rule would
 /// open its port to every address.
-fn collector(pool: &Pool) -> Option<NetworkPolicyEgressRule> {
-    let tracing = tracing::of(pool)?;
+fn egress_to(pool: &Pool, host: &EndpointHost, port: u16) -> Option<NetworkPolicyEgressRule> {
     let mut peer = NetworkPolicyPeer::default();
     let namespace = |name: &str| Some(matching([(NAMESPACE.into(), name.into())].into()));
-    match &tracing.host {
-        CollectorHost::Loopback | CollectorHost::Unknown => return None,
-        CollectorHost::OwnNamespace => peer.namespace_selector = namespace(pool.owner.namespace()),
-        CollectorHost::Namespace(name) => peer.namespace_selector = namespace(name),
-        CollectorHost::Address(address) => {
+    match host {
+        EndpointHost::Loopback | EndpointHost::Unknown => return None,
+        EndpointHost::OwnNamespace => peer.namespace_selector = namespace(pool.owner.namespace()),
+        EndpointHost::Namespace(name) => peer.namespace_selector = namespace(name),
+        EndpointHost::Address(address) => {
             let cidr = ipnet::IpNet::from(*address).to_string();
             peer.ip_block = Some(IPBlock { cidr, except: None });
         }
@@ -136,7 +152,7 @@ fn collector(pool: &Pool) -> Option<NetworkPolicyEgressRule> {
     Some(NetworkPolicyEgressRule {
         to: Some(vec![peer]),
         ports: Some(vec![NetworkPolicyPort {
-            port: Some(IntOrString::Int(tracing.port.into())),
+            port: Some(IntOrString::Int(port.into())),
             protocol: Some("TCP".into()),
             end_port: None,
         }]),

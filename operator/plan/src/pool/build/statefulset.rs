@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::{allowed_peers, backup, config, flags, tokens, tracing};
+use super::{allowed_peers, backup, config, flags, mounts, tokens, tracing};
 use crate::common::names::PEERS;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -97,6 +97,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     spec.volumes = Some(volumes(pool, config, env));
     tracing::add_to(&mut spec, pool);
     backup::add_to(&mut spec, &pool.backup, CONFIG);
+    mounts::add_to(&mut spec, &pool.mounts);
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
@@ -242,6 +243,9 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
     }
     if !pool.credentials.tokens.is_empty() {
         variables.push(plain("QUORATE_TOKEN_DIR", tokens::DIR));
+    }
+    if let Some(name) = pool.image_variable {
+        variables.push(of_pod(name, &format!("metadata.annotations['{IMAGE}']")));
     }
     let own = pool.program.environment.iter();
     variables.extend(own.map(|(name, value)| plain(name, value)));

@@ -2,7 +2,7 @@
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{
-    KeyToPath, ProjectedVolumeSource, Secret, SecretProjection, Volume, VolumeProjection,
+    KeyToPath, PodSpec, ProjectedVolumeSource, Secret, SecretProjection, Volume, VolumeProjection,
 };
 use kube::core::ObjectMeta;
 
@@ -20,7 +20,24 @@ impl TokenSecret {
     /// The Secrets that a pool mounts.
     pub(crate) fn of(pool: &Pool) -> impl Iterator<Item = Self> {
         let tokens = pool.credentials.tokens.iter();
-        tokens.map(|token| Self(pool.owner.meta(secret_name(pool, token), "token")))
+        tokens.map(|token| Self::named(pool, token))
+    }
+
+    /// The Secret of one token of the pool's resource.
+    pub(crate) fn named(pool: &Pool, token: &str) -> Self {
+        Self(pool.owner.meta(secret_name(pool, token), "token"))
+    }
+
+    /// Whether the operator generated the live Secret, as opposed to a user.
+    pub fn is_generated(&self, live: &ObjectMeta) -> bool {
+        let mut owners = live.owner_references.iter().flatten();
+        owners.any(|owner| {
+            self.0
+                .owner_references
+                .iter()
+                .flatten()
+                .any(|own| own.uid == owner.uid)
+        })
     }
 
     /// The Secret's name.
@@ -66,4 +83,14 @@ pub(super) fn volume(pool: &Pool) -> Option<Volume> {
         }),
         ..Volume::default()
     })
+}
+
+/// The names of the tokens in a pod's volume.
+pub(crate) fn mounted_tokens(pod: &PodSpec) -> impl Iterator<Item = &String> {
+    let volumes = pod.volumes.iter().flatten();
+    volumes
+        .filter(|volume| volume.name == VOLUME)
+        .filter_map(|volume| volume.projected.as_ref()?.sources.as_ref())
+        .flatten()
+        .filter_map(|source| Some(&source.secret.as_ref()?.items.as_ref()?.first()?.path))
 }

@@ -81,6 +81,20 @@ impl Metrics {
                 ),
                 &["pool"],
             )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_unhealthy_workers",
+                    "Workers that are out of service because they cannot run jobs",
+                ),
+                &["pool"],
+            )?,
+            GaugeVec::new(
+                Opts::new(
+                    "quorate_job_queue_cordoned_workers",
+                    "Workers that an administrator has cordoned or drained",
+                ),
+                &["pool"],
+            )?,
         ];
         let attempts = register(
             registry,
@@ -122,6 +136,8 @@ impl Metrics {
                 allocated,
                 workers,
                 needed,
+                unhealthy,
+                cordoned,
             ],
         ) = (report, &self.gauges[..])
         else {
@@ -154,6 +170,19 @@ impl Metrics {
             workers
                 .with_label_values(&[pool])
                 .set(report.workers.get(pool).copied().unwrap_or(0).into());
+            unhealthy.with_label_values(&[pool]).set(0.0);
+            cordoned.with_label_values(&[pool]).set(0.0);
+        }
+        for (name, worker) in &report.worker_statuses {
+            let pool = name
+                .rsplit_once('-')
+                .map_or(name.as_str(), |(pool, _)| pool);
+            if worker.problem.is_some() {
+                unhealthy.with_label_values(&[pool]).inc();
+            }
+            if worker.cordoned {
+                cordoned.with_label_values(&[pool]).inc();
+            }
         }
         for (outcome, count) in &report.outcomes {
             self.attempts

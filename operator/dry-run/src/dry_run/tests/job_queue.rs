@@ -1,0 +1,81 @@
+//! Dry runs of changes to a JobQueue.
+
+use super::*;
+
+fn kind() -> &'static dyn AnyKind {
+    all().find(|kind| kind.names().kind == "JobQueue").unwrap()
+}
+
+fn report_workers(state: &mut InitialState, workers: &Value) {
+    for response in state.observed.members.values_mut() {
+        let status = response.status.as_mut().unwrap();
+        status.kind_status.as_mut().unwrap()["workers"] = workers.clone();
+    }
+}
+
+#[test]
+fn a_plan_names_the_jobs_at_risk_and_passes_an_unhealthy_worker() {
+    let (next, mut state) = upgraded(kind(), &[1, 2]);
+    let workers = json!({
+        "worker-0": { "problem": "its disk is full" },
+        "worker-1": { "runningJobs": 4, "jobs": [3, 7] },
+    });
+    report_workers(&mut state, &workers);
+    let result = of(kind(), next, state);
+    let reasons: Vec<_> = result
+        .actions
+        .iter()
+        .map(|action| &*action.reason)
+        .collect();
+    let expected = [
+        "draining a-job-worker-1 for up to 3600 s; jobs at risk: 3, 7 and 2 more",
+        "updating a-job-worker-1 to the new revision",
+        "draining a-job-worker-0, which has no jobs",
+        "updating a-job-worker-0 to the new revision",
+        "workers left to restart: 0",
+    ];
+    assert!(
+        reasons.windows(expected.len()).any(|it| it == expected),
+        "{reasons:#?}"
+    );
+    assert!(result.final_state.is_ready, "{result:#?}");
+}
+
+#[test]
+fn workers_out_of_service_are_reported_while_the_resource_stays_ready() {
+    let mut same = resource(kind(), &[1, 3], 1);
+    let (status, mut state) = running(kind(), &[1, 3]);
+    same["status"] = status;
+    let workers = json!({ "worker-0": { "problem": "no disk" }, "worker-2": { "cordoned": true } });
+    report_workers(&mut state, &workers);
+    let now = state.observed.members["a-job-0"].at;
+    let desired = kind().validate(&same, &env()).unwrap();
+    let status = desired.decide(&state.observed, now).status.json();
+    assert_eq!(status["readyWorkers"], "1/3");
+    assert_eq!(status["workerPools"][0]["unhealthy"], json!(["worker-0"]));
+    assert_eq!(status["workerPools"][0]["cordoned"], json!(["worker-2"]));
+    let conditions = status["conditions"].as_array().unwrap();
+    let condition = |type_: &str| conditions.iter().find(|it| it["type"] == type_).unwrap();
+    assert_eq!(
+        condition("Degraded")["message"],
+        "worker-0 gets no jobs: no disk"
+    );
+    assert_eq!(condition("Ready")["status"], "True");
+}
+
+#[test]
+fn a_pool_of_release_3_keeps_its_requests() {
+    let mut old = resource(kind(), &[1, 1], 1);
+    old["spec"]["workerPools"][0]["capacity"] = json!({ "cpu": 64 });
+    old["status"] = json!({ "workerPools": [{ "name": "worker", "legacySizing": true }] });
+    let (status, state) = settled(kind(), old.clone(), InitialState::default());
+    let warning = status["workerPools"][0]["warning"].as_str().unwrap();
+    assert!(
+        warning.contains("offers cpu 64 but requests 200m"),
+        "{warning}"
+    );
+    old["status"] = status;
+    old["status"]["workerPools"] = json!([{ "name": "worker" }]);
+    let result = of(kind(), old, state);
+    assert_eq!((result.objects, result.actions), (vec![], vec![]));
+}
