@@ -19,6 +19,9 @@ pub(super) fn problem(error: Error) -> ApiError {
         Error::NotFound(_) => {
             ApiError::new(StatusCode::NOT_FOUND, "not-found", "Not found", detail)
         }
+        Error::Forbidden(_) => {
+            ApiError::new(StatusCode::FORBIDDEN, "forbidden", "Forbidden", detail)
+        }
         Error::Conflict(_) => ApiError::new(StatusCode::CONFLICT, "conflict", "Conflict", detail),
         Error::LimitReached(_) => ApiError::new(
             StatusCode::TOO_MANY_REQUESTS,

@@ -4,13 +4,13 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use axum::extract::Request;
-use http::{HeaderName, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use quorate_job_queue_core::api::{Caller, Filter};
+use quorate_job_queue_core::yaml;
 use quorate_server_base::http::body;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 pub(super) const MAX_BODY_BYTES: usize = 4 << 20;
@@ -27,6 +27,14 @@ pub(super) fn is_stream(uri: &Uri) -> bool {
         .any(|pair| pair.starts_with("watch") || pair.starts_with("follow"))
 }
 
+fn is_submission(uri: &Uri) -> bool {
+    let segments: Vec<_> = uri.path().split('/').skip(3).collect();
+    matches!(
+        segments[..],
+        ["jobs" | "workflows"] | ["crons", _, "trigger"]
+    )
+}
+
 /// The caller and the query parameters.
 pub(super) struct Query {
     pub caller: Caller,
@@ -36,12 +44,10 @@ pub(super) struct Query {
 impl Query {
     /// Every route knows `tenant`, with which the administrator selects one.
     pub fn of(request: &Request, known: &[&str]) -> Result<Self, ApiError> {
-        if request.headers().contains_key(IDEMPOTENCY_KEY)
-            && !matches!(request.uri().path(), "/api/v1/jobs" | "/api/v1/workflows")
-        {
+        if request.headers().contains_key(IDEMPOTENCY_KEY) && !is_submission(request.uri()) {
             return Err(bad_request(
                 "Idempotency-Key",
-                "applies only to the submission of a job or a workflow",
+                "applies only to the submission of a job or a workflow, and to a trigger",
             ));
         }
         let parameters = Parameters::of(request.uri(), &[known, &["tenant"]].concat())?;
@@ -127,30 +133,41 @@ pub(super) fn idempotency_key(request: &Request) -> Result<Option<String>, ApiEr
         .map_err(|_| bad_request("Idempotency-Key", "must be ASCII"))
 }
 
+pub(super) fn parse_id(id: &str) -> Result<u64, ApiError> {
+    id.parse()
+        .map_err(|_| bad_request("id", "must be a number"))
+}
+
 /// Parses the body as YAML if its content type says so, and otherwise as JSON.
 pub(super) async fn document<T: DeserializeOwned>(request: Request) -> Result<T, ApiError> {
-    let is_yaml = request
-        .headers()
+    let (parts, content) = request.into_parts();
+    let bytes = body::read(content, BODY_TIMEOUT, MAX_BODY_BYTES, BODY_LIMIT_NAME).await?;
+    parse(&parts.headers, &bytes)
+}
+
+/// Like [`document`], but an empty body or `null` gives the default.
+pub(super) async fn optional_document<T: DeserializeOwned + Default>(
+    request: Request,
+) -> Result<T, ApiError> {
+    let (parts, content) = request.into_parts();
+    let bytes = body::read(content, BODY_TIMEOUT, MAX_BODY_BYTES, BODY_LIMIT_NAME).await?;
+    match bytes.trim_ascii() {
+        b"" | b"null" => Ok(T::default()),
+        _ => parse(&parts.headers, &bytes),
+    }
+}
+
+fn parse<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, ApiError> {
+    let is_yaml = headers
         .get(header::CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
         .is_some_and(|value| value.contains("yaml"));
-    let bytes = body::read(
-        request.into_body(),
-        BODY_TIMEOUT,
-        MAX_BODY_BYTES,
-        BODY_LIMIT_NAME,
-    )
-    .await?;
     if !is_yaml {
-        return body::object(&bytes);
+        return body::object(bytes);
     }
-    // As in YAML 1.2, `y` and `no` are text. The parser buffers only about 30 consecutive comments.
-    let options =
-        serde_saphyr::options! { emit_comments: false, with_snippet: false, strict_booleans: true };
-    let value = tokio::task::block_in_place(|| {
-        serde_saphyr::from_slice_with_options::<Value>(&bytes, options)
-    });
-    let value = value.map_err(|error| bad_request("body", format!("invalid YAML: {error}")))?;
+    let text = str::from_utf8(bytes).map_err(|_| bad_request("body", "must be UTF-8"))?;
+    let value = tokio::task::block_in_place(|| yaml::read(text));
+    let value = value.map_err(|error| bad_request("body", error))?;
     body::object(value.to_string().as_bytes()).map_err(|mut error| {
         // The position refers to the JSON form.
         let detail = &mut error.problem.detail;

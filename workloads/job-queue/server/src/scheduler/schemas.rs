@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_job_queue_core::files::AttemptFiles;
 use quorate_job_queue_core::job::{JobState, Outcome};
 use quorate_job_queue_core::scheduler::{Blocker, Taint};
 use quorate_job_queue_core::spec::{Condition, CronSpec, JobSpec};
@@ -83,6 +84,7 @@ pub struct JobSummary {
     tenant: String,
     queue: String,
     workflow: Option<u64>,
+    item: Option<String>,
     priority: i32,
     resources: BTreeMap<String, String>,
     replicas: u32,
@@ -107,11 +109,29 @@ pub struct Job {
     #[serde(flatten)]
     summary: JobSummary,
     spec: JobSpec,
-    item: Option<String>,
     output: String,
     checkpoint: Option<String>,
     past_attempts: Vec<Attempt>,
     log_bytes: u64,
+    /// What its attempts have stored.
+    #[serde(default)]
+    files: Vec<AttemptFiles>,
+}
+
+/// A line of a log with `format=frames`: a piece of one process's output.
+#[derive(ToSchema)]
+pub struct LogFrame {
+    /// 0 for merged output, as it is stored at feature level 1.
+    attempt: u32,
+    rank: u32,
+    /// `stdout` or `stderr`.
+    stream: String,
+    /// The position in that stream. A jump means that the log lacks bytes.
+    offset: u64,
+    /// Base64.
+    data: String,
+    /// The `offset` parameter that resumes the log after this frame.
+    end: u64,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -140,7 +160,7 @@ pub struct Explanation {
     expected_start: Option<String>,
 }
 
-#[derive(ToSchema)]
+#[derive(Deserialize, ToSchema)]
 #[schema(rename_all = "camelCase")]
 pub struct Workflow {
     id: u64,
@@ -155,9 +175,11 @@ pub struct Workflow {
     finished_at: Option<String>,
     /// Absent in lists.
     tasks: Option<Vec<Task>>,
+    /// Absent in lists.
+    parameters: Option<BTreeMap<String, String>>,
 }
 
-#[derive(ToSchema)]
+#[derive(Deserialize, ToSchema)]
 #[schema(rename_all = "camelCase")]
 pub struct Task {
     name: String,
@@ -168,6 +190,25 @@ pub struct Task {
     jobs: Vec<u64>,
     /// The number of jobs in each state.
     job_counts: BTreeMap<String, u64>,
+    allow_failure: Option<bool>,
+    /// The first failed jobs of a fan-out.
+    failed_items: Option<Vec<FailedItem>>,
+}
+
+#[derive(Deserialize, ToSchema)]
+pub struct FailedItem {
+    job: u64,
+    index: u64,
+    item: String,
+    message: String,
+}
+
+/// What a cron job submits.
+#[derive(Deserialize, ToSchema)]
+#[serde(untagged)]
+pub enum CronRun {
+    Job(Box<Job>),
+    Workflow(Box<Workflow>),
 }
 
 #[derive(ToSchema)]
@@ -179,6 +220,7 @@ pub struct Cron {
     #[schema(format = DateTime)]
     next_at: Option<String>,
     last_job: Option<u64>,
+    last_workflow: Option<u64>,
     message: String,
 }
 
@@ -199,11 +241,18 @@ pub struct Account {
 }
 
 #[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
 pub struct Node {
     name: String,
     pool: Option<String>,
-    /// `Ready`, `Unreachable`, `Draining` or `Unschedulable`.
+    /// `Ready`, `Unreachable`, `Unhealthy`, `Cordoned`, `Draining`, `Drained` or `Unschedulable`.
     state: String,
+    /// Why it takes no jobs.
+    message: Option<String>,
+    running_jobs: u64,
+    /// When a drain requeues the jobs that still run.
+    #[schema(format = DateTime)]
+    drain_deadline: Option<String>,
     capacity: BTreeMap<String, String>,
     available: BTreeMap<String, String>,
     allocated: BTreeMap<String, String>,
@@ -236,6 +285,24 @@ pub struct UsageRecord {
     finished_at: String,
     seconds: f64,
     resource_seconds: BTreeMap<String, f64>,
+}
+
+#[derive(ToSchema)]
+pub struct Charge {
+    tenant: String,
+    /// YYYY-MM, in UTC.
+    month: String,
+    queue: String,
+    resource: String,
+    /// Core-, GiB- or unit-hours.
+    hours: f64,
+    cost: f64,
+    currency: String,
+}
+
+#[derive(ToSchema)]
+pub struct ChargeList {
+    items: Vec<Charge>,
 }
 
 #[derive(ToSchema)]

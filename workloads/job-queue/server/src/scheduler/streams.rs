@@ -1,24 +1,29 @@
 //! Watches and followed logs. A stream reads again after each commit. It ends when the leader changes, and the client resumes it.
 
 use std::convert::Infallible;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::{StreamExt, stream};
 use http::{HeaderName, header};
 use quorate_job_queue_core::api::{Caller, Filter, Request};
 use quorate_job_queue_core::error::Result;
-use quorate_job_queue_core::storage::read_log;
-use serde_json::Value;
+use quorate_job_queue_core::storage::{LogFrame, read_log, read_log_frames};
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
+use utoipa::ToSchema;
 
 use super::handle::Handle;
 
 /// Bound how often a stream reads. Some documents change without a commit.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// A workflow's document lists every job, so a fixed interval would make its watch quadratic.
+const INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
 /// The offset of a log response's first byte.
 const LOG_OFFSET: HeaderName = HeaderName::from_static("quorate-log-offset");
 
@@ -28,16 +33,12 @@ enum Cursor {
     Jobs(Filter),
     /// A line with the whole document when it differs from the last.
     Document(Request, Value),
-    Log {
-        job: u64,
-        offset: u64,
-    },
+    Log(LogCursor),
     Ended,
 }
 
 impl Cursor {
     async fn read(&mut self, handle: &Handle, caller: &Caller) -> Result<Vec<u8>> {
-        let line = |document: &Value| format!("{document}\n").into_bytes();
         Ok(match self {
             Self::Jobs(filter) => {
                 let page = handle
@@ -60,15 +61,24 @@ impl Cursor {
                     line(last)
                 }
             }
-            &mut Self::Log { job, offset } => {
-                let (start, bytes, next) = read_log_from(handle, caller, job, offset).await?;
+            &mut Self::Log(cursor) => {
+                let (start, bytes, next) = cursor.read(handle, caller).await?;
                 // After a gap, the client could not count its offset any more.
-                let has_gap = start != offset;
+                let has_gap = start != cursor.offset;
                 *self = if has_gap { Self::Ended } else { next };
                 if has_gap { Vec::new() } else { bytes }
             }
             Self::Ended => Vec::new(),
         })
+    }
+
+    fn min_interval(&self) -> Duration {
+        let Self::Document(_, last) = self else {
+            return MIN_INTERVAL;
+        };
+        let counts = last["jobCounts"].as_object().into_iter().flatten();
+        let jobs: u64 = counts.filter_map(|(_, count)| count.as_u64()).sum();
+        MIN_INTERVAL.max(INTERVAL_PER_JOB * jobs as u32)
     }
 
     fn into_body(self, handle: Arc<Handle>, caller: Caller, first: Vec<u8>) -> Result<Body> {
@@ -84,7 +94,7 @@ impl Cursor {
                 let (cursor, handle, caller, commits, _) = &mut state;
                 while !matches!(cursor, Self::Ended) {
                     _ = tokio::join!(
-                        sleep(MIN_INTERVAL),
+                        sleep(cursor.min_interval()),
                         timeout(MAX_INTERVAL, commits.changed())
                     );
                     let bytes = cursor.read(handle, caller).await.ok()?;
@@ -104,39 +114,104 @@ impl Cursor {
     }
 }
 
-async fn read_log_from(
-    handle: &Handle,
-    caller: &Caller,
-    job: u64,
-    offset: u64,
-) -> Result<(u64, Vec<u8>, Cursor)> {
-    let document = handle.request(caller, Request::GetJob(job)).await?;
-    let (bytes, end) = handle.read(move |view| read_log(view, job, offset)).await?;
-    // The log may have been deleted.
-    let end = end.max(document["logBytes"].as_u64().unwrap_or(0));
-    let next = if document["finishedAt"].is_null() {
-        Cursor::Log { job, offset: end }
-    } else {
-        Cursor::Ended
-    };
-    Ok((end - bytes.len() as u64, bytes, next))
+/// The representation of a log.
+#[derive(Clone, Copy, ToSchema)]
+#[schema(rename_all = "lowercase")]
+pub(super) enum LogFormat {
+    Text,
+    Frames,
+}
+
+impl FromStr for LogFormat {
+    type Err = ();
+
+    fn from_str(name: &str) -> std::result::Result<Self, ()> {
+        match name {
+            "text" => Ok(Self::Text),
+            "frames" => Ok(Self::Frames),
+            _ => Err(()),
+        }
+    }
+}
+
+/// A position in a job's merged log.
+#[derive(Clone, Copy)]
+pub(super) struct LogCursor {
+    pub job: u64,
+    pub offset: u64,
+    pub format: LogFormat,
+}
+
+impl LogCursor {
+    /// Returns the offset at which the response starts, its bytes, and the cursor after them.
+    async fn read(self, handle: &Handle, caller: &Caller) -> Result<(u64, Vec<u8>, Cursor)> {
+        let Self {
+            job,
+            offset,
+            format,
+        } = self;
+        let document = handle.request(caller, Request::GetJob(job)).await?;
+        // It exceeds the stored end if the log was deleted.
+        let length = document["logBytes"].as_u64().unwrap_or(0);
+        let (start, bytes, end) = match format {
+            LogFormat::Text => {
+                let (bytes, end) = handle.read(move |view| read_log(view, job, offset)).await?;
+                let end = end.max(length);
+                (end - bytes.len() as u64, bytes, end)
+            }
+            LogFormat::Frames => {
+                let (frames, end) = handle
+                    .read(move |view| read_log_frames(view, job, offset))
+                    .await?;
+                let lines = frames.iter().flat_map(|it| line(&frame_document(it)));
+                (offset, lines.collect(), end.max(length))
+            }
+        };
+        let next = if document["finishedAt"].is_null() {
+            Cursor::Log(Self {
+                offset: end,
+                ..self
+            })
+        } else {
+            Cursor::Ended
+        };
+        Ok((start, bytes, next))
+    }
+}
+
+fn frame_document(frame: &LogFrame) -> Value {
+    json!({
+        "attempt": frame.attempt,
+        "rank": frame.rank,
+        "stream": frame.stream.name(),
+        "offset": frame.offset,
+        "data": BASE64_STANDARD.encode(&frame.data),
+        "end": frame.end,
+    })
+}
+
+fn line(document: &Value) -> Vec<u8> {
+    format!("{document}\n").into_bytes()
 }
 
 pub(super) async fn log(
     handle: Arc<Handle>,
     caller: Caller,
-    job: u64,
-    offset: u64,
+    cursor: LogCursor,
     follows: bool,
 ) -> Result<Response> {
-    let (start, bytes, next) = read_log_from(&handle, &caller, job, offset).await?;
+    let (start, bytes, next) = cursor.read(&handle, &caller).await?;
     let body = if follows {
         next.into_body(handle, caller, bytes)?
     } else {
         bytes.into()
     };
+    let content_type = match cursor.format {
+        LogFormat::Text => "text/plain; charset=utf-8",
+        LogFormat::Frames => "application/x-ndjson",
+    };
     let headers = [
-        (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
+        (header::CONTENT_TYPE, content_type),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
     Ok((headers, [(LOG_OFFSET, start)], body).into_response())
