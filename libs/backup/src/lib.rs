@@ -8,11 +8,13 @@
 //! NAME/damaged.txt   why the last verification failed, if it did
 //! ```
 //!
-//! The kinds define what the records mean. All calls block, and need the context of a tokio runtime.
+//! The kinds define what the records mean. All calls of [`BackupStore`] block, and need the context
+//! of a tokio runtime. [`Bucket`] offers the same S3 client for other data.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod blocks;
+mod bucket;
 mod catalog;
 mod download;
 mod manifest;
@@ -23,6 +25,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub use bucket::Bucket;
 pub use catalog::Backup;
 pub use manifest::Contents;
 pub use part::Sink;

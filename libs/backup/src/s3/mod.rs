@@ -26,9 +26,9 @@ const MAX_RETRIES: usize = 1200;
 #[derive(Clone, Copy)]
 pub(crate) struct Timeouts {
     /// How long a request may transfer nothing before it is retried.
-    stall: Duration,
+    pub stall: Duration,
     /// How long a request is retried.
-    retry: Duration,
+    pub retry: Duration,
 }
 
 impl Timeouts {

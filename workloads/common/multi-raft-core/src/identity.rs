@@ -225,11 +225,17 @@ pub(crate) fn current(disk: &dyn FileSystem) -> Option<MemberId> {
     read(disk).ok().flatten().map(|found| MemberId(found.id))
 }
 
-/// The directory entries that belong to the current identity: all but the identity files and quarantined data.
+/// The folder for a workload's content-addressed files. They are valid under any identity, so they
+/// are never quarantined.
+pub const BLOBS_DIR: &str = "blobs";
+
+/// The directory entries that belong to the current identity: all but the identity files, blobs and
+/// quarantined data.
 fn data_entries(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
     let mut names = disk.list(Path::new(""))?;
     names.retain(|name| {
-        let stays = name == paths::IDENTITY || name == paths::REMOVED || name == "lost+found";
+        let stays =
+            [paths::IDENTITY, paths::REMOVED, BLOBS_DIR, "lost+found"].contains(&name.as_str());
         !stays && !name.starts_with("removed-")
     });
     Ok(names)

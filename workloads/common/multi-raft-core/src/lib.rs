@@ -70,7 +70,7 @@ pub use config::Config;
 pub use group::FIRST_LEVEL;
 pub use groups::Groups;
 pub use health::{Degradation, NodeHealth};
-pub use identity::{Identity, IdentityError, open_identity, retire_identity};
+pub use identity::{BLOBS_DIR, Identity, IdentityError, open_identity, retire_identity};
 pub use io::*;
 pub use log_writer::LogWriter;
 pub use machine::{StateMachine, Txn, check_command, machine_prefix, undecodable};

@@ -17,6 +17,7 @@ pub mod member_info;
 pub mod metrics;
 pub mod patterns;
 pub mod program;
+pub mod public_tls;
 pub mod resolve;
 pub mod serve;
 pub mod shutdown;

@@ -103,6 +103,11 @@ impl Authenticator {
         self.state.borrow().secrets.clone()
     }
 
+    /// The current secret of one principal.
+    pub fn secret(&self, principal: &str) -> Option<Vec<u8>> {
+        self.state.borrow().secrets.get(principal).cloned()
+    }
+
     /// Waits until [`Self::secrets`] changes. Returns false when the runtime shuts down.
     pub async fn changed(&mut self) -> bool {
         self.state.changed().await.is_ok()

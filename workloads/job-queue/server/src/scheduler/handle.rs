@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::{Call, Event, Reply};
 use quorate_job_queue_core::error::{Error, Result};
-use quorate_job_queue_core::pods::{PodAssignment, PodSync};
+use quorate_job_queue_core::pods::{PodPlan, PodSync};
 use quorate_job_queue_core::state::Report;
 use quorate_multi_raft::{GroupAccess, GroupHandle};
 use quorate_server_base::trace;
@@ -142,10 +142,10 @@ impl quorate_job_queue_kubernetes::Scheduler for Handle {
         self.policy.borrow().clone()
     }
 
-    fn sync_pods(&self, sync: PodSync) -> BoxFuture<'_, Option<Vec<PodAssignment>>> {
+    fn sync_pods(&self, sync: PodSync) -> BoxFuture<'_, Option<PodPlan>> {
         Box::pin(async move {
             match self.call(Call::Pods(sync)).await {
-                Ok(Reply::Pods(assignments)) => Some(assignments),
+                Ok(Reply::Pods(plan)) => Some(plan),
                 _ => None,
             }
         })

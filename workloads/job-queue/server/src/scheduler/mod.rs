@@ -2,6 +2,7 @@
 
 mod agents;
 mod csv;
+mod files;
 mod forward;
 mod handle;
 mod handlers;
@@ -10,11 +11,13 @@ mod metrics;
 mod problems;
 mod query;
 mod reload;
+mod rollout;
 mod schemas;
 mod status;
 mod streams;
 pub(crate) mod surface;
 mod tokens;
+mod webhooks;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -24,12 +27,12 @@ use anyhow::Context;
 use quorate_job_queue_core::controller::{Event, JobController, Output};
 use quorate_job_queue_core::machine::JobMachine;
 use quorate_job_queue_core::state::Rows;
+use quorate_job_queue_kubernetes::{self as kubernetes, Scheduler};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupAccess;
 use quorate_rocks::RocksOptions;
-use quorate_server_base::auth::authenticated;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::origin_policy::OriginPolicy;
@@ -37,12 +40,13 @@ use quorate_server_base::http_listeners::HttpListener;
 use quorate_server_base::patterns::Patterns;
 use quorate_server_base::watched_file::WatchedFile;
 
+use self::http::Api;
 use crate::settings::MemberSettings;
 use crate::transport::CONNECT_TIMEOUT;
+use files::{FileStore, Peers};
 use forward::Forwarder;
 use handle::{Handle, ReplyTo};
 use metrics::Metrics;
-use tokens::CHALLENGE;
 
 const MAX_CONNECTIONS: usize = 4096;
 /// The Raft log makes the state durable. Reads are rare, because the leader has the rows in memory.
@@ -85,7 +89,8 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         reload::wall_clock(),
         started.elapsed(),
         fastrand::u64(..),
-    );
+    )
+    .with_token_key(tokens::random_key()?);
     let (metrics, shared) = (Metrics::new(&member.registry)?, handle.clone());
     group.spawn_controller(
         controller,
@@ -99,34 +104,44 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         tokens.clone(),
         member.heartbeat.clone(),
     ));
+    tokio::spawn(webhooks::run(handle.clone(), settings.secrets_dir.clone()));
     if settings.kubernetes {
-        tokio::spawn(run_backend(handle.clone(), member.info.cluster.clone()));
+        tokio::spawn(run_backend(
+            handle.clone(),
+            backend_config(&member, settings),
+        ));
     }
 
-    let forwarder = Forwarder::new(
-        handle.clone(),
-        member.info.name.clone(),
-        member.peer_config(settings.bus_port, CONNECT_TIMEOUT),
-    );
-    let routes = http::routes(&handle, Some(forwarder));
+    let bus_config = || member.peer_config(settings.bus_port, CONNECT_TIMEOUT);
+    let name = &member.info.name;
+    let peers = Peers::new(handle.clone(), name.clone(), bus_config(), tokens.clone());
+    let files = FileStore::open(peers, &member.info.cluster, settings).await?;
+    tokio::spawn(files.clone().maintain());
+
+    let api = Api {
+        handle: handle.clone(),
+        files: files.clone(),
+        tokens: Some(tokens.clone()),
+        forwarder: Some(Forwarder::new(handle.clone(), name.clone(), bus_config())),
+    };
+    let bus_api = Api {
+        forwarder: None,
+        ..api.clone()
+    };
+    let attempt_api = Api {
+        tokens: None,
+        ..api.clone()
+    };
+    // The API authenticates its callers itself, because the leader verifies the tokens of attempts.
     member.serve_clients(ClientListener {
-        challenge: CHALLENGE,
         is_host_check_opt_in: true,
-        ..ClientListener::new(client, max_connections, routes, Some(tokens.clone()))
+        ..ClientListener::new(client, max_connections, api.routes(), None)
     });
+    let bus_routes = http::peer_routes(files, tokens.clone()).merge(bus_api.routes());
+    let agent_routes = agents::routes(handle.clone(), tokens).merge(attempt_api.routes());
     for (name, listener, client_auth, routes) in [
-        (
-            "bus",
-            bus,
-            ClientAuth::Required,
-            authenticated(http::routes(&handle, None), tokens.clone(), CHALLENGE),
-        ),
-        (
-            "agent",
-            agent,
-            ClientAuth::Disabled,
-            agents::routes(handle.clone(), tokens),
-        ),
+        ("bus", bus, ClientAuth::Required, bus_routes),
+        ("agent", agent, ClientAuth::Disabled, agent_routes),
     ] {
         // Every request needs a token, so DNS rebinding gains nothing.
         let origin_policy = OriginPolicy::any_host(Patterns::default());
@@ -142,7 +157,10 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
     let backups = Backups::new(&member, &settings.backup)?;
     member.serve_admin(
         admin,
-        group.admin_routes().merge(group.backup_routes(&backups)),
+        group
+            .admin_routes()
+            .merge(group.backup_routes(&backups))
+            .merge(rollout::routes(handle.clone())),
     );
     member.serve_health(
         health,
@@ -195,13 +213,30 @@ fn on_output(
     None
 }
 
+fn backend_config(member: &Member, settings: &MemberSettings) -> kubernetes::Config {
+    kubernetes::Config {
+        cluster: member.info.cluster.clone(),
+        staging_image: settings.staging_image.clone(),
+        client_url: settings.client_url.clone(),
+        ca_file: settings
+            .common
+            .tls_dir
+            .as_ref()
+            .map(|dir| dir.join("ca.crt")),
+        spool_dir: settings
+            .data_dir
+            .clone()
+            .unwrap_or_default()
+            .join("pod-logs"),
+    }
+}
+
 /// Runs the Kubernetes backend whenever this scheduler leads.
-async fn run_backend(handle: Arc<Handle>, cluster: String) {
-    use quorate_job_queue_kubernetes::{Scheduler, run};
+async fn run_backend(handle: Arc<Handle>, config: kubernetes::Config) {
     let mut report = handle.report.subscribe();
     while report.wait_for(Option::is_some).await.is_ok() {
         tokio::select! {
-            () = run(&*handle, &cluster) => return,
+            () = kubernetes::run(&*handle, &config) => return,
             _ = report.wait_for(Option::is_none) => handle.set_backend_problem(None),
         }
     }

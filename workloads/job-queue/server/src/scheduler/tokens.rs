@@ -26,7 +26,7 @@ impl Role {
         Self::of_file(&request.get::<Principal>()?.0)
     }
 
-    fn of_file(name: &str) -> Option<Self> {
+    pub fn of_file(name: &str) -> Option<Self> {
         let tenant = name
             .strip_prefix(TENANT_TOKEN_PREFIX)
             .map(|name| Self::Tenant(name.into()));
@@ -37,6 +37,14 @@ impl Role {
             .or(pool)
             .or((name == ADMIN_TOKEN).then_some(Self::Admin))
     }
+}
+
+/// The key for attempt tokens, in case this scheduler is the first to store one.
+pub(super) fn random_key() -> anyhow::Result<[u8; 32]> {
+    let key = ring::rand::generate(&ring::rand::SystemRandom::new());
+    Ok(key
+        .map_err(|_| anyhow::anyhow!("the system provides no random numbers"))?
+        .expose())
 }
 
 pub(super) fn authenticator(dir: &Path) -> Authenticator {

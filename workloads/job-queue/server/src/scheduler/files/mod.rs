@@ -1,0 +1,22 @@
+//! The store for the files of jobs. Every scheduler serves transfers itself, and asks the leader
+//! only for metadata, so a transfer outlasts a change of leader.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `routes` | the routes for clients and attempts |
+//! | `bus_routes`, `peers` | the requests between schedulers |
+//! | `store` | uploads, downloads and replication |
+//! | `sweep` | deletes garbage, repairs copies and frees space |
+//! | `directory`, `s3` | where objects are kept |
+
+pub(super) mod bus_routes;
+mod directory;
+mod peers;
+mod responses;
+pub(super) mod routes;
+mod s3;
+mod store;
+mod sweep;
+
+pub(super) use peers::Peers;
+pub(super) use store::FileStore;

@@ -1,0 +1,191 @@
+//! Deletes the objects that the leader no longer lists, and fetches the copies that are missing.
+//!
+//! The store is listed before the leader is asked. A row precedes its object and its name is never
+//! reused, so a listed object without a row is garbage, whatever the clocks say.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::{FutureExt, TryStreamExt, stream};
+use quorate_job_queue_core::files::{FileCall, FileReply, Object, UploadClass};
+use quorate_job_queue_files::chunks;
+
+use super::directory::{Directory, Reservation, Volume, ignore_missing};
+use super::responses::{Result, failed, full, unexpected_reply, write_error};
+use super::store::{Backend, FileStore};
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Longer, because listing a bucket costs money.
+const SHARED_SWEEP_INTERVAL: Duration = Duration::from_secs(600);
+const CONCURRENT_DELETIONS: usize = 8;
+/// Concurrent uploads may take the space that an eviction has freed.
+const MAX_EVICTIONS: usize = 3;
+
+/// How a store differs from the leader's rows.
+struct Difference {
+    garbage: Vec<String>,
+    /// Sizes by name. An unfinished upload has none.
+    missing: BTreeMap<String, Option<u64>>,
+}
+
+impl FileStore {
+    /// Sweeps and repairs until the process exits.
+    pub async fn maintain(self: Arc<Self>) {
+        let mut shared_due = Instant::now();
+        loop {
+            let mut result = self.maintain_local().await;
+            let is_leader = self.peers.handle.report.borrow().is_some();
+            if result.is_ok() && is_leader && shared_due <= Instant::now() {
+                result = self.sweep_shared().await;
+                if result.is_ok() {
+                    shared_due = Instant::now() + SHARED_SWEEP_INTERVAL;
+                }
+            }
+            self.report(&result);
+            tokio::time::sleep(if result.is_ok() {
+                SWEEP_INTERVAL
+            } else {
+                RETRY_DELAY
+            })
+            .await;
+        }
+    }
+
+    async fn maintain_local(&self) -> Result<()> {
+        let mut missing = self.sweep(&self.local).await?;
+        missing.retain(|_, size| size.is_some());
+        let mut result = Ok(());
+        for peer in self.peers.others() {
+            if !missing.is_empty() {
+                result = result.and(self.repair_from(&peer, &mut missing).await);
+            }
+        }
+        if missing.is_empty() { Ok(()) } else { result }
+    }
+
+    async fn repair_from(
+        &self,
+        peer: &str,
+        missing: &mut BTreeMap<String, Option<u64>>,
+    ) -> Result<()> {
+        for name in self.peers.names(peer).await? {
+            let Some(object) = missing
+                .get(&name)
+                .and_then(|size| Object::parse(&name, (*size)?))
+            else {
+                continue;
+            };
+            // A further copy is not worth an eviction.
+            let Ok(space) = self
+                .local
+                .reserve(object.blob.size, UploadClass::Required)
+                .await
+                .map_err(write_error)?
+            else {
+                continue;
+            };
+            let content = chunks::verified(self.peers.read(peer, &object, 0).await?, object.blob);
+            // A broken download is no failure of this scheduler's store.
+            let content = content.map_err(|_| std::io::ErrorKind::ConnectionAborted.into());
+            space
+                .write(&name, Box::pin(content))
+                .await
+                .map_err(write_error)?;
+            missing.remove(&name);
+        }
+        Ok(())
+    }
+
+    async fn sweep_shared(&self) -> Result<()> {
+        let bucket = &match &self.backend {
+            Backend::Replicated => return Ok(()),
+            Backend::SharedVolume(directory) => return self.sweep(directory).await.map(drop),
+            Backend::S3(s3) => s3.bucket().await.map_err(failed)?,
+        };
+        let difference = self
+            .compare(bucket.names().await.map_err(failed)?, Volume::Shared)
+            .await?;
+        stream::iter(difference.garbage.into_iter().map(Ok))
+            .try_for_each_concurrent(CONCURRENT_DELETIONS, |name| async move {
+                ignore_missing(bucket.delete(&name).await)
+            })
+            .boxed()
+            .await
+            .map_err(failed)
+    }
+
+    /// Deletes a folder's garbage, and returns what the folder lacks.
+    async fn sweep(&self, directory: &Directory) -> Result<BTreeMap<String, Option<u64>>> {
+        let difference = self
+            .compare(directory.names().await.map_err(failed)?, directory.volume)
+            .await?;
+        directory.delete(difference.garbage).await.map_err(failed)?;
+        Ok(difference.missing)
+    }
+
+    async fn compare(&self, mut names: Vec<String>, volume: Volume) -> Result<Difference> {
+        let (mut rows, mut page) = (BTreeMap::new(), Some(String::new()));
+        while let Some(from) = page {
+            let FileReply::Objects { objects, next } =
+                self.peers.call(FileCall::ListObjects { from }).await?
+            else {
+                return Err(unexpected_reply());
+            };
+            rows.extend(objects);
+            page = next;
+        }
+        // A listing may repeat a name while the folder changes.
+        names.sort_unstable();
+        names.dedup();
+        names.retain(|name| rows.remove(name).is_none());
+        names.retain(|name| match volume {
+            Volume::WithRaftLog => Object::parse(name, 0).is_some(),
+            Volume::Shared => name.starts_with(&self.prefix),
+        });
+        Ok(Difference {
+            garbage: names,
+            missing: rows,
+        })
+    }
+
+    /// Reserves space. On a full volume it deletes garbage, and then has the leader evict files.
+    pub(super) async fn make_room<'a>(
+        &self,
+        directory: &'a Directory,
+        size: u64,
+        class: UploadClass,
+    ) -> Result<Reservation<'a>> {
+        let reserve = || async { directory.reserve(size, class).await.map_err(write_error) };
+        if let Ok(space) = reserve().await? {
+            return Ok(space);
+        }
+        let mut refused_at = directory.eviction.lock().await;
+        if let Ok(space) = reserve().await? {
+            return Ok(space);
+        }
+        // While the volume stays full, every log would otherwise wait for a sweep of its own.
+        if class != UploadClass::BestEffort
+            || refused_at.is_none_or(|at| at.elapsed() > RETRY_DELAY)
+        {
+            self.sweep(directory).await?;
+        }
+        for _ in 0..MAX_EVICTIONS {
+            let bytes = match reserve().await? {
+                Ok(space) => return Ok(space),
+                Err(lacking) => lacking,
+            };
+            let evicted = self
+                .peers
+                .call(FileCall::Evict { bytes, size, class })
+                .await;
+            *refused_at = evicted.is_err().then(Instant::now);
+            evicted?;
+            self.sweep(directory).await?;
+        }
+        reserve()
+            .await?
+            .map_err(|_| full("the volume for files is full; enlarge it, or set spec.files"))
+    }
+}
