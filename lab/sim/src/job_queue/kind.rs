@@ -1,5 +1,6 @@
 //! Connects the JobQueue to the harness. The first nodes are schedulers, the others workers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -9,16 +10,45 @@ use quorate_job_queue_core::state::Rows;
 use quorate_job_queue_core::{agent, controller};
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_multi_raft_core::read_state;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::oracle::Oracle;
-use super::state::{Event, JobQueue, Message, Process, ReplyTo, START, STOP, TAKEOVER, World};
+use super::state::{
+    Event, GANG_TENANT, JobQueue, Load, Message, Process, ReplyTo, SINGLE_TENANT, START, STOP,
+    TAKEOVER, World,
+};
 use crate::harness::{
     Config, DataShape, ELECTION, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee, Kind,
     MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
+
+fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
+    let mut share = |name| json!({ "name": name, "weight": rng.u32(1..4), "quota": { "cpu": rng.u32(0..4) }, "borrowingLimit": { "cpu": rng.u32(4..8) } });
+    let mut tenants = Vec::from(["a", "b"].map(|name| {
+        let mut tenant = share(name);
+        tenant["queues"] = json!([share("x"), share("y")]);
+        tenant
+    }));
+    let guaranteed = |name, cpu: usize| json!({ "name": name, "quota": { "cpu": cpu }, "queues": [{ "name": "x", "quota": { "cpu": cpu } }] });
+    tenants.extend([guaranteed(SINGLE_TENANT, 3), guaranteed(GANG_TENANT, 6)]);
+    if load == Load::Oversubscribed {
+        tenants[1] = guaranteed("b", 3 * workers);
+    }
+    json!({
+    "tenants": tenants,
+    "workerPools": [{ "name": "w", "minReplicas": rng.usize(1..=workers), "maxReplicas": workers, "capacity": { "cpu": 3, "gpu": 2 } }],
+    "scoring": rng.choice(["BinPack", "Spread", "LeastFragmentation"]),
+    "gracePeriodSeconds": rng.u64(0..2),
+    "minRunSeconds": rng.u64(0..2),
+    "starvationSeconds": rng.u64(1..if load == Load::Mixed { 20 } else { 3 }),
+    "maxLostAttempts": rng.choice([2, 3, 10]),
+    "scaleInDelaySeconds": 1,
+    // Shorter than the spec allows, so that faults often outlast it.
+    "leaseSeconds": 2,
+    })
+}
 
 impl Kind for JobQueue {
     const NAME: &str = "jobs";
@@ -32,6 +62,13 @@ impl Kind for JobQueue {
         "takeovers",
         "workers drained",
         "submissions repeated",
+        "broken workers taken out",
+        "starts beside a cordon",
+        "attempts requeued by a drain",
+        "jobs failed for lost attempts",
+        "parallelism limits reached",
+        "rows checked at level 1",
+        "submissions refused at level 1",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TAKEOVER, START, STOP];
     const GUARANTEES: &[Guarantee] = &[
@@ -40,6 +77,8 @@ impl Kind for JobQueue {
         ("At most one attempt", "attempts lost"),
         ("Quotas", "attempts preempted"),
         ("Each attempt", "usage records checked"),
+        ("A job within", "waits of guaranteed jobs checked"),
+        ("A gang within", "waits of guaranteed gangs checked"),
     ];
 
     type Process = Process;
@@ -48,23 +87,15 @@ impl Kind for JobQueue {
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let (schedulers, workers) = ([1, 3, 3, 3, 5][rng.usize(..5)], rng.usize(2..=4));
-        let mut share = |name| json!({ "name": name, "weight": rng.u32(1..4), "quota": { "cpu": rng.u32(0..4) }, "borrowingLimit": { "cpu": rng.u32(4..8) } });
-        let tenants = ["a", "b"].map(|name| {
-            let mut tenant = share(name);
-            tenant["queues"] = json!([share("x"), share("y")]);
-            tenant
-        });
-        let policy = json!({
-            "tenants": tenants,
-            "workerPools": [{ "name": "w", "minReplicas": rng.usize(1..=workers), "maxReplicas": workers, "capacity": { "cpu": 3, "gpu": 2 } }],
-            "scoring": rng.choice(["BinPack", "Spread", "LeastFragmentation"]),
-            "gracePeriodSeconds": rng.u64(0..2),
-            "minRunSeconds": rng.u64(0..2),
-            "starvationSeconds": rng.u64(1..20),
-            "scaleInDelaySeconds": 1,
-            // Shorter than the spec allows, so that faults often outlast it.
-            "leaseSeconds": 2,
-        });
+        let load = [
+            Load::Mixed,
+            Load::Mixed,
+            Load::Guaranteed,
+            Load::Guaranteed,
+            Load::Oversubscribed,
+        ][rng.usize(..5)];
+        let policy = random_policy(workers, load, rng);
+        let upgrade_at = [None, Some(ms(rng.u64(..8000))), Some(0), Some(0)][rng.usize(..4)];
         let nemesis = Nemesis {
             faults: vec![
                 (3, rng.bool(), World::crash),
@@ -78,6 +109,8 @@ impl Kind for JobQueue {
                 (1, rng.bool(), World::stall_group_leader),
                 (2, rng.bool(), World::transfer_leadership),
                 (2, rng.bool(), World::drain_worker),
+                (2, rng.bool(), World::break_worker),
+                (3, rng.bool(), World::change_worker),
             ],
             duration: ms(8000),
             interval: ms(rng.u64(200..900)),
@@ -92,9 +125,15 @@ impl Kind for JobQueue {
             max_drift: 20_000,
             max_wall_offset: ms(2000),
             nemesis,
-            group: Some(GroupConfig::new(schedulers, JobMachine)),
+            group: Some(GroupConfig {
+                feature_level: 1 + u32::from(upgrade_at.is_some()),
+                upgrade_at: upgrade_at.unwrap_or(0),
+                ..GroupConfig::new(schedulers, JobMachine)
+            }),
             recovery_timeout: ms(120_000),
-            description: format!("{schedulers} schedulers, {policy}"),
+            description: format!(
+                "{schedulers} schedulers, {load:?}, level 2 at {upgrade_at:?}, {policy}"
+            ),
         };
         let policy = Arc::new(serde_json::from_value(policy).expect("the policy is valid"));
         (
@@ -103,6 +142,10 @@ impl Kind for JobQueue {
                 policy,
                 submissions: Vec::new(),
                 oracle: Oracle::default(),
+                load,
+                upgrade_at,
+                probes: BTreeMap::new(),
+                waits: BTreeMap::new(),
             },
             config,
         )
@@ -130,6 +173,9 @@ impl Kind for JobQueue {
 
     fn wake(world: &mut World, at: usize) {
         world.tick_controller(at);
+        if let Some((_, Some(_))) = world.nodes[at].process.as_ref().and_then(Process::leader) {
+            world.check_guarantees(at);
+        }
         world.step_agent(at, agent::Input::Tick);
     }
 
@@ -153,11 +199,13 @@ impl Kind for JobQueue {
             Event::ClientStep => world.client_step(),
             Event::Submit(index) => world.submit(index),
             Event::Call(at, reply_to, call) => {
-                world.controller_event(at, controller::Event::Call(reply_to, call))
+                world.controller_event(at, controller::Event::Call(reply_to, *call))
             }
             Event::CallTimeout(at, sequence) => world.on_sync_response(at, sequence, None),
             Event::Exit(at, id, code) => world.exit_process(at, id, code),
             Event::DrainTimeout(at) => world.restart_worker(at),
+            Event::FailStart(at, id) => world.fail_start(at, id),
+            Event::Repair(at) => world.repair_worker(at),
         }
     }
 
@@ -184,10 +232,13 @@ impl Kind for JobQueue {
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
         match event {
             GroupEvent::Committed(applied) => {
-                world
-                    .kind
-                    .oracle
-                    .on_commit(applied, &world.kind.policy, &mut world.counters)
+                let is_level_1 = world.kind.upgrade_at.is_none_or(|at| world.now() < at);
+                world.kind.oracle.on_commit(
+                    applied,
+                    &world.kind.policy,
+                    is_level_1,
+                    &mut world.counters,
+                )
             }
             other => world.notify_controller(at, other),
         }
@@ -199,10 +250,8 @@ impl Kind for JobQueue {
     }
 
     fn audit(world: &mut World, at: usize) {
-        let Some(Process::Scheduler(driver)) = &world.nodes[at].process else {
-            return;
-        };
-        let Some((state, committed)) = driver.controller().state() else {
+        let Some((state, committed)) = world.nodes[at].process.as_ref().and_then(Process::leader)
+        else {
             return;
         };
         state.audit_indexes();
@@ -239,6 +288,7 @@ impl MetadataKind for JobQueue {
     fn on_output(world: &mut World, at: usize, output: Output<ReplyTo>) {
         match output {
             Output::Reply(ReplyTo::Agent(to, id), Ok(Reply::Agent(response))) => {
+                world.check_taken_out(at, to, id);
                 _ = world.send(at, to, Message::Response(id, Some(response)))
             }
             Output::Reply(ReplyTo::Agent(to, id), _) => {
@@ -258,8 +308,13 @@ impl MetadataKind for JobQueue {
                 }
                 world.controller_event(at, controller::Event::Loaded(loaded));
             }
-            Output::Committed if world.rng.u8(..32) == 0 => world.audit_soon(at),
-            Output::Reply(ReplyTo::Ignored, _) | Output::Committed | Output::Report(_) => {}
+            Output::Committed => {
+                world.check_guarantees(at);
+                if world.rng.u8(..32) == 0 {
+                    world.audit_soon(at);
+                }
+            }
+            Output::Reply(ReplyTo::Ignored, _) | Output::Report(_) => {}
         }
     }
 }

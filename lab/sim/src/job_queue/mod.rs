@@ -7,9 +7,15 @@
 //! | `worker` | an agent's driver, and the checks on what really runs |
 //! | `client` | tenants that submit, retry, cancel, suspend and rerun |
 //! | `oracle` | the checks on every committed batch |
+//! | `limits` | its checks on cordons, drains, lost attempts and parallelism |
+//! | `level_1` | its check that older members can load the rows |
+//! | `guarantees` | the checks that jobs within a quota start in time |
 
 mod client;
+mod guarantees;
 mod kind;
+mod level_1;
+mod limits;
 mod oracle;
 mod state;
 mod worker;

@@ -12,12 +12,15 @@ use quorate_job_queue_core::state::Rows;
 use quorate_wire::job_queue::{Policy, Share};
 use serde_json::Value;
 
+use super::level_1;
+use super::limits::Limits;
 use crate::counters::Counters;
 use crate::harness::Applied;
 
 #[derive(Default)]
 pub(super) struct Oracle {
     version: Version,
+    pub limits: Limits,
     pub jobs: BTreeMap<u64, Box<Job>>,
     /// The ID of each submission's job or workflow.
     pub submissions: BTreeMap<String, u64>,
@@ -31,7 +34,13 @@ pub(super) struct Oracle {
 }
 
 impl Oracle {
-    pub fn on_commit(&mut self, applied: &Applied, policy: &Policy, counters: &mut Counters) {
+    pub fn on_commit(
+        &mut self,
+        applied: &Applied,
+        policy: &Policy,
+        is_level_1: bool,
+        counters: &mut Counters,
+    ) {
         let version = Version::decode(applied.response.clone()).expect("the response is a version");
         let previous = std::mem::replace(&mut self.version, version);
         let Some(command::Kind::Part(part)) = Command::decode(applied.command.clone())
@@ -53,6 +62,20 @@ impl Oracle {
             .expect("these batches have one part")
             .writes
         {
+            if write.key.starts_with("row/") {
+                let row: Option<Value> = match &write.operation {
+                    Some(Operation::Put(json)) => {
+                        Some(serde_json::from_slice(json).expect("the row decodes"))
+                    }
+                    _ => None,
+                };
+                if let Some(row) = row.as_ref().filter(|_| is_level_1) {
+                    level_1::check_row(&write.key, row);
+                    counters.add("rows checked at level 1");
+                }
+                self.limits
+                    .on_row(&write.key, row.as_ref(), policy, counters);
+            }
             let job_id = write
                 .key
                 .strip_prefix("row/job/")
@@ -75,6 +98,9 @@ impl Oracle {
                         &serde_json::from_slice(&json).expect("the record decodes"),
                         counters,
                     ),
+                (None, Some(Operation::Put(_))) if write.key.ends_with("/index") => {
+                    assert!(!is_level_1, "upgrade: {} is written at level 1", write.key)
+                }
                 (None, Some(Operation::Put(line))) if write.key.starts_with("log/") => assert!(
                     self.log_lines.insert(line.to_vec()),
                     "logs: {line:?} is stored twice"
@@ -179,6 +205,7 @@ impl Oracle {
         );
         self.leased_at
             .insert((id, job.attempt.into()), lease.started_at);
+        self.limits.on_lease(job, lease, &self.jobs, counters);
         counters.add_if("gangs started", lease.ranks.len() > 1);
         let Some(task) = job.task.as_ref().filter(|task| !task.depends_on.is_empty()) else {
             return;

@@ -1,16 +1,22 @@
 //! The state of a JobQueue simulation, and its events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_job_queue_core::agent::Agent;
 use quorate_job_queue_core::controller::{Call, JobController};
-use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse};
+use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse, Version};
+use quorate_job_queue_core::state::State;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_wire::job_queue::Policy;
 
 use super::oracle::Oracle;
+use crate::queue::Time;
+
+/// Tenants that have one job at a time, always within their quota.
+pub(super) const SINGLE_TENANT: &str = "single";
+pub(super) const GANG_TENANT: &str = "gang";
 
 pub(super) const TAKEOVER: &str = "faults aimed at a takeover";
 pub(super) const START: &str = "faults aimed at the start of an attempt";
@@ -24,6 +30,33 @@ pub struct JobQueue {
     pub(super) policy: Arc<Policy>,
     pub(super) submissions: Vec<Submission>,
     pub(super) oracle: Oracle,
+    pub(super) load: Load,
+    /// When feature level 2 is enabled, if ever.
+    pub(super) upgrade_at: Option<Time>,
+    /// The latest submission of each tenant that has one job at a time.
+    pub(super) probes: BTreeMap<&'static str, usize>,
+    /// By scheduler, then by job and the time at which it became the oldest of its queue.
+    pub(super) waits: BTreeMap<usize, BTreeMap<(u64, u64), GuaranteedWait>>,
+}
+
+/// What the tenants of a seed submit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Load {
+    /// Two tenants with small quotas submit all kinds of jobs.
+    Mixed,
+    /// Guaranteed jobs and gangs compete with those.
+    Guaranteed,
+    /// Guaranteed gangs compete with a stream of small jobs that are guaranteed too.
+    Oversubscribed,
+}
+
+/// How long a leader has left a guaranteed job pending although it fits.
+pub(super) struct GuaranteedWait {
+    pub waited: Time,
+    pub sampled_at: Time,
+    /// The schedulable nodes and the running attempts at that time.
+    pub nodes: BTreeSet<String>,
+    pub attempts: BTreeSet<(u64, u32)>,
 }
 
 pub(crate) enum Process {
@@ -31,8 +64,18 @@ pub(crate) enum Process {
     Worker(Box<Worker>),
 }
 
+impl Process {
+    /// A leader's state, with its version if all of it is committed.
+    pub(super) fn leader(&self) -> Option<(&State, Option<Version>)> {
+        match self {
+            Self::Scheduler(driver) => driver.controller().state(),
+            Self::Worker(_) => None,
+        }
+    }
+}
+
 /// Identifies an agent's call: its process's generation and its sequence number.
-type CallId = (u64, u64);
+pub(super) type CallId = (u64, u64);
 
 #[derive(Debug)]
 pub(crate) enum ReplyTo {
@@ -50,10 +93,12 @@ pub(crate) enum Message {
 pub(crate) enum Event {
     ClientStep,
     Submit(usize),
-    Call(usize, ReplyTo, Call),
+    Call(usize, ReplyTo, Box<Call>),
     CallTimeout(usize, u64),
     Exit(usize, ProcessId, i32),
     DrainTimeout(usize),
+    FailStart(usize, ProcessId),
+    Repair(usize),
 }
 
 pub(super) struct Submission {
@@ -61,7 +106,20 @@ pub(super) struct Submission {
     pub is_acknowledged: bool,
 }
 
+/// Whether a worker can start processes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Health {
+    Healthy,
+    /// It does not report that, like a worker of an older release.
+    SilentlyBroken,
+    /// It reports its problem after a start has failed.
+    Broken,
+}
+
 pub(crate) struct Worker {
+    pub(super) health: Health,
+    /// The first of the calls that have all reported a problem.
+    pub(super) problem_since: Option<u64>,
     pub(super) agent: Agent,
     /// The scheduler that it calls, and the sequence number of the open call.
     pub(super) scheduler: usize,

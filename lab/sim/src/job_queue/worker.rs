@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
 
-use super::state::{Event, Message, Process, START, STOP, Worker, World};
+use super::state::{CallId, Event, Health, Message, Process, START, STOP, Worker, World};
 use crate::harness::{Phase, metered};
 use crate::queue::ms;
 
@@ -21,9 +21,12 @@ impl World {
             session: self.rng.u128(..).to_le_bytes().to_vec().into(),
             capacity: self.kind.policy.worker_pools[0].capacity.to_string(),
             address: "127.0.0.1".into(),
+            feature_level: if self.kind.upgrade_at.is_some() { 2 } else { 0 },
             ..SyncRequest::default()
         });
         Worker {
+            health: Health::Healthy,
+            problem_since: None,
             agent,
             scheduler: 0,
             open_call: None,
@@ -106,10 +109,17 @@ impl World {
             Effect::Sync(request) => {
                 let (to, sequence) = (worker.scheduler % schedulers, request.sequence);
                 worker.open_call = Some(sequence);
+                worker.problem_since = worker
+                    .problem_since
+                    .or(Some(sequence))
+                    .filter(|_| !request.problem.is_empty());
                 self.send(at, to, Message::Request((generation, sequence), request));
                 self.after_on(ms(CALL_TIMEOUT_MS), at, Event::CallTimeout(at, sequence));
             }
             Effect::LeaseUntil(until) => worker.lease_until = until,
+            Effect::Start(id, _) if worker.health != Health::Healthy => {
+                self.after_on(0, at, Event::FailStart(at, id))
+            }
             Effect::Start(id, launch) => {
                 worker.processes.insert(id, launch.cpu_millis);
                 self.on_process_start(at, id, &launch);
@@ -192,6 +202,62 @@ impl World {
         if !self.nodes[at].is_paused() {
             self.after_on(ms(DRAIN_TIMEOUT_MS), at, Event::DrainTimeout(at));
             self.step_agent(at, Input::Drain(Duration::from_millis(DRAIN_TIMEOUT_MS)));
+        }
+    }
+
+    /// Fault: a worker cannot start processes for a while.
+    pub(super) fn break_worker(&mut self, _: usize) {
+        let at = self.rng.usize(self.kind.schedulers..self.nodes.len());
+        let health = [Health::Broken, Health::SilentlyBroken][self.rng.usize(..2)];
+        let duration = ms(self.rng.u64(500..4000));
+        if let Some(worker) = self.worker(at) {
+            worker.health = health;
+            self.after_on(duration, at, Event::Repair(at));
+        }
+    }
+
+    pub(super) fn fail_start(&mut self, at: usize, id: ProcessId) {
+        let problem = "the scratch disk is full";
+        if self
+            .worker(at)
+            .is_some_and(|it| it.health == Health::Broken)
+        {
+            self.step_agent(at, Input::Problem(problem.into()));
+        }
+        self.step_agent(at, Input::Exited(id, Exit::interrupted(problem)));
+    }
+
+    pub(super) fn repair_worker(&mut self, at: usize) {
+        if let Some(worker) = self.worker(at) {
+            worker.health = Health::Healthy;
+            self.step_agent(at, Input::Problem(String::new()));
+        }
+    }
+
+    /// A leader that responds to the report of a problem must have taken the worker out.
+    pub(super) fn check_taken_out(
+        &mut self,
+        leader: usize,
+        at: usize,
+        (generation, sequence): CallId,
+    ) {
+        let since = self.worker(at).and_then(|it| it.problem_since);
+        if self.is_running(at, generation)
+            && since.is_some_and(|since| since <= sequence)
+            && let Some((state, _)) = self.nodes[leader]
+                .process
+                .as_ref()
+                .and_then(Process::leader)
+        {
+            let (name, nodes) = (
+                format!("w-{}", at - self.kind.schedulers),
+                state.snapshot().nodes(),
+            );
+            assert!(
+                !nodes.iter().any(|it| it.name == name && it.is_schedulable),
+                "health: {name} has reported a problem, and still gets jobs"
+            );
+            self.counters.add("broken workers taken out");
         }
     }
 

@@ -1,0 +1,65 @@
+//! The rows and fields that a member at feature level 1 can load. It refuses any other.
+
+use serde_json::Value;
+
+/// The type of a row, a JSON pointer into it, and the fields of the objects there.
+const FIELDS: &[(&str, &str, &str)] = &[
+    ("counters", "", "lastId revision"),
+    ("tenant", "", "usageRecords auditRecords queues"),
+    ("tenant", "/queues/x", "attempts resourceTime runTime"),
+    (
+        "worker",
+        "",
+        "pool ordinal session capacity address leaseMs isDraining",
+    ),
+    (
+        "workflow",
+        "",
+        "tenant name idempotency submittedAt finishedAt isCancelled isSuspended",
+    ),
+    (
+        "job",
+        "",
+        "id tenant spec state attempt lease task log namespace pods idempotency priority revision \
+         size submittedAt finishedAt retryAt isSuspended nomination failures losses preemptions \
+         pastAttempts exitCode message output checkpoint",
+    ),
+    (
+        "job",
+        "/spec",
+        "name command image env resources replicas queue priorityClass nodeSelector nodeAffinity \
+         tolerations affinity antiAffinity retries backoffSeconds timeoutSeconds deadlineSeconds",
+    ),
+    ("job", "/task", "workflow dependsOn when itemsFrom item"),
+    ("job", "/lease", "startedAt ranks stop"),
+    ("job", "/lease/ranks", "node gpus podUid logOffset outcome"),
+    (
+        "job",
+        "/pastAttempts",
+        "attempt node startedAt finishedAt outcome message",
+    ),
+];
+
+/// Panics if a member at level 1 would refuse the row.
+pub(super) fn check_row(key: &str, row: &Value) {
+    let known = FIELDS
+        .iter()
+        .filter(|(name, ..)| key.split('/').nth(1) == Some(name));
+    assert!(
+        known.clone().count() > 0,
+        "upgrade: {key} is written at level 1"
+    );
+    for (_, pointer, fields) in known {
+        let objects = match row.pointer(pointer) {
+            Some(Value::Array(items)) => items.as_slice(),
+            Some(one) => std::slice::from_ref(one),
+            None => &[],
+        };
+        for (field, _) in objects.iter().filter_map(Value::as_object).flatten() {
+            assert!(
+                fields.split(' ').any(|known| known == field),
+                "upgrade: {key} has {pointer}/{field} at level 1"
+            );
+        }
+    }
+}
