@@ -2,18 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use utoipa::openapi::{RefOr, Schema};
-use utoipa::{PartialSchema, ToSchema};
+use utoipa::ToSchema;
 
-use super::job::{JobSpec, MAX_OUTPUT_BYTES, check_name};
+use super::job::{JobSpec, check_name, is_default};
+use super::task::{TaskSpec, parse_field};
+use super::webhook::WebhookSpec;
 use crate::error::{Error, Result, require};
 
 /// The most jobs in a workflow, after fan-out.
-pub(crate) const MAX_WORKFLOW_JOBS: usize = 10_000;
-const MAX_DEPENDENCIES: usize = 256;
+pub(crate) const MAX_WORKFLOW_JOBS: usize = 50_000;
+const MAX_PARAMETER_BYTES: usize = 16 << 10;
+const MAX_DEFAULTS_BYTES: usize = 32 << 10;
+
+/// Values by parameter name.
+pub(crate) type Parameters = BTreeMap<String, String>;
 
 /// A new workflow, or tasks to add to a running one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -24,168 +28,113 @@ pub struct WorkflowSpec {
     pub name: String,
     /// The tasks, in any order.
     pub tasks: Vec<TaskSpec>,
+    /// Values that each task gets as `QUORATE_PARAM_NAME`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parameters: BTreeMap<String, String>,
+    /// Job fields for the tasks that do not set them. Maps are merged key by key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schema(value_type = JobSpec)]
+    pub defaults: Map<String, Value>,
+    /// The most jobs that are pending or running at once.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parallelism: Option<usize>,
+    /// The webhooks to call when the workflow has finished.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub webhooks: Vec<WebhookSpec>,
 }
 
-/// When a task runs, once its dependencies have finished.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum Condition {
-    /// If all of them succeeded.
-    #[default]
-    Succeeded,
-    /// If one of them failed, or did not run because of a failure.
-    Failed,
-    /// In any case.
-    Always,
-}
-
-/// The fields of a job, and its place in the DAG.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", try_from = "Map<String, Value>")]
-pub struct TaskSpec {
-    /// Its name is the task's name.
-    #[serde(flatten)]
-    pub job: JobSpec,
-    /// The tasks that must finish first. It includes `items_from`.
-    pub depends_on: BTreeSet<String>,
-    /// The condition on their outcomes.
-    pub when: Condition,
-    /// Fan-out: one job for each item.
-    pub items: Option<Vec<String>>,
-    /// Fan-out: one job for each line of this task's output.
-    pub items_from: Option<String>,
-}
-
-/// `#[serde(flatten)]` would accept unknown fields.
-impl TryFrom<Map<String, Value>> for TaskSpec {
-    type Error = String;
-
-    fn try_from(mut fields: Map<String, Value>) -> std::result::Result<Self, String> {
-        fn take<T: DeserializeOwned + Default>(
-            fields: &mut Map<String, Value>,
-            name: &str,
-        ) -> std::result::Result<T, String> {
-            fields.remove(name).map_or_else(
-                || Ok(T::default()),
-                |value| serde_json::from_value(value).map_err(|error| format!("{name}: {error}")),
-            )
-        }
-        let items: Option<Vec<Value>> = take(&mut fields, "items")?;
-        if items.iter().flatten().any(Value::is_f64) {
-            return Err(
-                "items: put numbers such as 3.10 or 007 in quotes, so that they keep their form"
-                    .into(),
-            );
-        }
-        let text = |item: Value| {
-            item.as_str()
-                .map_or_else(|| item.to_string(), str::to_owned)
-        };
-        let mut task = Self {
-            depends_on: take(&mut fields, "dependsOn")?,
-            when: take(&mut fields, "when")?,
-            items: items.map(|items| items.into_iter().map(text).collect()),
-            items_from: take(&mut fields, "itemsFrom")?,
-            job: serde_path_to_error::deserialize(Value::Object(fields))
-                .map_err(|error| error.to_string())?,
-        };
-        task.depends_on.extend(task.items_from.clone());
-        Ok(task)
-    }
-}
-
-impl ToSchema for TaskSpec {}
-
-/// A derived schema would be an `allOf` with that of a job, which refuses the task's own fields.
-impl PartialSchema for TaskSpec {
-    fn schema() -> RefOr<Schema> {
-        let RefOr::T(Schema::Object(mut task)) = JobSpec::schema() else {
-            unreachable!("the schema of a struct is an object");
-        };
-        task.description = Some("A job, and its place in the workflow.".into());
-        task.required.push("name".into());
-        task.properties.extend([
-            ("dependsOn".into(), Vec::<String>::schema()),
-            ("when".into(), Condition::schema()),
-            ("items".into(), Vec::<String>::schema()),
-            ("itemsFrom".into(), String::schema()),
-        ]);
-        task.into()
-    }
-}
-
-/// The variable in which a task's dependents get its output.
-pub(crate) fn input_variable(task: &str) -> String {
+/// The variable in which jobs get a parameter.
+pub(crate) fn parameter_variable(name: &str) -> String {
     format!(
-        "QUORATE_INPUT_{}",
-        task.to_ascii_uppercase().replace(['-', '.'], "_")
+        "QUORATE_PARAM_{}",
+        name.to_ascii_uppercase().replace(['-', '.'], "_")
     )
 }
 
-impl TaskSpec {
-    pub(crate) fn job_count(&self) -> usize {
-        self.items.as_ref().map_or(1, Vec::len)
+pub(crate) fn check_parameters(field: &str, parameters: &Parameters) -> Result<()> {
+    let (mut variables, mut bytes) = (BTreeSet::new(), 0);
+    for (name, value) in parameters {
+        let (path, variable) = (format!("{field}[{name:?}]"), parameter_variable(name));
+        check_name(&path, name)?;
+        require(!value.contains('\0'), &path, "must not contain NUL")?;
+        require(
+            variables.insert(variable.clone()),
+            field,
+            format_args!("two parameters would both set {variable}: rename one"),
+        )?;
+        bytes += variable.len() + value.len();
     }
-
-    fn check(&self, exists: impl Fn(&str) -> bool) -> Result<()> {
-        require(
-            self.depends_on.len() <= MAX_DEPENDENCIES,
-            "dependsOn",
-            format_args!(
-                "may list at most {MAX_DEPENDENCIES} tasks; use items for a wider fan-out"
-            ),
-        )?;
-        let mut variables = BTreeSet::new();
-        for name in &self.depends_on {
-            require(
-                exists(name),
-                "dependsOn",
-                format_args!("there is no task {name:?}"),
-            )?;
-            let variable = input_variable(name);
-            require(
-                variables.insert(variable.clone()),
-                "dependsOn",
-                format_args!("two dependencies would both set {variable}: rename one"),
-            )?;
-        }
-        require(
-            self.when == Condition::Succeeded || !self.depends_on.is_empty(),
-            "when",
-            "needs dependsOn",
-        )?;
-        require(
-            self.items.is_none() || self.items_from.is_none(),
-            "items",
-            "cannot be combined with itemsFrom",
-        )?;
-        require(self.job_count() > 0, "items", "must not be empty")?;
-        let are_valid = self
-            .items
-            .iter()
-            .flatten()
-            .all(|item| item.len() <= MAX_OUTPUT_BYTES && !item.contains('\0'));
-        require(
-            are_valid,
-            "items",
-            format_args!("an item may have at most {MAX_OUTPUT_BYTES} bytes, and no NUL"),
-        )
-    }
+    require(
+        bytes <= MAX_PARAMETER_BYTES,
+        field,
+        format_args!("may have {MAX_PARAMETER_BYTES} bytes in all; send more as an input file"),
+    )
 }
 
 impl WorkflowSpec {
+    /// A field in use that needs feature level 2.
+    pub(crate) fn level_2_field(&self) -> Option<&'static str> {
+        let any_task = |test: fn(&TaskSpec) -> bool| self.tasks.iter().any(test);
+        [
+            ("parameters", !self.parameters.is_empty()),
+            ("defaults", !self.defaults.is_empty()),
+            ("webhooks", !self.webhooks.is_empty()),
+            ("parallelism", self.parallelism.is_some()),
+            ("parallelism", any_task(|it| it.parallelism.is_some())),
+            (
+                "toleratedFailures",
+                any_task(|it| it.tolerated_failures > 0),
+            ),
+            ("allowFailure", any_task(|it| it.allow_failure)),
+        ]
+        .into_iter()
+        .find_map(|(field, is_used)| is_used.then_some(field))
+    }
+
+    /// The bytes of the parameters and defaults, which count against the tenant's limit.
+    pub(crate) fn settings_size(&self) -> usize {
+        let parameters = self
+            .parameters
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        let defaults = self.defaults.values().map(|value| value.to_string().len());
+        parameters.chain(defaults).sum()
+    }
+
+    fn check_settings(&self) -> Result<()> {
+        check_parameters("parameters", &self.parameters)?;
+        require(
+            self.parallelism != Some(0),
+            "parallelism",
+            "must be at least 1",
+        )?;
+        let defaults = Value::from(self.defaults.clone());
+        require(
+            defaults.to_string().len() <= MAX_DEFAULTS_BYTES,
+            "defaults",
+            format_args!("may have at most {MAX_DEFAULTS_BYTES} bytes as JSON"),
+        )?;
+        let job: JobSpec = parse_field("defaults", &defaults)?;
+        require(
+            job.name.is_empty(),
+            "defaults.name",
+            "each task needs its own name",
+        )
+    }
+
     /// Checks the graph. `exists` says whether the workflow already has a task.
     pub(crate) fn check(&self, exists: impl Fn(&str) -> bool) -> Result<()> {
         if !self.name.is_empty() {
             check_name("name", &self.name)?;
         }
+        self.check_settings()?;
         require(!self.tasks.is_empty(), "tasks", "must not be empty")?;
         let mut tasks = BTreeMap::new();
         for (index, task) in self.tasks.iter().enumerate() {
             let (name, field) = (task.job.name.as_str(), format!("tasks[{index}].name"));
             check_name(&field, name)?;
             require(
-                tasks.insert(name, task).is_none() && !exists(name),
+                tasks.insert(name, task).is_none(),
                 &field,
                 format_args!("there is another task {name}"),
             )?;

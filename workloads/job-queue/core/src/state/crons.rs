@@ -1,12 +1,30 @@
-//! Cron jobs. A run and the next run's time are committed together, so no time is used twice. Missed times make one run.
+//! Cron jobs. A run and the next run's time are committed together, so no time is used twice.
+//! Missed times make one run, for the latest of them.
+
+use serde_json::Value;
 
 use super::State;
-use super::rows::{Cron, RowKey};
-use crate::error::{Error, Result};
-use crate::scheduler::JobId;
-use crate::spec::{ConcurrencyPolicy, CronSpec, check_name};
+use super::describe::job_document;
+use super::jobs::Submission;
+use super::rows::RowKey;
+use super::workflow_rows::Cron;
+use crate::error::{Error, Result, require};
+use crate::job::{Idempotency, Job};
+use crate::scheduler::Millis;
+use crate::spec::{
+    ConcurrencyPolicy, CronSpec, Parameters, Trigger, WorkflowSpec, check_name, check_parameters,
+    parameter_variable,
+};
 
 const MAX_CRONS_PER_TENANT: usize = 1000;
+/// The limit on the workflows in a tenant's cron jobs, as JSON.
+const MAX_WORKFLOW_BYTES_PER_TENANT: usize = 16 << 20;
+
+/// What one run submits.
+enum Run {
+    Job(Box<Job>),
+    Workflow(WorkflowSpec),
+}
 
 impl State {
     pub(super) fn put_cron(
@@ -16,91 +34,219 @@ impl State {
         mut spec: CronSpec,
     ) -> Result<Cron> {
         check_name("name", name)?;
-        if spec.job.name.is_empty() {
-            spec.job.name = name.into();
+        if let Some(job) = spec.job.as_mut().filter(|job| job.name.is_empty()) {
+            job.name = name.into();
         }
-        let next_at = spec.next_after(self.now)?;
-        self.admit(tenant, spec.job.clone())
-            .map_err(|error| error.within("job"))?;
-        let key = format!("{tenant}/{name}");
-        let old = self.rows.crons.get(&key);
-        if old.is_none()
-            && self
-                .rows
-                .crons
-                .values()
-                .filter(|cron| cron.tenant == tenant)
-                .count()
-                >= MAX_CRONS_PER_TENANT
-        {
-            return Err(Error::LimitReached(format!(
-                "a tenant may have {MAX_CRONS_PER_TENANT} cron jobs; delete one"
-            )));
+        let next_at = spec.parse_schedule()?.next_after(self.now);
+        require(next_at.is_some(), "schedule", "matches no future time")?;
+        if let Some(field) = spec.level_2_field() {
+            self.require_level_2(field)?;
         }
+        let old = self.cron(tenant, name).ok();
+        let paused = spec.paused.or(old.and_then(|old| old.spec.paused));
+        spec.paused = paused.filter(|is_paused| *is_paused);
+        let due = old
+            .filter(|old| {
+                old.spec.schedule == spec.schedule && old.spec.time_zone == spec.time_zone
+            })
+            .and_then(|old| old.next_at);
         let cron = Cron {
             tenant: tenant.into(),
             name: name.into(),
-            next_at: old
-                .filter(|old| old.spec.schedule == spec.schedule)
-                .map_or(Some(next_at), |old| old.next_at),
+            next_at: due.or(next_at).filter(|_| spec.paused.is_none()),
             last_job: old.and_then(|old| old.last_job),
+            last_workflow: old.and_then(|old| old.last_workflow),
             spec,
             message: String::new(),
         };
-        self.save_cron(key, cron.clone());
+        if let Run::Workflow(workflow) = self.prepare_run(&cron, self.now, Parameters::new())? {
+            self.admit_workflow(tenant, &workflow)
+                .map_err(|error| error.within("workflow"))?;
+        }
+        self.check_cron_limits(&cron)?;
+        self.save_cron(cron.clone());
         Ok(cron)
     }
 
-    pub(super) fn delete_cron(&mut self, tenant: &str, name: &str) -> Result<Cron> {
-        let key = format!("{tenant}/{name}");
-        let cron = self
-            .rows
-            .crons
-            .remove(&key)
-            .ok_or_else(|| Error::NotFound(format!("cron job {name:?}")))?;
-        self.changed_rows.insert(RowKey::Cron(key));
-        Ok(cron)
+    fn check_cron_limits(&self, new: &Cron) -> Result<()> {
+        let crons = self.rows.crons.values();
+        let others = crons.filter(|cron| cron.tenant == new.tenant && cron.name != new.name);
+        let all = others.chain([new]);
+        let sizes = all
+            .clone()
+            .filter_map(|cron| Some(cron.spec.workflow.as_ref()?.to_string().len()));
+        let limit = if all.count() > MAX_CRONS_PER_TENANT {
+            format!("{MAX_CRONS_PER_TENANT} cron jobs")
+        } else if new.spec.workflow.is_some()
+            && sizes.sum::<usize>() > MAX_WORKFLOW_BYTES_PER_TENANT
+        {
+            format!("{MAX_WORKFLOW_BYTES_PER_TENANT} bytes of workflows in its cron jobs")
+        } else {
+            return Ok(());
+        };
+        Err(Error::LimitReached(format!(
+            "a tenant may have {limit}; delete one"
+        )))
     }
 
-    fn save_cron(&mut self, key: String, cron: Cron) {
+    fn cron(&self, tenant: &str, name: &str) -> Result<&Cron> {
+        let cron = self.rows.crons.get(&format!("{tenant}/{name}"));
+        cron.ok_or_else(|| Error::NotFound(format!("cron job {name:?}")))
+    }
+
+    fn save_cron(&mut self, cron: Cron) {
+        let key = format!("{}/{}", cron.tenant, cron.name);
         self.changed_rows.insert(RowKey::Cron(key.clone()));
         self.rows.crons.insert(key, cron);
     }
 
-    pub(super) fn run_crons(&mut self) {
-        let due = self
-            .rows
-            .crons
-            .iter()
-            .filter(|(_, cron)| cron.next_at.is_some_and(|at| at <= self.now));
-        for (key, mut cron) in due
-            .map(|(key, cron)| (key.clone(), cron.clone()))
-            .collect::<Vec<_>>()
-        {
-            match self.run_cron(&cron) {
-                Ok(id) => (cron.last_job, cron.message) = (Some(id), String::new()),
-                Err(error) => cron.message = format!("the last run was skipped: {error}"),
+    pub(super) fn delete_cron(&mut self, tenant: &str, name: &str) -> Result<Cron> {
+        let (cron, key) = (self.cron(tenant, name)?.clone(), format!("{tenant}/{name}"));
+        self.rows.crons.remove(&key);
+        self.changed_rows.insert(RowKey::Cron(key));
+        Ok(cron)
+    }
+
+    /// Pauses or resumes a schedule. The times during a pause are not made up.
+    pub(super) fn pause_cron(&mut self, tenant: &str, name: &str, is_paused: bool) -> Result<Cron> {
+        let mut cron = self.cron(tenant, name)?.clone();
+        if is_paused {
+            self.require_level_2("paused")?;
+            (cron.spec.paused, cron.next_at) = (Some(true), None);
+        } else if cron.spec.paused.take().is_some() {
+            cron.next_at = cron.spec.parse_schedule()?.next_after(self.now);
+        }
+        self.save_cron(cron.clone());
+        Ok(cron)
+    }
+
+    /// Starts a run now, and returns the document of its job or workflow.
+    pub(super) fn trigger_cron(
+        &mut self,
+        tenant: &str,
+        actor: &str,
+        name: &str,
+        trigger: Trigger,
+        key: Option<String>,
+    ) -> Result<Value> {
+        let mut cron = self.cron(tenant, name)?.clone();
+        let id = match self.deduplicate(tenant, key, &(name, &trigger))? {
+            Submission::Repeated(id) => id,
+            Submission::New(idempotency) => {
+                let run = self.prepare_run(&cron, self.now, trigger.parameters)?;
+                if let Some(last) = self.forbidding_run(&cron) {
+                    return Err(Error::Conflict(format!(
+                        "{last} has not finished: wait, cancel it, or set concurrencyPolicy: Allow"
+                    )));
+                }
+                let id = self.start_run(&mut cron, run, idempotency)?;
+                self.audit(tenant, actor, "trigger", format!("crons/{name}"));
+                self.save_cron(cron);
+                id
             }
-            cron.next_at = cron.spec.next_after(self.now).ok();
-            self.save_cron(key, cron);
+        };
+        Ok(match self.rows.jobs.get(&id) {
+            Some(job) => job_document(job),
+            None => self.workflow_document(id),
+        })
+    }
+
+    pub(super) fn run_crons(&mut self) {
+        let due =
+            self.rows.crons.values().filter_map(|cron| {
+                Some((cron.next_at.filter(|at| *at <= self.now)?, cron.clone()))
+            });
+        for (due_at, mut cron) in due.collect::<Vec<_>>() {
+            cron.next_at = None;
+            if let Err(error) = self.run_due(&mut cron, due_at) {
+                cron.message = format!("the last run was skipped: {error}");
+            }
+            self.save_cron(cron);
         }
     }
 
-    fn run_cron(&mut self, cron: &Cron) -> Result<JobId> {
-        let last = cron.last_job.and_then(|id| self.rows.jobs.get(&id));
-        if let Some(last) = last.filter(|job| {
-            !job.state.is_finished() && cron.spec.concurrency_policy == ConcurrencyPolicy::Forbid
-        }) {
-            return Err(Error::Conflict(format!("job {} had not finished", last.id)));
+    fn run_due(&mut self, cron: &mut Cron, due_at: Millis) -> Result<u64> {
+        let schedule = cron.spec.parse_schedule()?;
+        cron.next_at = schedule.next_after(self.now);
+        if let Some(last) = self.forbidding_run(cron) {
+            return Err(Error::Conflict(format!("{last} had not finished")));
         }
-        let job = self.admit(&cron.tenant, cron.spec.job.clone())?;
-        let id = self.enqueue(job)?;
-        self.audit(
-            &cron.tenant,
-            &format!("crons/{}", cron.name),
-            "submit",
-            format!("jobs/{id}"),
-        );
+        let run = self.prepare_run(cron, schedule.latest(due_at, self.now), Parameters::new())?;
+        self.start_run(cron, run, None)
+    }
+
+    /// Names the previous run, if the concurrency policy forbids another beside it.
+    fn forbidding_run(&self, cron: &Cron) -> Option<String> {
+        let (kind, id, finished_at) = match (cron.last_job, cron.last_workflow) {
+            _ if cron.spec.concurrency_policy == ConcurrencyPolicy::Allow => return None,
+            (Some(id), _) => ("job", id, self.rows.jobs.get(&id)?.finished_at),
+            (_, Some(id)) => ("workflow", id, self.rows.workflows.get(&id)?.finished_at),
+            (None, None) => return None,
+        };
+        finished_at.is_none().then(|| format!("{kind} {id}"))
+    }
+
+    fn prepare_run(&mut self, cron: &Cron, at: Millis, overrides: Parameters) -> Result<Run> {
+        let workflow = cron.spec.parse_workflow()?;
+        let mut parameters: Parameters = workflow
+            .iter()
+            .flat_map(|it| it.parameters.clone())
+            .collect();
+        parameters.extend(cron.spec.parameters_at(at)?);
+        for (name, value) in overrides {
+            require(
+                parameters.contains_key(&name),
+                "parameters",
+                format_args!("{name:?} is not one of {:?}", parameters.keys()),
+            )?;
+            parameters.insert(name, value);
+        }
+        if let Some(mut workflow) = workflow {
+            if workflow.name.is_empty() {
+                workflow.name.clone_from(&cron.name);
+            }
+            return Ok(Run::Workflow(WorkflowSpec {
+                parameters,
+                ..workflow
+            }));
+        }
+        check_parameters("parameters", &parameters)?;
+        let spec = cron.spec.job.clone().expect("it has a job or a workflow");
+        let mut job = self
+            .admit(&cron.tenant, spec)
+            .map_err(|error| error.within("job"))?;
+        // Admission refuses these reserved variables, so they are set after it.
+        for (name, value) in parameters {
+            job.spec.env.insert(parameter_variable(&name), value);
+        }
+        job.size = job.spec.size();
+        Ok(Run::Job(job.into()))
+    }
+
+    fn start_run(
+        &mut self,
+        cron: &mut Cron,
+        run: Run,
+        idempotency: Option<Idempotency>,
+    ) -> Result<u64> {
+        let (collection, id) = match run {
+            Run::Job(job) => {
+                let id = self.enqueue(Job {
+                    idempotency,
+                    ..*job
+                })?;
+                (cron.last_job, cron.last_workflow) = (Some(id), None);
+                ("jobs", id)
+            }
+            Run::Workflow(spec) => {
+                let id = self.submit_workflow(&cron.tenant, spec, idempotency)?;
+                (cron.last_job, cron.last_workflow) = (None, Some(id));
+                ("workflows", id)
+            }
+        };
+        cron.message.clear();
+        let actor = format!("crons/{}", cron.name);
+        self.audit(&cron.tenant, &actor, "submit", format!("{collection}/{id}"));
         Ok(id)
     }
 }

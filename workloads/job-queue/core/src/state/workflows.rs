@@ -1,28 +1,18 @@
-//! Workflows: adds tasks, releases them when their dependencies finish, fans them out, and reruns them.
+//! Requests about workflows: submission, added tasks, cancellation, suspension and reruns.
 
 use std::collections::BTreeSet;
 
 use super::State;
-use super::index::Size;
-use super::rows::Workflow;
+use super::graph::{Size, TaskIndex};
+use super::task_release::{set_task, with_item};
+use super::workflow_rows::Workflow;
 use crate::api::Verb;
 use crate::error::{Error, Result, require};
 use crate::job::{Idempotency, Job, JobState, Outcome, Task, WorkflowId};
 use crate::scheduler::JobId;
-use crate::spec::{Condition, MAX_WORKFLOW_JOBS, WorkflowSpec};
+use crate::spec::{MAX_WORKFLOW_JOBS, TaskSpec, WorkflowSpec, is_default, overlay};
 
-/// The limit on the outputs that one task receives. Linux allows 128 KiB in a variable.
-const MAX_INPUT_BYTES: usize = 64 << 10;
-const MAX_WORKFLOW_BYTES: usize = 16 << 20;
-
-/// A copy of a task's job for one item.
-fn with_item(job: &Job, item: &str) -> Job {
-    let mut job = job.clone();
-    if let Some(task) = &mut job.task {
-        task.item = Some(item.into());
-    }
-    job
-}
+const MAX_WORKFLOW_BYTES: usize = 64 << 20;
 
 impl State {
     pub(super) fn submit_workflow(
@@ -31,83 +21,125 @@ impl State {
         spec: WorkflowSpec,
         idempotency: Option<Idempotency>,
     ) -> Result<WorkflowId> {
-        let name = spec.name.clone();
-        let jobs = self.admit_tasks(tenant, self.rows.counters.last_id + 1, spec)?;
+        let (mut jobs, mut size) = self.admit_workflow(tenant, &spec)?;
+        // Only jobs have a size, so the first one accounts for the workflow's row.
+        jobs[0].size += spec.settings_size();
+        size.bytes += spec.settings_size();
+        self.check_limits(tenant, size)?;
         let id = self.next_id();
         let workflow = Workflow {
             tenant: tenant.into(),
-            name,
+            name: spec.name,
             idempotency,
             submitted_at: self.now,
-            finished_at: None,
-            is_cancelled: false,
-            is_suspended: false,
+            parameters: spec.parameters,
+            defaults: spec.defaults,
+            parallelism: spec.parallelism,
+            webhooks: spec.webhooks,
+            ..Workflow::default()
         };
         self.set_workflow(id, Some(workflow));
         self.insert_tasks(id, jobs);
         Ok(id)
     }
 
-    pub(super) fn add_tasks(&mut self, id: WorkflowId, spec: WorkflowSpec) -> Result<()> {
+    /// Validates a workflow that would get the next ID, and returns its jobs.
+    pub(super) fn admit_workflow(
+        &mut self,
+        tenant: &str,
+        spec: &WorkflowSpec,
+    ) -> Result<(Vec<Job>, Size)> {
+        self.check_webhooks(tenant, &spec.webhooks)?;
+        self.admit_tasks(tenant, self.rows.counters.last_id + 1, spec)
+    }
+
+    pub(super) fn add_tasks(&mut self, id: WorkflowId, mut spec: WorkflowSpec) -> Result<()> {
+        fn require_same<T: Default + PartialEq>(field: &str, new: &T, old: &T) -> Result<()> {
+            require(
+                is_default(new) || new == old,
+                field,
+                format_args!("differs from the workflow's {field}"),
+            )
+        }
         let workflow = self.rows.workflows[&id].clone();
         if workflow.finished_at.is_some() || workflow.is_cancelled {
             return Err(Error::Conflict(format!(
                 "workflow {id} has ended, so it takes no more tasks"
             )));
         }
-        require(
-            spec.name.is_empty() || spec.name == workflow.name,
-            "name",
-            "differs from the workflow's name",
-        )?;
-        let jobs = self.admit_tasks(&workflow.tenant, id, spec)?;
+        require_same("name", &spec.name, &workflow.name)?;
+        require_same("parameters", &spec.parameters, &workflow.parameters)?;
+        require_same("parallelism", &spec.parallelism, &workflow.parallelism)?;
+        require_same("webhooks", &spec.webhooks, &workflow.webhooks)?;
+        spec.defaults = overlay(&workflow.defaults, &spec.defaults);
+        let (jobs, size) = self.admit_tasks(&workflow.tenant, id, &spec)?;
+        self.check_limits(&workflow.tenant, size)?;
         self.insert_tasks(id, jobs);
         Ok(())
     }
 
+    /// Returns the jobs of the new tasks. A task that the workflow already has is skipped, so that
+    /// the retry of a job can add its tasks again.
     fn admit_tasks(
         &mut self,
         tenant: &str,
-        workflow: WorkflowId,
-        spec: WorkflowSpec,
-    ) -> Result<Vec<Job>> {
+        id: WorkflowId,
+        spec: &WorkflowSpec,
+    ) -> Result<(Vec<Job>, Size)> {
+        if let Some(field) = spec.level_2_field() {
+            self.require_level_2(field)?;
+        }
+        let new = spec
+            .tasks
+            .iter()
+            .filter(|task| self.find_task(id, &task.job.name).is_none());
         let mut size = Size {
-            jobs: spec.tasks.iter().map(|task| task.job_count()).sum(),
+            jobs: new.map(TaskSpec::job_count).sum(),
             bytes: 0,
         };
-        self.check_workflow_limits(tenant, workflow, size)?;
-        spec.check(|name| {
-            self.graphs
-                .get(&workflow)
-                .is_some_and(|graph| graph.tasks.contains_key(name))
-        })?;
+        self.check_workflow_size(id, size)?;
+        spec.check(|name| self.find_task(id, name).is_some())?;
         let mut jobs = Vec::new();
-        for task in spec.tasks {
-            let (path, count) = (format!("tasks[{}]", task.job.name), task.job_count());
-            let mut job = self
-                .admit(tenant, task.job)
-                .map_err(|error| error.within(&path))?;
-            job.size += task.depends_on.iter().map(String::len).sum::<usize>()
-                + task.items.iter().flatten().map(String::len).sum::<usize>() / count;
-            size.bytes += job.size * count;
-            self.check_workflow_limits(tenant, workflow, size)?;
-            job.state = JobState::Waiting;
-            job.task = Some(Box::new(Task {
-                workflow,
-                depends_on: task.depends_on,
-                when: task.when,
-                items_from: task.items_from,
-                item: None,
-            }));
-            match task.items {
+        for (position, task) in spec.tasks.iter().enumerate() {
+            let name = &task.job.name;
+            let job = self
+                .admit(tenant, task.job_with_defaults(&spec.defaults)?)
+                .map_err(|error| error.within(&format!("tasks[{name}]")))?;
+            let job = into_task(job, id, task);
+            if let Some(existing) = self.find_task(id, name) {
+                require(
+                    self.is_same_task(existing, &job, task),
+                    &format!("tasks[{position}].name"),
+                    format_args!("there is another task {name}, with different fields"),
+                )?;
+                continue;
+            }
+            size.bytes += job.size * task.job_count();
+            self.check_workflow_size(id, size)?;
+            match &task.items {
                 Some(items) => jobs.extend(items.iter().map(|item| with_item(&job, item))),
                 None => jobs.push(job),
             }
         }
-        Ok(jobs)
+        Ok((jobs, size))
     }
 
-    fn check_workflow_limits(&self, tenant: &str, id: WorkflowId, more: Size) -> Result<()> {
+    fn find_task(&self, id: WorkflowId, name: &str) -> Option<&TaskIndex> {
+        self.graphs.get(&id)?.tasks.get(name)
+    }
+
+    fn is_same_task(&self, existing: &TaskIndex, job: &Job, spec: &TaskSpec) -> bool {
+        let jobs = || existing.jobs.iter().map(|id| self.job(*id));
+        let mut first = jobs().next().expect("a task has a job").clone();
+        set_task(&mut first, |task| {
+            (task.item, task.is_throttled) = (None, false)
+        });
+        let items = jobs().filter_map(|job| job.task.as_ref()?.item.as_ref());
+        (&first.spec, &first.task) == (&job.spec, &job.task)
+            && (spec.items_from.is_some() || items.eq(spec.items.iter().flatten()))
+    }
+
+    pub(super) fn check_workflow_size(&self, id: WorkflowId, more: Size) -> Result<()> {
         let size = self
             .graphs
             .get(&id)
@@ -121,8 +153,7 @@ impl State {
             format_args!(
                 "after fan-out, a workflow may have {MAX_WORKFLOW_JOBS} jobs with {MAX_WORKFLOW_BYTES} bytes of specs"
             ),
-        )?;
-        self.check_limits(tenant, more)
+        )
     }
 
     fn insert_tasks(&mut self, workflow: WorkflowId, jobs: Vec<Job>) {
@@ -147,166 +178,14 @@ impl State {
             .collect()
     }
 
-    /// The outputs of a task's jobs, one after another on separate lines.
-    pub(super) fn task_output(&self, id: WorkflowId, name: &str) -> String {
-        let jobs = self.graphs[&id].tasks[name].jobs_with_output.iter();
-        jobs.map(|job| self.job(*job).output.as_str())
-            .collect::<Vec<_>>()
-            .join("\n")
-    }
-
-    /// Continues the workflow of a job that has just finished.
-    pub(super) fn advance_workflow_of(&mut self, id: JobId) {
-        let job = self.job(id);
-        if let Some(workflow) = job.task.as_ref().map(|task| task.workflow) {
-            self.advance(workflow, self.unblocked_by(workflow, &job.spec.name));
-        }
-    }
-
-    fn unblocked_by(&self, id: WorkflowId, name: &str) -> BTreeSet<String> {
-        let task = &self.graphs[&id].tasks[name];
-        if task.state().is_finished() {
-            task.dependents.clone()
-        } else {
-            BTreeSet::new()
-        }
-    }
-
-    /// Releases those of the tasks whose dependencies have finished, and ends the workflow after its last job.
-    fn advance(&mut self, id: WorkflowId, mut names: BTreeSet<String>) {
-        while !self.rows.workflows[&id].is_cancelled
-            && let Some(name) = names.pop_first()
-        {
-            if self.release(id, &name).is_some() {
-                names.extend(self.unblocked_by(id, &name));
-            }
-        }
-        if self.graphs[&id].states.summary().is_finished() {
-            self.set_workflow(
-                id,
-                Some(Workflow {
-                    finished_at: Some(self.now),
-                    is_suspended: false,
-                    ..self.rows.workflows[&id].clone()
-                }),
-            );
-        }
-    }
-
-    /// Makes the waiting jobs of a task pending, or ends them. `None` if they must keep waiting.
-    fn release(&mut self, id: WorkflowId, name: &str) -> Option<()> {
-        let tasks = &self.graphs[&id].tasks;
-        let waiting = tasks[name]
-            .jobs
-            .iter()
-            .copied()
-            .filter(|job| self.job(*job).state == JobState::Waiting);
-        let task = self.job(waiting.clone().next()?).task.as_ref()?;
-        let dependency = |test: fn(JobState) -> bool| {
-            task.depends_on
-                .iter()
-                .find(|name| test(tasks[*name].state()))
-        };
-        if dependency(|state| !state.is_finished()).is_some() {
-            return None;
-        }
-        let mut jobs: Vec<_> = waiting.collect();
-        let input_bytes: usize = task
-            .depends_on
-            .iter()
-            .map(|name| tasks[name].output_bytes)
-            .sum();
-        let end = match (
-            task.when,
-            dependency(JobState::is_failure),
-            dependency(|state| state == JobState::Skipped),
-        ) {
-            (Condition::Succeeded, Some(failed), _) => Some((
-                JobState::UpstreamFailed,
-                format!("task {failed} did not succeed"),
-            )),
-            (Condition::Succeeded, _, Some(skipped)) => {
-                Some((JobState::Skipped, format!("task {skipped} was skipped")))
-            }
-            (Condition::Failed, None, _) => {
-                Some((JobState::Skipped, "no dependency failed".into()))
-            }
-            _ if input_bytes > MAX_INPUT_BYTES => Some((
-                JobState::Failed,
-                format!("the outputs of its dependencies exceed {MAX_INPUT_BYTES} bytes"),
-            )),
-            _ => match task.items_from.clone().filter(|_| task.item.is_none()) {
-                Some(source) => self.fan_out(id, &source, &mut jobs).err(),
-                None => None,
-            },
-        };
-        for job in jobs {
-            match end.clone() {
-                Some((state, message)) => self.finish(job, state, message),
-                None => self.update(job, |job| job.state = JobState::Pending),
-            }
-        }
-        Some(())
-    }
-
-    /// Turns the only job in `jobs` into one for each line of a task's output. The error is how it ends instead.
-    fn fan_out(
-        &mut self,
-        id: WorkflowId,
-        source: &str,
-        jobs: &mut Vec<JobId>,
-    ) -> std::result::Result<(), (JobState, String)> {
-        let output = self.task_output(id, source);
-        let items: Vec<_> = output.lines().filter(|line| !line.is_empty()).collect();
-        let (first, rest) = items.split_first().ok_or_else(|| {
-            (
-                JobState::Succeeded,
-                format!("task {source} listed no items"),
-            )
-        })?;
-        let template = Job {
-            attempt: 0,
-            log: 0..0,
-            past_attempts: Vec::new(),
-            ..self.job(jobs[0]).clone()
-        };
-        let more = Size {
-            jobs: rest.len(),
-            bytes: rest.len() * template.size,
-        };
-        self.check_workflow_limits(&template.tenant, id, more)
-            .map_err(|error| (JobState::Failed, error.to_string()))?;
-        self.update(jobs[0], |job| *job = with_item(job, first));
-        for item in rest {
-            let id = self.next_id();
-            self.insert(Box::new(Job {
-                id,
-                ..with_item(&template, item)
-            }));
-            jobs.push(id);
-        }
-        Ok(())
-    }
-
     pub(super) fn change_workflow(&mut self, id: WorkflowId, verb: Verb) -> Result<()> {
         let (workflow, state) = (self.rows.workflows[&id].clone(), self.workflow_state(id));
         let mut unfinished = self.workflow_jobs(id);
         unfinished.retain(|job| !self.job(*job).state.is_finished());
         match verb {
             Verb::Cancel if state == JobState::Cancelled => {}
-            Verb::Rerun if state.is_failure() => {
-                self.check_limits(&workflow.tenant, self.graphs[&id].size)?;
-                self.set_workflow(
-                    id,
-                    Some(Workflow {
-                        finished_at: None,
-                        is_cancelled: false,
-                        ..workflow
-                    }),
-                );
-                self.rerun(id);
-            }
-            _ if state.is_finished() || verb == Verb::Rerun => {
+            Verb::Rerun => return self.rerun_workflow(id, None),
+            _ if state.is_finished() => {
                 return Err(Error::Conflict(format!(
                     "cannot {verb} workflow {id}: its state is {state}"
                 )));
@@ -340,51 +219,100 @@ impl State {
         Ok(())
     }
 
-    /// Runs the failed jobs again, and all tasks downstream of them.
-    fn rerun(&mut self, id: WorkflowId) {
-        let tasks = &self.graphs[&id].tasks;
-        let failed = tasks.values().filter(|task| task.state().is_failure());
-        let mut unvisited: Vec<_> = failed.flat_map(|task| &task.dependents).collect();
-        let mut downstream = BTreeSet::new();
-        while let Some(name) = unvisited.pop() {
-            if downstream.insert(name.clone()) {
-                unvisited.extend(&tasks[name].dependents);
-            }
+    /// Runs the failed jobs again, the task `from`, and all tasks downstream of either. With `from`,
+    /// tolerated failures stand.
+    pub(super) fn rerun_workflow(&mut self, id: WorkflowId, from: Option<&str>) -> Result<()> {
+        let (graph, state) = (&self.graphs[&id], self.workflow_state(id));
+        let from = from.map(str::to_owned);
+        if let Some(name) = &from {
+            require(
+                graph.tasks.contains_key(name),
+                "from",
+                format_args!("there is no task {name:?}"),
+            )?;
         }
-        let mut names = BTreeSet::new();
-        for job in self.workflow_jobs(id) {
-            let Job {
-                spec, state, task, ..
-            } = self.job(job);
-            let (is_downstream, has_failed) = (downstream.contains(&spec.name), state.is_failure());
+        let mut failed = graph.failed_tasks.clone();
+        if from.is_none() {
+            let tasks = graph
+                .tasks
+                .iter()
+                .filter(|(_, task)| task.states.summary().is_failure());
+            failed.extend(tasks.map(|(name, _)| name.clone()));
+        }
+        if !state.is_finished() || (failed.is_empty() && from.is_none()) {
+            return Err(Error::Conflict(format!(
+                "cannot rerun workflow {id}: its state is {state}"
+            )));
+        }
+        let workflow = Workflow {
+            finished_at: None,
+            is_cancelled: false,
+            ..self.rows.workflows[&id].clone()
+        };
+        self.check_limits(&workflow.tenant, graph.size)?;
+        let dependents = failed.iter().flat_map(|name| &graph.tasks[name].dependents);
+        let restarted: BTreeSet<_> = graph
+            .walk(dependents.chain(&from), |task| Some(&task.dependents))
+            .cloned()
+            .collect();
+        self.set_workflow(id, Some(workflow));
+        let names = &failed | &restarted;
+        for name in &names {
+            self.reset_task(id, name, restarted.contains(name));
+        }
+        self.advance(id, names);
+        Ok(())
+    }
+
+    /// Makes the failed jobs of a task wait again, or all of them if it restarts.
+    fn reset_task(&mut self, id: WorkflowId, name: &str, restarts: bool) {
+        let jobs = self.graphs[&id].tasks[name].jobs.clone();
+        for (position, job) in jobs.into_iter().enumerate() {
+            let Job { state, task, .. } = self.job(job);
             let lists_items_again =
-                is_downstream && task.as_ref().is_some_and(|task| task.items_from.is_some());
-            let is_first = names.insert(spec.name.clone());
-            if lists_items_again && !is_first {
+                restarts && task.as_ref().is_some_and(|task| task.items_from.is_some());
+            if lists_items_again && position > 0 {
                 self.delete_job(job);
-            } else if is_downstream || has_failed {
+            } else if restarts || state.is_failure() {
                 self.reset(job, JobState::Waiting);
                 self.update(job, |job| {
                     // Its inputs may change, so its progress no longer counts.
-                    job.checkpoint.take_if(|_| is_downstream);
-                    job.task
-                        .iter_mut()
-                        .filter(|_| lists_items_again)
-                        .for_each(|task| task.item = None);
+                    job.checkpoint.take_if(|_| restarts);
+                    set_task(job, |task| {
+                        task.is_throttled = false;
+                        task.item.take_if(|_| lists_items_again);
+                    });
                 });
             }
         }
-        self.advance(id, names);
     }
 
     pub(super) fn workflow_state(&self, id: WorkflowId) -> JobState {
-        let workflow = &self.rows.workflows[&id];
-        match self.graphs[&id].states.summary() {
-            state if state.is_failure() && workflow.is_cancelled => JobState::Cancelled,
-            state if state.is_failure() => JobState::Failed,
-            state if state.is_finished() => JobState::Succeeded,
+        let (workflow, graph) = (&self.rows.workflows[&id], &self.graphs[&id]);
+        match graph.states.summary() {
+            state if state.is_finished() && graph.failed_tasks.is_empty() => JobState::Succeeded,
+            state if state.is_finished() && workflow.is_cancelled => JobState::Cancelled,
+            state if state.is_finished() => JobState::Failed,
             _ if workflow.is_suspended => JobState::Suspended,
             _ => JobState::Running,
         }
     }
+}
+
+/// Makes an admitted job a waiting task, without an item.
+fn into_task(mut job: Job, workflow: WorkflowId, spec: &TaskSpec) -> Job {
+    job.size += spec.depends_on.iter().map(String::len).sum::<usize>()
+        + spec.items.iter().flatten().map(String::len).sum::<usize>() / spec.job_count();
+    job.state = JobState::Waiting;
+    job.task = Some(Box::new(Task {
+        workflow,
+        depends_on: spec.depends_on.clone(),
+        when: spec.when,
+        items_from: spec.items_from.clone(),
+        parallelism: spec.parallelism,
+        tolerated_failures: spec.tolerated_failures,
+        allow_failure: spec.allow_failure,
+        ..Task::default()
+    }));
+    job
 }

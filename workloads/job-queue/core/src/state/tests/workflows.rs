@@ -3,7 +3,12 @@
 use super::*;
 
 impl Fixture {
-    fn change_workflow(&mut self, id: u64, verb: Verb) {
+    pub(super) fn submit_yaml(&mut self, yaml: &str) -> Result<Value> {
+        let spec = from_value(crate::yaml::read(yaml).unwrap()).unwrap();
+        self.call(Request::SubmitWorkflow(spec, None))
+    }
+
+    pub(super) fn change_workflow(&mut self, id: u64, verb: Verb) {
         self.call(Request::ChangeWorkflow(id, verb)).unwrap();
     }
 }
@@ -47,7 +52,7 @@ fn a_finished_or_cancelled_workflow_takes_no_tasks() {
 }
 
 #[test]
-fn added_tasks_need_new_names_and_cannot_rename_the_workflow() {
+fn added_tasks_cannot_rename_the_workflow() {
     let mut fixture = Fixture::new();
     let spec = |name, task| {
         from_value(json!({ "name": name, "tasks": [{ "name": task, "command": ["true"] }] }))
@@ -60,7 +65,7 @@ fn added_tasks_need_new_names_and_cannot_rename_the_workflow() {
         ("w", "b", None),
         ("", "c", None),
         ("v", "d", Some("name")),
-        ("w", "a", Some("tasks[0].name")),
+        ("w", "a", None),
     ] {
         let result = fixture.call(Request::AddTasks(1, spec(name, task)));
         assert_eq!(invalid_field(result).as_deref(), field);
@@ -134,9 +139,10 @@ fn a_fan_out_skips_empty_lines_and_respects_max_jobs() {
 }
 
 #[test]
-fn a_task_takes_64_kib_of_inputs_including_line_ends() {
+fn at_level_1_a_task_takes_64_kib_of_inputs_including_line_ends() {
     for (last, state) in [(4095, "Running"), (4096, "Failed")] {
         let mut fixture = Fixture::new();
+        fixture.state.set_level(1);
         let tasks =
             json!([{ "name": "a", "items": vec![0; 17] }, { "name": "b", "dependsOn": ["a"] }]);
         let id = fixture.workflow(None, tasks).unwrap();
@@ -173,4 +179,143 @@ fn a_rerun_lists_items_again_and_drops_the_checkpoints_downstream() {
         &fixture.call(Request::GetWorkflow(id)).unwrap(),
         json!({ "state": "Succeeded", "jobCounts": { "Succeeded": 4 }, "finishedAt": time(0) }),
     );
+}
+
+#[test]
+fn a_cleanup_behind_cancelled_tasks_waits_for_the_task_before_them() {
+    let mut fixture = Fixture::new();
+    let tasks = json!([
+        { "name": "a" },
+        { "name": "b", "dependsOn": ["a"] },
+        { "name": "c", "dependsOn": ["b"] },
+        { "name": "d", "dependsOn": ["c"], "when": "always" },
+    ]);
+    fixture.workflow(None, tasks).unwrap();
+    fixture.change(3, Verb::Cancel).unwrap();
+    fixture.change(4, Verb::Cancel).unwrap();
+    assert_eq!(
+        fixture.call(Request::ExplainJob(5)).unwrap()["message"],
+        "it waits for a (Running)"
+    );
+    fixture.exit(0, "");
+    assert_eq!(
+        fixture.task_states(1),
+        "Succeeded Cancelled Cancelled Running Running"
+    );
+}
+
+#[test]
+fn adding_the_same_tasks_again_changes_nothing() {
+    let mut fixture = Fixture::new();
+    fixture.workflow(None, json!([{ "name": "a" }])).unwrap();
+    let tasks = json!([
+        { "name": "b", "items": ["x", "y"], "parallelism": 1 },
+        { "name": "c", "itemsFrom": "a" },
+    ]);
+    fixture.workflow(Some(1), tasks.clone()).unwrap();
+    fixture.exit(0, "p\nq");
+    let before = fixture.state.rows.jobs.clone();
+    fixture.workflow(Some(1), tasks.clone()).unwrap();
+    for (field, value) in [
+        ("items", json!(["x"])),
+        ("retries", json!(1)),
+        ("parallelism", json!(2)),
+        ("dependsOn", json!(["a"])),
+    ] {
+        let mut tasks = tasks.clone();
+        tasks[0][field] = value;
+        assert_eq!(
+            invalid_field(fixture.workflow(Some(1), tasks)).unwrap(),
+            "tasks[0].name"
+        );
+    }
+    assert_eq!(fixture.state.rows.jobs, before);
+}
+
+#[test]
+fn parameters_and_defaults_reach_all_tasks_unless_overridden() {
+    let mut fixture = Fixture::new();
+    let yaml = "
+        parameters: {run-date: 2027-01-01}
+        defaults: {command: [x], retries: 3, env: {A: 1, B: 1}}
+        tasks: [{name: a, retries: 0, env: {B: 2}}]";
+    fixture.submit_yaml(yaml).unwrap();
+    fixture.workflow(Some(1), json!([{ "name": "b" }])).unwrap();
+    for b in ["2", "1"] {
+        assert_fields(
+            &json!(fixture.exit(1, "")),
+            json!({ "A": "1", "B": b, "QUORATE_PARAM_RUN_DATE": "2027-01-01" }),
+        );
+    }
+    assert_eq!(fixture.task_states(1), "Failed Pending Running");
+}
+
+#[test]
+fn settings_are_validated_and_need_level_2() {
+    for (workflow, task, field) in [
+        ("parameters: {a-b: 1, A_B: 2}", "", "parameters"),
+        ("parameters: {a b: 1}", "", "parameters[\"a b\"]"),
+        ("defaults: {name: a}", "", "defaults.name"),
+        ("defaults: {retry: 1}", "", "defaults.retry"),
+        ("parallelism: 0", "", "parallelism"),
+        ("", "parallelism: 2", "tasks[t].parallelism"),
+        ("", "parallelism: 0, items: [a]", "tasks[t].parallelism"),
+        ("", "toleratedFailures: 1", "tasks[t].toleratedFailures"),
+        ("", "allowFailure: true, when: failed", "tasks[t].when"),
+    ] {
+        let mut fixture = Fixture::new();
+        let yaml = format!("{workflow}\ntasks: [{{name: t, command: [x], {task}}}]");
+        assert_eq!(invalid_field(fixture.submit_yaml(&yaml)).unwrap(), field);
+        fixture.state.set_level(1);
+        let error = fixture.submit_yaml(&yaml).unwrap_err();
+        assert!(error.to_string().contains("upgrade"), "{error}");
+    }
+}
+
+#[test]
+fn an_allowed_failure_runs_the_fallback_and_the_workflow_succeeds() {
+    let mut fixture = Fixture::new();
+    let tasks = json!([
+        { "name": "a", "allowFailure": true },
+        { "name": "fallback", "dependsOn": ["a"], "when": "failed" },
+        { "name": "next", "dependsOn": ["a"] },
+    ]);
+    fixture.workflow(None, tasks).unwrap();
+    for code in [1, 0, 0] {
+        fixture.exit(code, "");
+    }
+    assert_eq!(
+        fixture.task_states(1),
+        "Failed Succeeded Succeeded Succeeded"
+    );
+    fixture.change_workflow(1, Verb::Rerun);
+    fixture.change(2, Verb::Cancel).unwrap();
+    fixture.exit(143, "");
+    fixture.exit(0, "");
+    assert_eq!(
+        fixture.task_states(1),
+        "Cancelled Succeeded UpstreamFailed Failed"
+    );
+}
+
+#[test]
+fn a_rerun_from_a_task_keeps_the_results_before_it() {
+    let mut fixture = Fixture::new();
+    let tasks = json!([
+        { "name": "a", "allowFailure": true },
+        { "name": "b", "itemsFrom": "a" },
+        { "name": "c", "dependsOn": ["b"] },
+    ]);
+    fixture.workflow(None, tasks).unwrap();
+    let rerun = |from: &str| Request::RerunWorkflowFrom(1, from.into());
+    for code in [1, 0, 0, 0] {
+        assert!(matches!(fixture.call(rerun("b")), Err(Error::Conflict(_))));
+        fixture.exit(code, "x\ny");
+    }
+    assert_eq!(invalid_field(fixture.call(rerun("z"))).unwrap(), "from");
+    fixture.call(rerun("b")).unwrap();
+    assert_eq!(fixture.task_states(1), "Failed Running Waiting Running");
+    assert_eq!(fixture.exit(0, "p")["QUORATE_ITEM_INDEX"], "0");
+    assert_eq!(fixture.exit(0, "q")["QUORATE_ITEM_INDEX"], "1");
+    assert_eq!(fixture.exit(0, "")["QUORATE_INPUT_B"], "p\nq");
 }

@@ -1,0 +1,143 @@
+//! What a task gets from its workflow: parameters, its item, and its dependencies' text outputs.
+
+use super::State;
+use super::jobs::MAX_TENANT_BYTES;
+use crate::job::{Job, WorkflowId};
+use crate::spec::{MAX_OUTPUT_BYTES, input_variable, parameter_variable};
+
+/// The limit on the outputs in a task's environment. Linux allows 128 KiB in a variable.
+const MAX_INPUT_BYTES: usize = 64 << 10;
+/// The limit on the output of a task that lists items.
+const MAX_LIST_BYTES: usize = 2 << 20;
+
+/// The output of a dependency.
+pub(super) struct TextInput<'a> {
+    pub task: &'a str,
+    /// If not, the job gets it only as a file.
+    pub is_in_environment: bool,
+}
+
+/// Whether the command names the variable with the output of `task`.
+fn names_input(job: &Job, task: &str) -> bool {
+    let variable = input_variable(task);
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let mut words = job
+        .spec
+        .command
+        .iter()
+        .flat_map(|it| it.split(is_separator));
+    words.any(|word| word == variable)
+}
+
+impl State {
+    /// The outputs of a task's jobs, one after another on separate lines.
+    pub(super) fn task_output(&self, id: WorkflowId, name: &str) -> String {
+        let jobs = self.graphs[&id].tasks[name].jobs_with_output.iter();
+        jobs.map(|job| self.job(*job).output.as_str())
+            .collect::<Vec<_>>()
+            .join("\n")
+    }
+
+    /// The limit on a job's text output. The jobs of a task that lists items share a larger one.
+    pub(super) fn max_output_bytes(&self, job: &Job) -> usize {
+        let Some(task) = &job.task else {
+            return MAX_OUTPUT_BYTES;
+        };
+        let index = &self.graphs[&task.workflow].tasks[&job.spec.name];
+        let tenant = &self.tenants[&job.tenant];
+        let has_room = tenant.size.bytes - tenant.history_size.bytes <= MAX_TENANT_BYTES;
+        if index.lists_items && has_room && self.is_level_2() {
+            MAX_OUTPUT_BYTES.max(MAX_LIST_BYTES / index.jobs.len())
+        } else {
+            MAX_OUTPUT_BYTES
+        }
+    }
+
+    /// The position of a job's item, from 0. A task's jobs after the first have consecutive IDs.
+    pub(super) fn item_index(&self, job: &Job) -> Option<u64> {
+        let task = job.task.as_ref().filter(|task| task.item.is_some())?;
+        let jobs = &self.graphs[&task.workflow].tasks[&job.spec.name].jobs;
+        let second = jobs.iter().nth(1);
+        Some(second.map_or(0, |second| (job.id + 1).saturating_sub(*second)))
+    }
+
+    /// The outputs that a job gets. Those that its command names go into the environment first,
+    /// and then the shortest.
+    pub(super) fn text_inputs<'a>(&self, job: &'a Job) -> Vec<TextInput<'a>> {
+        let Some(task) = &job.task else {
+            return Vec::new();
+        };
+        let tasks = &self.graphs[&task.workflow].tasks;
+        // Sending a long list to each of its items would have quadratic cost.
+        let long_list = task.items_from.as_ref().filter(|name| {
+            let source = &tasks[*name];
+            let short = MAX_INPUT_BYTES.min(source.jobs.len() * (MAX_OUTPUT_BYTES + 1));
+            source.output_bytes > short && !names_input(job, name)
+        });
+        let names = task.depends_on.iter().filter(|it| Some(*it) != long_list);
+        let mut inputs: Vec<_> = names.map(|name| (name, tasks[name].output_bytes)).collect();
+        if inputs.iter().map(|(_, bytes)| bytes).sum::<usize>() > MAX_INPUT_BYTES {
+            inputs.sort_by_cached_key(|(name, bytes)| (!names_input(job, name), *bytes));
+        }
+        let mut total = 0;
+        let inputs = inputs.into_iter().map(|(task, bytes)| {
+            total += bytes;
+            TextInput {
+                task,
+                is_in_environment: total <= MAX_INPUT_BYTES,
+            }
+        });
+        inputs.collect()
+    }
+
+    /// Fails if the job would mistake a missing variable for an empty output.
+    pub(super) fn check_text_inputs(&self, job: &Job) -> Result<(), String> {
+        let inputs = self.text_inputs(job);
+        let Some(TextInput { task, .. }) = inputs.iter().find(|it| !it.is_in_environment) else {
+            return Ok(());
+        };
+        let cause = format!("the outputs of its dependencies exceed {MAX_INPUT_BYTES} bytes");
+        if !self.is_level_2() {
+            // Workers of the previous release fetch no files.
+            return Err(cause);
+        }
+        if !names_input(job, task) {
+            return Ok(());
+        }
+        let is_own_list = job
+            .task
+            .as_ref()
+            .is_some_and(|it| it.items_from.as_deref() == Some(*task));
+        let instead = if is_own_list {
+            "$QUORATE_ITEM".into()
+        } else {
+            format!("the file $QUORATE_INPUTS_DIR/{task}")
+        };
+        Err(format!(
+            "{cause}: read {instead} instead of ${}",
+            input_variable(task)
+        ))
+    }
+
+    /// The variables of a job in a workflow.
+    pub(super) fn task_environment(&self, job: &Job) -> Vec<(String, String)> {
+        let Some(task) = &job.task else {
+            return Vec::new();
+        };
+        let mut env = vec![("QUORATE_WORKFLOW_ID".into(), task.workflow.to_string())];
+        if let Some((item, index)) = task.item.clone().zip(self.item_index(job)) {
+            env.push(("QUORATE_ITEM".into(), item));
+            env.push(("QUORATE_ITEM_INDEX".into(), index.to_string()));
+        }
+        for (name, value) in &self.rows.workflows[&task.workflow].parameters {
+            env.push((parameter_variable(name), value.clone()));
+        }
+        for input in self.text_inputs(job) {
+            if input.is_in_environment {
+                let output = self.task_output(task.workflow, input.task);
+                env.push((input_variable(input.task), output));
+            }
+        }
+        env
+    }
+}

@@ -1,0 +1,52 @@
+//! The stored rows of workflows and cron jobs.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::job::{Idempotency, WorkflowId};
+use crate::scheduler::{JobId, Millis};
+use crate::spec::{CronSpec, Parameters, WebhookSpec, is_default};
+
+/// A workflow. Its tasks are the jobs that name it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Workflow {
+    pub tenant: String,
+    pub name: String,
+    pub idempotency: Option<Idempotency>,
+    pub submitted_at: Millis,
+    pub finished_at: Option<Millis>,
+    pub is_cancelled: bool,
+    pub is_suspended: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parameters: Parameters,
+    /// Kept for tasks that are added later.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub defaults: Map<String, Value>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parallelism: Option<usize>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub webhooks: Vec<WebhookSpec>,
+}
+
+impl Workflow {
+    /// The archive that added tasks get by default.
+    pub fn input_archive(&self) -> Option<&str> {
+        self.defaults.get("inputArchive")?.as_str()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Cron {
+    pub tenant: String,
+    pub name: String,
+    pub spec: CronSpec,
+    /// `None` while it is paused, and after the schedule's last time.
+    pub next_at: Option<Millis>,
+    pub last_job: Option<JobId>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last_workflow: Option<WorkflowId>,
+    /// Why the last run submitted nothing.
+    pub message: String,
+}
