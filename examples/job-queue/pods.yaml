@@ -1,5 +1,5 @@
-# A JobQueue that runs `image` jobs as Pods in the namespace `team`, and schedules that namespace's Pods with
-# `schedulerName: quorate`. It needs Kubernetes. The operator grants no rights, so this file does.
+# A JobQueue that runs `image` jobs as Pods in the namespace `team`, and queues that namespace's own Pods and Jobs:
+# see docs/kinds/job-queue-kubernetes.md. It needs Kubernetes. The operator grants no rights, so this file does.
 apiVersion: quorate.dev/v1alpha1
 kind: JobQueue
 metadata:
@@ -47,6 +47,14 @@ rules:
   - { apiGroups: [""], resources: [pods], verbs: [create] }
   - { apiGroups: [""], resources: [pods/log], verbs: [get] }
   - { apiGroups: [networking.k8s.io], resources: [networkpolicies], resourceNames: [quorate-jobs], verbs: [create, patch] }
+  # Optional: the conditions that node autoscalers and a Job's podFailurePolicy read.
+  - { apiGroups: [""], resources: [pods/status], verbs: [patch] }
+  # Optional: scheduling gates, and `image` jobs with volumes, output files or long item lists.
+  - { apiGroups: [""], resources: [pods], verbs: [patch] }
+  # Optional: DNS names for the ranks of a gang.
+  - { apiGroups: [""], resources: [services], resourceNames: [quorate-jobs], verbs: [create, patch] }
+  # Optional: Jobs with the label quorate.dev/queue.
+  - { apiGroups: [batch], resources: [jobs], verbs: [get, list, watch, patch] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -13,13 +13,15 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 23] = [
+const KINDS: [(&str, &str, &str, bool); 25] = [
     (
         "certificate",
         "certificates",
         "apis/cert-manager.io/v1",
         true,
     ),
+    ("event", "events", "api/v1", true),
+    ("job", "jobs", "apis/batch/v1", true),
     ("secret", "secrets", "api/v1", true),
     ("node", "nodes", "api/v1", false),
     ("persistentvolume", "persistentvolumes", "api/v1", false),

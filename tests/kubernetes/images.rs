@@ -41,7 +41,12 @@ pub fn check_image(cluster: &Cluster) -> Result<()> {
         let version = ["quorate-raft-cluster", "--version"];
         cluster.apply(&pod_manifest(&name(node), node, &version))?;
     }
-    cluster.apply(&pod_manifest("shell", "node1", &["sh"]))?;
+    let script = "seq 3 | awk 1 && test -s /usr/share/doc/busybox-static/NOTICE";
+    cluster.apply(&pod_manifest(
+        "shell",
+        "node1",
+        &["/usr/bin/env", "sh", "-c", script],
+    ))?;
     for name in nodes.map(name) {
         let pod = wait(&format!("{name} has exited"), || {
             let pod = cluster.get(&["pod", &name])?;
@@ -52,9 +57,9 @@ pub fn check_image(cluster: &Cluster) -> Result<()> {
         let printed = cluster.kubectl(&["logs", &name])?;
         ensure!(printed.contains(env!("CARGO_PKG_VERSION")), "{printed}");
     }
-    wait("there is no shell", || {
+    wait("the shell has run", || {
         let pod = cluster.get(&["pod", "shell"])?;
-        let printed = pod["status"]["containerStatuses"][0]["state"].to_string();
-        Ok(printed.contains("executable file not found").then_some(()))
+        ensure!(pod["status"]["phase"] == "Succeeded", "{}", pod["status"]);
+        Ok(Some(()))
     })
 }

@@ -1,140 +1,161 @@
-//! The backend's loop: report to the scheduler, then act on its assignments.
+//! The backend's loop: report to the scheduler, then act on its plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{FutureExt, StreamExt, stream};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::runtime::events::EventType;
-use kube::{Client, ResourceExt};
+use kube::{Api, Client, Error};
 use quorate_job_queue_core::log_buffer::MAX_LOG_BYTES_PER_SYNC;
-use quorate_job_queue_core::pods::{PodAssignment, PodSource, PodSync};
+use quorate_job_queue_core::pods::{Placeholder, PodPlan, PodSource, PodSync, Refusal};
 use quorate_job_queue_core::proto::ProcessId;
 use quorate_wire::job_queue::Policy;
 
+use crate::batch_jobs::{BatchJobs, hold_back};
 use crate::caches::Cache;
+use crate::config::Config;
 use crate::constraints::BoundAntiAffinity;
-use crate::events::publish;
-use crate::groups::{Unbound, unbound};
-use crate::manifests::{OWNER_LABEL, pod_name};
+use crate::context::Context;
+use crate::events::RecentEvents;
+use crate::groups::unbound;
+use crate::names::pod_name;
 use crate::nodes::nodes;
+use crate::observation::{OwnPods, observe, own_pods, pods_by_owner};
+use crate::pending::report_pending;
+use crate::placeholders::Placeholders;
 use crate::pod_status::is_terminal;
-use crate::reconcile::{Context, Progress, delete};
+use crate::reconcile::Progress;
+use crate::rights::{Right, Rights};
+use crate::writes::{delete, run_all};
 
 const PASS_INTERVAL: Duration = Duration::from_millis(200);
 const PASS_TIMEOUT: Duration = Duration::from_secs(30);
-const MAX_CONCURRENT_REQUESTS: usize = 16;
-const MAX_EVENTS_PER_PASS: usize = 16;
-/// Events expire after an hour, so they are repeated.
-const EVENT_INTERVAL: Duration = Duration::from_secs(1800);
 
 /// The leading scheduler, as the backend sees it.
 pub trait Scheduler: Send + Sync {
     /// The current policy.
     fn policy(&self) -> Arc<Policy>;
-    /// Reports observations and returns the committed assignments. `None` if this scheduler does not lead.
-    fn sync_pods(&self, sync: PodSync) -> BoxFuture<'_, Option<Vec<PodAssignment>>>;
+    /// Reports observations and returns the committed plan. `None` if this scheduler does not lead.
+    fn sync_pods(&self, sync: PodSync) -> BoxFuture<'_, Option<PodPlan>>;
     /// Sets or clears the backend's problem in the member's status.
     fn set_backend_problem(&self, problem: Option<String>);
 }
 
 struct Backend<'a> {
     scheduler: &'a dyn Scheduler,
-    cluster: &'a str,
+    config: &'a Config,
     client: Client,
     nodes: Cache<Node>,
     pods: Cache<Pod>,
-    assignments: Option<Vec<PodAssignment>>,
+    batch_jobs: BatchJobs,
+    rights: Rights,
+    plan: Option<PodPlan>,
     progress: BTreeMap<ProcessId, Progress>,
-    /// The last event on each unbound Pod, by UID.
-    events: BTreeMap<String, (String, Instant)>,
+    placeholders: Placeholders,
+    /// What the last pass learned about placeholders and batch/v1 Jobs.
+    next_sync: PodSync,
+    events: RecentEvents,
 }
 
-/// Runs the backend with the pod's service account until the future is dropped. Returns only if there is no such account.
-pub async fn run(scheduler: &dyn Scheduler, cluster: &str) {
-    let config = kube::Config::incluster().map_err(|error| error.to_string());
-    let client = match config
-        .and_then(|config| Client::try_from(config).map_err(|error| error.to_string()))
-    {
+/// Runs the backend with the pod's service account until the future is dropped. Returns only if
+/// there is no such account.
+pub async fn run(scheduler: &dyn Scheduler, config: &Config) {
+    let client = kube::Config::incluster()
+        .map_err(|error| error.to_string())
+        .and_then(|config| Client::try_from(config).map_err(|error| error.to_string()));
+    let client = match client {
         Ok(client) => client,
         Err(error) => {
             return scheduler
                 .set_backend_problem(Some(format!("cannot use the service account: {error}")));
         }
     };
+    // A crash leaves spooled logs behind.
+    _ = tokio::fs::remove_dir_all(&config.spool_dir).await;
     let mut backend = Backend {
-        nodes: Cache::start(&client, |node: &mut Node| {
-            node.status
-                .iter_mut()
-                .for_each(|status| status.images = None)
-        }),
-        pods: Cache::start(&client, |pod: &mut Pod| {
-            for container in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
-                (
-                    container.env,
-                    container.command,
-                    container.args,
-                    container.volume_mounts,
-                ) = (None, None, None, None);
-            }
-        }),
+        nodes: Cache::start(Api::all(client.clone()), None, trim_node),
+        pods: Cache::start(Api::all(client.clone()), None, trim_pod),
         scheduler,
-        cluster,
+        config,
         client,
-        assignments: None,
+        batch_jobs: BatchJobs::default(),
+        rights: Rights::default(),
+        plan: None,
         progress: BTreeMap::new(),
-        events: BTreeMap::new(),
+        placeholders: Placeholders::default(),
+        next_sync: PodSync::default(),
+        events: RecentEvents::default(),
     };
     loop {
-        let result = tokio::time::timeout(PASS_TIMEOUT, backend.pass()).await;
-        scheduler.set_backend_problem(
-            result.map_or(Some("the API server is too slow".into()), |result| {
-                result.err().flatten()
-            }),
-        );
+        let problem = match tokio::time::timeout(PASS_TIMEOUT, backend.pass()).await {
+            Ok(result) => result.err().map(|error| error.to_string()),
+            Err(_) => Some("the API server is too slow".into()),
+        };
+        let watches = [
+            backend.pods.error(),
+            backend.nodes.error(),
+            backend.batch_jobs.error(),
+        ];
+        scheduler.set_backend_problem(watches.into_iter().flatten().next().or(problem));
         tokio::time::sleep(PASS_INTERVAL).await;
     }
 }
 
+fn trim_node(node: &mut Node) {
+    if let Some(status) = &mut node.status {
+        status.images = None;
+    }
+}
+
+fn trim_pod(pod: &mut Pod) {
+    for it in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
+        (it.env, it.command, it.args, it.volume_mounts) = (None, None, None, None);
+    }
+}
+
 impl Backend<'_> {
-    /// An error without a message ends the pass quietly.
-    async fn pass(&mut self) -> Result<(), Option<String>> {
-        // The Pods are read before the assignments. One of ours that has no assignment is then certain to be left over.
-        let (pods, policy) = (self.pods.objects()?, self.scheduler.policy());
-        let bound = BoundAntiAffinity::of(&pods);
-        let unbound = unbound(&pods, &policy, &bound);
-        let nodes = nodes(&self.nodes.objects()?, &pods, &self.assigned_uids());
-        let sync = PodSync {
-            nodes: self
-                .assignments
-                .as_ref()
-                .map(|_| nodes.values().cloned().collect()),
-            groups: unbound
-                .iter()
-                .filter_map(|(_, group)| group.clone().ok())
-                .collect(),
-            ..self.progress_report()
+    async fn pass(&mut self) -> Result<(), Error> {
+        let policy = self.scheduler.policy();
+        self.events.expire();
+        // The reviews also show an idle backend that the API server has stopped answering.
+        self.rights.refresh(&self.client, &policy).await?;
+        let has_jobs = self.batch_jobs.refresh(&self.client, &policy, &self.rights);
+        // The Pods are read before the plan. One of ours that is not in it is then left over.
+        let (true, Some(pods), Some(all_nodes)) =
+            (has_jobs, self.pods.objects(), self.nodes.objects())
+        else {
+            return Ok(());
         };
-        let has_nodes = sync.nodes.is_some();
-        self.assignments = self.scheduler.sync_pods(sync).await;
-        let assignments: BTreeMap<_, _> = self
-            .assignments
+        let bound = BoundAntiAffinity::of(&pods);
+        let unbound = unbound(&pods, &policy, &bound, |it| {
+            self.rights.has(it, Right::PatchPods)
+        });
+        let candidates = self.batch_jobs.candidates(&self.client, &policy).await;
+
+        let mut sync = self.progress_report();
+        let counted = self
+            .plan
             .as_ref()
-            .ok_or(None)?
-            .iter()
-            .map(|it| (it.id, it))
-            .collect();
-        self.progress.retain(|id, _| assignments.contains_key(id));
-        for (id, assignment) in &assignments {
-            self.progress
-                .entry(*id)
-                .or_default()
-                .log
-                .buffer()
-                .acknowledge(assignment.log_offset);
-        }
+            .map(|plan| observe(plan, &pods, &self.batch_jobs.jobs, &mut sync));
+        let has_nodes = counted.is_some();
+        let nodes = nodes(&all_nodes, &pods, &counted.unwrap_or_default());
+        sync.nodes = has_nodes.then(|| nodes.values().cloned().collect());
+        sync.groups
+            .extend(unbound.iter().filter_map(|(_, group)| group.clone().ok()));
+        sync.groups.extend(
+            candidates
+                .iter()
+                .filter_map(|(_, group)| group.clone().ok()),
+        );
+        self.plan = self.scheduler.sync_pods(sync).await;
+        let Some(plan) = &mut self.plan else {
+            return Ok(());
+        };
+        plan.placeholders
+            .retain(|it| self.placeholders.is_wanted(it, &self.rights));
+
         // A stopped Pod is removed right after its last status, which has its checkpoint.
         let deleted = self.pods.take_deleted();
         let known = pods
@@ -142,122 +163,118 @@ impl Backend<'_> {
             .chain(deleted.iter().filter(|pod| is_terminal(pod)));
         let context = Context {
             client: &self.client,
-            cluster: self.cluster,
-            grace_period_seconds: policy.grace_period_seconds,
+            config: self.config,
+            policy: &policy,
+            rights: &self.rights,
             pods: known
                 .filter_map(|pod| Some((pod.metadata.uid.as_deref()?, pod)))
                 .collect(),
             nodes: &nodes,
             bound: &bound,
         };
-        let names: BTreeSet<_> = assignments
-            .keys()
-            .map(|id| pod_name(self.cluster, *id))
-            .collect();
-        let mut steps = Vec::new();
-        for (id, progress) in &mut self.progress {
-            steps.push(context.reconcile(assignments[id], progress).boxed());
+        let (own, by_owner) = (
+            own_pods(&pods, &self.config.cluster),
+            pods_by_owner(&pods, plan),
+        );
+        let (sync, events) = (&mut self.next_sync, &mut self.events);
+        // First, because they hold ResourceQuota that new Pods may need.
+        let mut results = delete_leftovers(&context, plan, &own).await;
+        results.extend(reconcile_ranks(&context, plan, &mut self.progress).await);
+        for job in &plan.batch_jobs {
+            results.push(
+                self.batch_jobs
+                    .reconcile(&self.client, job, &by_owner, sync)
+                    .await,
+            );
         }
-        for pod in &pods {
-            let is_own = pod
-                .labels()
-                .get(OWNER_LABEL)
-                .is_some_and(|owner| owner == self.cluster);
-            if is_own
-                && pod.metadata.deletion_timestamp.is_none()
-                && !names.contains(&pod.name_any())
-            {
-                steps.push(delete(&self.client, pod).boxed());
-            }
-        }
-        let results: Vec<_> = stream::iter(steps)
-            .buffer_unordered(MAX_CONCURRENT_REQUESTS)
-            .collect()
-            .boxed()
-            .await;
+        // Without nodes, every job seems to wait for room.
         if has_nodes {
-            self.report_pending(&unbound).await;
+            results.push(hold_back(&self.client, &candidates, plan, events).await);
+            results.push(report_pending(&context, &unbound, plan, events).await);
+            results.push(
+                self.placeholders
+                    .reconcile(&context, &plan.placeholders, &own, sync)
+                    .await,
+            );
         }
-        results
-            .into_iter()
-            .collect::<Result<(), _>>()
-            .map_err(|error| Some(error.to_string()))
+        results.into_iter().collect()
     }
 
-    fn assigned_uids(&self) -> BTreeSet<&str> {
-        self.assignments
-            .iter()
-            .flatten()
-            .filter_map(PodAssignment::uid)
-            .collect()
-    }
-
-    fn progress_report(&self) -> PodSync {
-        let (mut sync, mut budget) = (PodSync::default(), MAX_LOG_BYTES_PER_SYNC);
-        let mut assignments: Vec<_> = self
-            .assignments
-            .iter()
-            .flatten()
-            .filter_map(|it| Some((it, self.progress.get(&it.id)?)))
-            .collect();
-        assignments.sort_by_key(|(_, progress)| progress.exit.is_none());
-        for (assignment, progress) in assignments {
+    fn progress_report(&mut self) -> PodSync {
+        let (mut sync, mut budget) = (std::mem::take(&mut self.next_sync), MAX_LOG_BYTES_PER_SYNC);
+        let mut assignments: Vec<_> = self.plan.iter().flat_map(|it| &it.assignments).collect();
+        assignments.sort_by_key(|it| self.progress.get(&it.id).is_none_or(|it| it.exit.is_none()));
+        for assignment in assignments {
             let id = assignment.id;
-            sync.created
-                .extend(progress.created.clone().map(|uid| (id, uid)));
+            let Some(progress) = self.progress.get_mut(&id) else {
+                continue;
+            };
+            match progress.created.take() {
+                Some(Ok(pod)) => sync.created.push((id, pod)),
+                Some(Err(refusal)) => {
+                    if matches!(&refusal, Refusal::Temporary(it) if it.contains("exceeded quota")) {
+                        self.placeholders.yield_quota(&assignment.namespace);
+                    }
+                    sync.refused.push((id, refusal));
+                }
+                None => {}
+            }
             sync.failing
                 .extend(progress.failure.clone().map(|message| (id, message)));
             let mut report = progress
                 .log
                 .buffer()
                 .report(id, progress.exit.as_ref(), &mut budget);
-            // A Pod has one termination message: the output if it succeeds, and otherwise the checkpoint.
+            // A Pod has one termination message: its output, or its checkpoint if it fails.
             if let Some(exit) = report
                 .exit
                 .as_mut()
                 .filter(|exit| exit.code != Some(0) || !exit.error.is_empty())
             {
                 let token = std::mem::take(&mut exit.output);
-                report.checkpoint = (!token.is_empty()
-                    && matches!(assignment.source, PodSource::Created(_)))
-                .then_some(token);
+                let is_own = matches!(assignment.source, PodSource::Created(_));
+                report.checkpoint = (is_own && !token.is_empty()).then_some(token);
             }
             sync.reports.push(report);
         }
         sync
     }
+}
 
-    /// Gives each Pod that stays unbound an event with the reason.
-    async fn report_pending(&mut self, unbound: &[Unbound<'_>]) {
-        self.events
-            .retain(|_, (_, at)| at.elapsed() < EVENT_INTERVAL);
-        let (assigned, mut due) = (self.assigned_uids(), Vec::new());
-        for (pods, group) in unbound {
-            let note = match group {
-                Ok(group) => format!(
-                    "it waits in queue {}/{} as job {}; `quorate jobs explain` says why",
-                    group.tenant, group.queue, group.name
-                ),
-                Err(reason) => reason.clone(),
-            };
-            for (pod, uid) in pods.iter().filter_map(|pod| Some((*pod, pod.uid()?))) {
-                if !assigned.contains(uid.as_str())
-                    && self.events.get(&uid).is_none_or(|(last, _)| *last != note)
-                {
-                    due.push((pod, uid, note.clone()));
-                }
-            }
-        }
-        for (pod, uid, note) in due.into_iter().take(MAX_EVENTS_PER_PASS) {
-            publish(
-                &self.client,
-                pod,
-                EventType::Warning,
-                "FailedScheduling",
-                &note,
-            )
-            .await;
-            self.events.insert(uid, (note, Instant::now()));
+async fn delete_leftovers(
+    context: &Context<'_>,
+    plan: &PodPlan,
+    own: &OwnPods<'_>,
+) -> Vec<Result<(), Error>> {
+    let mut ids: Vec<_> = plan.assignments.iter().map(|it| it.id).collect();
+    ids.extend(plan.placeholders.iter().flat_map(Placeholder::ids));
+    let names: BTreeSet<_> = ids
+        .iter()
+        .map(|id| pod_name(&context.config.cluster, *id))
+        .collect();
+    let mut steps = Vec::new();
+    for ((_, name), pod) in own {
+        if pod.metadata.deletion_timestamp.is_none() && !names.contains(name) {
+            steps.push(delete(context.client, pod).boxed());
         }
     }
+    run_all(steps).await
+}
+
+async fn reconcile_ranks(
+    context: &Context<'_>,
+    plan: &PodPlan,
+    progress: &mut BTreeMap<ProcessId, Progress>,
+) -> Vec<Result<(), Error>> {
+    let assignments: BTreeMap<_, _> = plan.assignments.iter().map(|it| (it.id, it)).collect();
+    progress.retain(|id, _| assignments.contains_key(id));
+    for (id, assignment) in &assignments {
+        let log = &progress.entry(*id).or_default().log;
+        log.buffer().acknowledge(assignment.log_offset);
+    }
+    let mut steps = Vec::new();
+    for (id, progress) in progress {
+        steps.push(context.reconcile(assignments[id], progress).boxed());
+    }
+    run_all(steps).await
 }

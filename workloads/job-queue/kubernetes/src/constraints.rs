@@ -1,11 +1,12 @@
-//! Translates a Pod's requests and constraints for the scheduler. A hard constraint that it cannot translate is an error, so
-//! that the Pod is never misplaced. Preferences are ignored.
+//! Translates a Pod's requests and constraints for the scheduler. The backend binds no Pod that has
+//! a hard constraint without a translation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{
-    self as k8s, NodeSelectorTerm, Pod, PodAffinityTerm, PodSpec, ResourceRequirements, Volume,
+    self as k8s, Container, NodeSelectorTerm, Pod, PodAffinityTerm, PodSpec, ResourceRequirements,
+    Volume,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
@@ -15,7 +16,8 @@ use quorate_job_queue_core::scheduler::{Backend, Expression, Requirements, Toler
 use quorate_job_queue_core::spec::POD_COUNT;
 use quorate_wire::job_queue::{Amounts, GPU, MAX_AMOUNT};
 
-use crate::pod_status::{is_terminal, node_name};
+use crate::names::ANTI_AFFINITY_LABEL;
+use crate::pod_status::{condition, container_statuses, has_our_scheduler, is_terminal, node_name};
 
 /// The extended resource that `gpu` stands for.
 pub(crate) const NVIDIA_GPU: &str = "nvidia.com/gpu";
@@ -34,14 +36,35 @@ pub(crate) fn resources(quantities: Option<&BTreeMap<String, Quantity>>) -> Reso
     resources
 }
 
-/// What the kubelet reserves for a Pod: its containers and sidecars, or an init container if that needs more, plus the overhead.
-pub(crate) fn requests(spec: &PodSpec) -> Resources {
-    let requested = |block: &Option<ResourceRequirements>| {
-        resources(block.as_ref().and_then(|block| block.requests.as_ref()))
+fn requested(block: &Option<ResourceRequirements>) -> Resources {
+    resources(block.as_ref().and_then(|block| block.requests.as_ref()))
+}
+
+/// During an in-place resize the larger size counts, unless the kubelet has found the new one
+/// infeasible (KEP-1287).
+fn container_requests(pod: &Pod, container: &Container) -> Resources {
+    let mut requests = requested(&container.resources);
+    let status = container_statuses(pod).find(|it| it.name == container.name);
+    if let Some(status) = status.filter(|it| it.resources.is_some()) {
+        let pending = condition(pod, "PodResizePending", "True");
+        if pending.is_some_and(|it| it.reason.as_deref() == Some("Infeasible")) {
+            requests = Resources::default();
+        }
+        requests.merge(&requested(&status.resources), u64::max);
+        requests.merge(&resources(status.allocated_resources.as_ref()), u64::max);
+    }
+    requests
+}
+
+/// What the kubelet reserves for a Pod: its containers and sidecars, or an init container if that
+/// needs more, plus the overhead.
+pub(crate) fn requests(pod: &Pod) -> Resources {
+    let Some(spec) = &pod.spec else {
+        return Resources::default();
     };
     let (mut running, mut peak) = (Resources::default(), requested(&spec.resources));
     for container in spec.init_containers.iter().flatten() {
-        let mut with_sidecars = requested(&container.resources);
+        let mut with_sidecars = container_requests(pod, container);
         with_sidecars.add(&running);
         peak.merge(&with_sidecars, u64::max);
         if container.restart_policy.as_deref() == Some("Always") {
@@ -50,7 +73,7 @@ pub(crate) fn requests(spec: &PodSpec) -> Resources {
     }
     spec.containers
         .iter()
-        .for_each(|container| running.add(&requested(&container.resources)));
+        .for_each(|container| running.add(&container_requests(pod, container)));
     peak.merge(&running, u64::max);
     peak.add(&resources(spec.overhead.as_ref()));
     peak.set(POD_COUNT, 1);
@@ -86,6 +109,11 @@ impl BoundAntiAffinity {
                 .map(move |term| (pod, term))
         });
         let rules = terms.filter_map(|(pod, term)| {
+            // The scheduler keeps the anti-affinity groups of its own jobs apart by itself.
+            let labels = term.label_selector.as_ref()?.match_labels.as_ref();
+            if labels.is_some_and(|it| it.contains_key(ANTI_AFFINITY_LABEL)) {
+                return None;
+            }
             let listed = term
                 .namespaces
                 .clone()
@@ -122,7 +150,7 @@ fn is_node_independent(volume: &Volume) -> bool {
         || volume.image.is_some()
 }
 
-fn unsupported(spec: &PodSpec) -> Option<&'static str> {
+fn unsupported_field(spec: &PodSpec) -> Option<&'static str> {
     let affinity = spec.affinity.as_ref().and_then(|affinity| {
         affinity
             .pod_affinity
@@ -210,40 +238,72 @@ fn toleration(toleration: &k8s::Toleration) -> Result<Toleration, &'static str> 
     })
 }
 
-/// The error names the constraint that is not implemented.
-pub(crate) fn requirements(pod: &Pod, bound: &BoundAntiAffinity) -> Result<Requirements, String> {
-    let translate = || {
-        let spec = pod.spec.as_ref().ok_or("Pods without a spec")?;
-        unsupported(spec).map_or(Ok(()), Err)?;
-        if bound.selects(pod) {
-            return Err("the required podAntiAffinity with which a running Pod selects this one");
-        }
-        let affinity = spec.affinity.as_ref().and_then(|affinity| {
-            affinity
-                .node_affinity
-                .as_ref()?
-                .required_during_scheduling_ignored_during_execution
-                .as_ref()
-        });
-        let mut selector_terms = affinity.map_or(Ok(vec![Vec::new()]), |affinity| {
-            affinity.node_selector_terms.iter().map(term).collect()
-        })?;
-        for term in &mut selector_terms {
-            term.extend(spec.node_selector.iter().flatten().map(Expression::equals));
-        }
-        Ok(Requirements {
-            backend: Backend::Kubernetes,
-            resources: requests(spec),
-            selector_terms,
-            tolerations: spec
-                .tolerations
+fn affinity_terms(spec: &PodSpec) -> Result<Vec<Vec<Expression>>, &'static str> {
+    let affinity = spec
+        .affinity
+        .as_ref()
+        .and_then(|it| it.node_affinity.as_ref());
+    match affinity.and_then(|it| {
+        it.required_during_scheduling_ignored_during_execution
+            .as_ref()
+    }) {
+        Some(required) => required.node_selector_terms.iter().map(term).collect(),
+        None => Ok(vec![Vec::new()]),
+    }
+}
+
+/// Names a hard constraint that only kube-scheduler implements.
+pub(crate) fn unsupported(pod: &Pod, bound: &BoundAntiAffinity) -> Option<String> {
+    const SELECTED: &str = "the required podAntiAffinity with which a running Pod selects this one";
+    let spec = pod.spec.as_ref()?;
+    let constraint = unsupported_field(spec)
+        .or_else(|| bound.selects(pod).then_some(SELECTED))
+        .or_else(|| affinity_terms(spec).err())
+        .or_else(|| {
+            spec.tolerations
                 .iter()
                 .flatten()
-                .map(toleration)
-                .collect::<Result<_, _>>()?,
-            ..Requirements::default()
+                .find_map(|it| toleration(it).err())
+        })?;
+    Some(format!(
+        "the scheduler quorate does not implement {constraint}"
+    ))
+}
+
+/// Whether a Pod without [`unsupported`] constraints has soft ones.
+pub(crate) fn has_preferences(pod: &Pod) -> bool {
+    let Some(spec) = &pod.spec else { return false };
+    spec.topology_spread_constraints.is_some()
+        || spec.affinity.as_ref().is_some_and(|it| {
+            let nodes = it.node_affinity.as_ref();
+            it.pod_affinity.is_some()
+                || it.pod_anti_affinity.is_some()
+                || nodes.is_some_and(|it| {
+                    it.preferred_during_scheduling_ignored_during_execution
+                        .is_some()
+                })
         })
+}
+
+/// Leaves out the constraints that are [`unsupported`].
+pub(crate) fn requirements(pod: &Pod) -> Requirements {
+    let mut requirements = Requirements {
+        backend: Backend::Kubernetes,
+        resources: requests(pod),
+        is_delegated: !has_our_scheduler(pod),
+        ..Requirements::default()
     };
-    translate()
-        .map_err(|constraint| format!("the scheduler quorate does not implement {constraint}"))
+    if let Some(spec) = &pod.spec {
+        requirements.selector_terms = affinity_terms(spec).unwrap_or_else(|_| vec![Vec::new()]);
+        for term in &mut requirements.selector_terms {
+            term.extend(spec.node_selector.iter().flatten().map(Expression::equals));
+        }
+        requirements.tolerations = spec
+            .tolerations
+            .iter()
+            .flatten()
+            .flat_map(toleration)
+            .collect();
+    }
+    requirements
 }

@@ -1,33 +1,40 @@
-//! Finds the unbound Pods with our scheduler name, and groups them into gangs.
+//! Finds the waiting Pods with our scheduler name or our gate, and groups them into gangs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use quorate_job_queue_core::pods::{ExternalPod, PodGroup};
 use quorate_job_queue_core::spec::MAX_REPLICAS;
 use quorate_wire::job_queue::{Policy, Tenant};
 
-use crate::constraints::{BoundAntiAffinity, requirements};
-use crate::manifests::{OWNER_LABEL, SCHEDULER_NAME};
-use crate::pod_status::{is_terminal, node_name, phase};
+use crate::constraints::{BoundAntiAffinity, requirements, unsupported};
+use crate::names::{GATE, OWNER_LABEL, QUEUE_LABEL};
+use crate::pod_status::{
+    controller_uid, gates, has_gate, has_our_scheduler, is_terminal, node_name, phase,
+};
+use crate::rights::Right;
 
 const GANG_LABEL: &str = "quorate.dev/gang";
 const GANG_SIZE_LABEL: &str = "quorate.dev/gang-size";
-const QUEUE_LABEL: &str = "quorate.dev/queue";
+const INDEX_LABEL: &str = "batch.kubernetes.io/job-completion-index";
+/// How long a gang waits for the replacement of a failed index, which may have no retries left.
+const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// The unbound Pods of one gang, or a single Pod, with their group or the reason why they form none.
 pub(crate) type Unbound<'a> = (Vec<&'a Pod>, Result<PodGroup, String>);
 
-/// Oldest first.
+/// Oldest first. `may_ungate` is whether the backend may remove gates in a namespace.
 pub(crate) fn unbound<'a>(
     pods: &'a [Arc<Pod>],
     policy: &Policy,
     bound: &BoundAntiAffinity,
+    may_ungate: impl Fn(&str) -> bool,
 ) -> Vec<Unbound<'a>> {
     let mut gangs: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
-    for pod in pods.iter().filter(|pod| is_ours_to_schedule(pod)) {
+    for pod in pods.iter().filter(|pod| is_member(pod)) {
         let gang = pod.labels().get(GANG_LABEL);
         let name = gang.cloned().unwrap_or_else(|| pod.name_any());
         gangs
@@ -42,14 +49,11 @@ pub(crate) fn unbound<'a>(
                 .tenants
                 .iter()
                 .find(|tenant| tenant.namespace == *namespace)?;
-            let is_unbound = |pod: &&Pod| node_name(pod).is_none() && !is_terminal(pod);
-            // Finished members count only while the gang still runs, so that its name can be used again.
-            let is_running = pods.iter().any(|pod| !is_unbound(pod) && !is_terminal(pod));
-            let members = pods
-                .iter()
-                .filter(|pod| is_running || is_unbound(pod))
-                .count();
-            pods.retain(is_unbound);
+            let members = count_members(&pods);
+            pods.retain(|pod| is_waiting(pod));
+            if pods.iter().any(|pod| has_gate(pod)) && !may_ungate(namespace.as_ref()?) {
+                return Some((pods, Err(Right::PatchPods.missing())));
+            }
             let group = group(tenant, name, pods.first()?, &pods, members, bound);
             Some((pods, group))
         });
@@ -58,16 +62,50 @@ pub(crate) fn unbound<'a>(
     found
 }
 
-fn is_ours_to_schedule(pod: &Pod) -> bool {
-    let Some(spec) = &pod.spec else { return false };
-    spec.scheduler_name.as_deref() == Some(SCHEDULER_NAME)
-        && spec.scheduling_gates.as_ref().is_none_or(Vec::is_empty)
+/// A Pod whose gate was removed is known only by its gang label.
+fn is_member(pod: &Pod) -> bool {
+    (is_waiting(pod) || pod.labels().contains_key(GANG_LABEL))
+        && gates(pod).all(|name| name == GATE)
         && pod.metadata.deletion_timestamp.is_none()
-        && phase(pod) != "Failed"
         && !pod.labels().contains_key(OWNER_LABEL)
 }
 
-/// `members` includes bound Pods, so the replacement of one member need not wait for a whole new gang.
+fn is_waiting(pod: &Pod) -> bool {
+    (has_our_scheduler(pod) || has_gate(pod)) && node_name(pod).is_none() && !is_terminal(pod)
+}
+
+/// Counts running and finished Pods too, so that a replacement or a last completion need not wait
+/// for a whole new gang. Those of an earlier gang with the same name do not count.
+fn count_members(pods: &[&Pod]) -> usize {
+    let (finished, live): (Vec<&Pod>, Vec<&Pod>) = pods.iter().partition(|pod| is_terminal(pod));
+    let is_running = live.iter().any(|pod| !is_waiting(pod));
+    let owners: BTreeSet<_> = live.iter().filter_map(|pod| controller_uid(pod)).collect();
+    let is_sibling = |pod: &Pod| controller_uid(pod).is_some_and(|uid| owners.contains(uid));
+    let succeeded = finished
+        .iter()
+        .filter(|pod| phase(pod) == "Succeeded" && (is_running || is_sibling(pod)));
+    let members = live.len() + succeeded.count();
+    let newest = live.iter().filter_map(|pod| pod.creation_timestamp()).max();
+    if newest.is_none_or(|at| Timestamp::now().duration_since(at.0) < REPLACEMENT_TIMEOUT) {
+        return members;
+    }
+    let siblings = pods.iter().filter(|pod| is_sibling(pod));
+    let indexes = siblings.filter_map(|pod| pod.labels().get(INDEX_LABEL));
+    members.max(BTreeSet::from_iter(indexes).len())
+}
+
+/// The queue that a label names. Without the label it is the tenant's first.
+pub(crate) fn queue_name(tenant: &Tenant, label: Option<&String>) -> Result<String, String> {
+    let mut names = tenant.queues.iter().map(|queue| &queue.name);
+    let name = names.find(|name| label.is_none_or(|label| label == *name));
+    name.cloned().ok_or_else(|| {
+        format!(
+            "the label {QUEUE_LABEL} names no queue of tenant {}",
+            tenant.share.name
+        )
+    })
+}
+
 fn group(
     tenant: &Tenant,
     name: String,
@@ -96,22 +134,22 @@ fn group(
             ));
         }
     }
-    let wanted = common_label(QUEUE_LABEL)?;
-    let queue = tenant
-        .queues
-        .iter()
-        .find(|queue| wanted.is_none_or(|name| *name == queue.name));
-    let queue = queue.ok_or_else(|| {
-        format!(
-            "the label {QUEUE_LABEL} names no queue of tenant {}",
-            tenant.share.name
-        )
-    })?;
+    let queue = queue_name(tenant, common_label(QUEUE_LABEL)?)?;
     let external = pods.iter().map(|pod| {
+        if has_our_scheduler(pod) != has_our_scheduler(first) {
+            return Err(format!("the Pods of gang {name} differ in schedulerName"));
+        }
+        if has_our_scheduler(pod)
+            && let Some(message) = unsupported(pod, bound)
+        {
+            return Err(format!(
+                "{message}; replace schedulerName by the scheduling gate {GATE}"
+            ));
+        }
         Ok(ExternalPod {
             name: pod.name_any(),
             uid: pod.uid().unwrap_or_default(),
-            requirements: requirements(pod, bound)?,
+            requirements: requirements(pod),
         })
     });
     let mut external = external.collect::<Result<Vec<_>, String>>()?;
@@ -124,12 +162,13 @@ fn group(
     Ok(PodGroup {
         tenant: tenant.share.name.clone(),
         name,
-        queue: queue.name.clone(),
+        queue,
         priority: pods
             .iter()
             .filter_map(|pod| pod.spec.as_ref()?.priority)
             .min()
             .unwrap_or(0),
         pods: external,
+        is_batch_job: false,
     })
 }

@@ -9,10 +9,10 @@ use quorate_job_queue_core::pods::NODE_PREFIX;
 use quorate_job_queue_core::scheduler::{Backend, Node, Taint};
 
 use crate::constraints::{requests, resources};
-use crate::pod_status::{is_terminal, node_name};
+use crate::pod_status::{has_our_scheduler, is_terminal, node_name};
 
-/// The nodes by their Kubernetes name. Every bound Pod counts against its node, except those with the `assigned` UIDs, which the
-/// scheduler counts itself.
+/// The nodes by their Kubernetes name. Every bound or nominated Pod counts against its node, except
+/// those with the `assigned` UIDs, which the scheduler counts itself.
 pub(crate) fn nodes(
     nodes: &[Arc<k8s::Node>],
     pods: &[Arc<Pod>],
@@ -22,11 +22,14 @@ pub(crate) fn nodes(
     for pod in pods.iter().filter(|pod| {
         !is_terminal(pod) && !assigned.contains(pod.metadata.uid.as_deref().unwrap_or_default())
     }) {
-        if let Some((node, spec)) = node_name(pod)
-            .and_then(|name| nodes.get_mut(name))
-            .zip(pod.spec.as_ref())
-        {
-            node.available.subtract(&requests(spec));
+        let nominated = pod
+            .status
+            .as_ref()
+            .and_then(|it| it.nominated_node_name.as_deref());
+        // An autoscaler may nominate a node for a Pod of ours, which must not block itself.
+        let name = node_name(pod).or(nominated.filter(|_| !has_our_scheduler(pod)));
+        if let Some(node) = name.and_then(|name| nodes.get_mut(name)) {
+            node.available.subtract(&requests(pod));
         }
     }
     nodes

@@ -1,13 +1,9 @@
-//! Reads from a Pod's status whether, and how, it has ended.
+//! Accessors for a Pod's scheduling state and status.
 
-use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{ContainerState, Pod};
-use quorate_job_queue_core::proto::{Cause, Exit};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
+use kube::ResourceExt;
 
-/// The kubelet retries a failed pull by itself for this long.
-const PULL_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
-/// The container of a job's Pod.
-pub(crate) const CONTAINER: &str = "job";
+use crate::names::{CONTAINER, GATE, SCHEDULER_NAME};
 
 pub(crate) fn phase(pod: &Pod) -> &str {
     pod.status
@@ -28,7 +24,8 @@ pub(crate) fn node_name(pod: &Pod) -> Option<&str> {
         .filter(|name| !name.is_empty())
 }
 
-fn container_state(pod: &Pod) -> Option<&ContainerState> {
+/// The state of the job's container, or of the first one in another client's Pod.
+pub(crate) fn container_state(pod: &Pod) -> Option<&ContainerState> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     containers
         .iter()
@@ -48,63 +45,39 @@ pub(crate) fn has_started(pod: &Pod) -> bool {
     })
 }
 
-/// Why the container will not start, however long the kubelet tries.
-pub(crate) fn start_failure(pod: &Pod, now: Timestamp) -> Option<String> {
-    let waiting = container_state(pod)?.waiting.as_ref()?;
-    let reason = waiting.reason.as_deref()?;
-    let is_permanent = match reason {
-        "InvalidImageName" | "ErrImageNeverPull" | "CreateContainerConfigError" => true,
-        "ImagePullBackOff" | "CreateContainerError" => {
-            now.duration_since(pod.metadata.creation_timestamp.as_ref()?.0) > PULL_TIMEOUT
-        }
-        _ => false,
-    };
-    is_permanent.then(|| {
-        format!(
-            "{reason}: {}",
-            waiting.message.as_deref().unwrap_or_default()
-        )
-    })
+/// Init containers come first.
+pub(crate) fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    let lists = pod
+        .status
+        .iter()
+        .flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
+    lists.flatten().flatten()
 }
 
-/// The exit of a terminal Pod. Its output is the termination message.
-pub(crate) fn exit(pod: &Pod) -> Option<Exit> {
-    let status = pod.status.as_ref().filter(|_| is_terminal(pod))?;
-    let mut exit = Exit::default();
-    if let Some(terminated) = container_state(pod).and_then(|state| state.terminated.as_ref()) {
-        let message = terminated
-            .message
-            .as_deref()
-            .unwrap_or_default()
-            .trim_end_matches('\n');
-        exit.code = Some(terminated.exit_code);
-        match terminated.reason.as_deref().unwrap_or("Error") {
-            "Completed" | "Error" => exit.output = message.into(),
-            "OOMKilled" => {
-                (exit.error, exit.output) = ("it exceeded its memory limit".into(), message.into())
-            }
-            reason => exit.error = format!("{reason}: {message}"),
-        }
-    }
-    // A Pod has a reason of its own when the kubelet rejected or evicted it.
-    let evicted = status.reason.as_ref().map(|reason| {
-        format!(
-            "{reason}: {}",
-            status.message.as_deref().unwrap_or_default()
-        )
-    });
-    let deleted = pod
-        .metadata
-        .deletion_timestamp
+pub(crate) fn condition<'a>(pod: &'a Pod, type_: &str, status: &str) -> Option<&'a PodCondition> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|it| it.type_ == type_ && it.status == status)
+}
+
+pub(crate) fn has_our_scheduler(pod: &Pod) -> bool {
+    pod.spec
         .as_ref()
-        .map(|_| "its Pod was deleted".to_owned());
-    if let Some(error) = evicted.or(deleted) {
-        (exit.cause, exit.error) = (Cause::Interrupted.into(), error);
-    } else if phase(pod) == "Failed"
-        && exit.code.is_none_or(|code| code == 0)
-        && exit.error.is_empty()
-    {
-        exit.error = "a container of its Pod failed".into();
-    }
-    Some(exit)
+        .is_some_and(|it| it.scheduler_name.as_deref() == Some(SCHEDULER_NAME))
+}
+
+pub(crate) fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
+    let gates = pod
+        .spec
+        .iter()
+        .flat_map(|it| it.scheduling_gates.iter().flatten());
+    gates.map(|gate| gate.name.as_str())
+}
+
+pub(crate) fn has_gate(pod: &Pod) -> bool {
+    gates(pod).any(|name| name == GATE)
+}
+
+pub(crate) fn controller_uid(pod: &Pod) -> Option<&str> {
+    let mut owners = pod.owner_references().iter();
+    Some(&owners.find(|it| it.controller == Some(true))?.uid)
 }

@@ -1,0 +1,91 @@
+//! The jobs that stand for other clients' Pods and batch/v1 Jobs.
+
+use std::collections::BTreeSet;
+
+use crate::job::{Job, JobState, Outcome};
+use crate::pods::{PodGroup, PodState};
+use crate::spec::JobSpec;
+use crate::state::State;
+
+impl Job {
+    pub(crate) fn is_batch_job(&self) -> bool {
+        self.pod_state.as_ref().is_some_and(|it| it.is_batch_job)
+    }
+}
+
+impl State {
+    /// Gives each new group a job, and cancels pending jobs whose group has changed or is gone.
+    pub(super) fn set_pod_groups(&mut self, mut groups: Vec<PodGroup>) {
+        if !self.is_level_2() {
+            groups.retain(|group| !group.pods.iter().any(|pod| pod.requirements.is_delegated));
+        }
+        let mut outdated: BTreeSet<_> = self
+            .external_pods
+            .values()
+            .copied()
+            .filter(|id| self.job(*id).lease.is_none())
+            .collect();
+        for group in &groups {
+            let job = group
+                .pods
+                .first()
+                .and_then(|pod| self.external_pods.get(&pod.uid))
+                .map(|id| self.job(*id));
+            let Some(job) = job else { continue };
+            if job.pods == group.pods && job.spec.queue == group.queue {
+                outdated.remove(&job.id);
+            } else if group.is_batch_job && group.pods.len() > job.pods.len() {
+                self.stop(
+                    job.id,
+                    Outcome::Suspended,
+                    "its parallelism was raised, so it is queued again".into(),
+                );
+            }
+        }
+        for id in outdated {
+            self.finish(
+                id,
+                JobState::Cancelled,
+                "its Pods were changed or deleted".into(),
+            );
+        }
+        for group in groups {
+            let is_new = group
+                .pods
+                .iter()
+                .all(|pod| !self.external_pods.contains_key(&pod.uid));
+            let Some(first) = group.pods.first().filter(|_| is_new) else {
+                continue;
+            };
+            let job = Job {
+                spec: JobSpec {
+                    name: group.name,
+                    queue: group.queue,
+                    resources: first.requirements.resources.clone(),
+                    replicas: Some(group.pods.len() as u32),
+                    ..JobSpec::default()
+                },
+                namespace: self
+                    .policy
+                    .tenant(&group.tenant)
+                    .and_then(|tenant| tenant.namespace.clone()),
+                size: serde_json::to_vec(&group.pods).map_or(0, |json| json.len()),
+                tenant: group.tenant.clone(),
+                priority: group.priority,
+                submitted_at: self.now,
+                pods: group.pods,
+                pod_state: group.is_batch_job.then(|| {
+                    Box::new(PodState {
+                        is_batch_job: true,
+                        ..PodState::default()
+                    })
+                }),
+                ..Job::default()
+            };
+            // At the tenant's limit, the group waits and is offered again.
+            if let Ok(id) = self.enqueue(job) {
+                self.audit(&group.tenant, "kubernetes", "submit", format!("jobs/{id}"));
+            }
+        }
+    }
+}
