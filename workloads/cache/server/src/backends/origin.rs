@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request};
@@ -16,8 +16,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
 use quorate_cache_core::{CircuitBreaker, Origin};
 use quorate_server_base::metrics::{Registry, register};
-use rustls::pki_types::CertificateDer;
-use rustls::{ClientConfig, RootCertStore};
+use quorate_server_base::public_tls;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -130,22 +129,8 @@ impl OriginClient {
             origin.ttl_seconds > 0 && (1..=10_000).contains(&origin.timeout_ms),
             "origins: `{prefix}` needs ttlSeconds of at least 1, and timeoutMs of 1 to 10000"
         );
-        let roots = if origin.url.starts_with("https") {
-            let is_configured = ["SSL_CERT_FILE", "SSL_CERT_DIR"]
-                .iter()
-                .any(|name| std::env::var_os(name).is_some());
-            trusted_roots(
-                rustls_native_certs::load_native_certs().certs,
-                is_configured,
-            )?
-        } else {
-            RootCertStore::empty()
-        };
-        let tls =
-            ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-                .with_safe_default_protocol_versions()?;
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls.with_root_certificates(roots).with_no_client_auth());
+        let tls = public_tls::client_config(origin.url.starts_with("https")).context("origins")?;
+        let connector = HttpsConnectorBuilder::new().with_tls_config(tls);
         Ok(Arc::new(Self {
             origin: origin.clone(),
             http: Client::builder(TokioExecutor::new())
@@ -281,35 +266,6 @@ impl OriginClient {
     }
 }
 
-/// The system's CAs, or Mozilla's if there are none, as in the shipped image. Configured CAs are never replaced.
-fn trusted_roots(
-    found: Vec<CertificateDer<'_>>,
-    is_configured: bool,
-) -> anyhow::Result<RootCertStore> {
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(found);
-    if store.is_empty() {
-        ensure!(
-            !is_configured,
-            "origins: there are no CA certificates at SSL_CERT_FILE or SSL_CERT_DIR: correct the path, or unset it to trust the public CAs"
-        );
-        store.roots = webpki_roots::TLS_SERVER_ROOTS.into();
-    }
-    Ok(store)
-}
-
 fn failed(cause: impl ToString) -> OriginError {
     OriginError::Failed(cause.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn public_cas_are_trusted_unless_others_are_configured() {
-        assert!(trusted_roots(Vec::new(), false).unwrap().roots == webpki_roots::TLS_SERVER_ROOTS);
-        let error = trusted_roots(Vec::new(), true).unwrap_err();
-        assert!(error.to_string().contains("SSL_CERT_FILE"));
-    }
 }
