@@ -38,6 +38,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
+use quorate_kind_clients::table::printable;
 use quorate_local::{Control, StateDir, default_state_dir, exec_member};
 
 use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
@@ -64,7 +65,7 @@ fn main() -> ExitCode {
                     text = format!("{text}: {cause}");
                 }
             }
-            let _ = writeln!(std::io::stderr(), "quorate: {text}");
+            let _ = writeln!(std::io::stderr(), "quorate: {}", printable(&text));
             ExitCode::FAILURE
         }
     }

@@ -5,13 +5,15 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_kind_clients::job_queue::Target;
 
+use super::submit_args::{SubmitArgs, pair};
+
 #[derive(Debug, Args)]
 pub(crate) struct JobsArgs {
     #[command(subcommand)]
     pub(super) command: JobsCommand,
     #[command(flatten)]
     pub(super) target: Target,
-    /// The output format. csv applies to `usage` and `audit`.
+    /// The output format. csv applies to `usage`, `chargeback` and `audit`.
     #[arg(short, long, global = true, value_enum, default_value_t)]
     pub(super) output: Format,
 }
@@ -35,6 +37,9 @@ pub(super) enum JobsCommand {
         /// List workflows instead.
         #[arg(long, conflicts_with = "id")]
         workflows: bool,
+        /// List only the jobs of this workflow.
+        #[arg(long, value_name = "ID", conflicts_with_all = ["id", "workflows"])]
+        workflow: Option<u64>,
         /// List only this state, such as Pending.
         #[arg(long, conflicts_with = "id")]
         state: Option<String>,
@@ -42,34 +47,81 @@ pub(super) enum JobsCommand {
         #[arg(long, default_value_t = 50, conflicts_with = "id")]
         limit: usize,
     },
-    /// Prints a job's log.
-    Logs {
-        /// The job's ID.
-        id: u64,
-        /// Keep printing until the job has finished.
-        #[arg(short, long)]
-        follow: bool,
+    /// Prints the end of a job's log, or of each job of a workflow.
+    Logs(LogsArgs),
+    /// Downloads the output files of a job's last attempt, or of each job of a workflow.
+    Download {
+        #[command(flatten)]
+        selection: JobSelection,
+        /// The folder. Files of the same name are replaced. [default: job-ID]
+        #[arg(long, value_name = "DIR")]
+        to: Option<PathBuf>,
     },
     /// Follows a job or a workflow as `submit` does.
     Wait(Id),
     /// Says what blocks a job, its position, and its expected start.
     Explain(Id),
-    /// Cancels a job or a workflow.
-    Cancel(Id),
-    /// Stops a job or a workflow until it is resumed.
-    Suspend(Id),
-    /// Resumes a suspended job or workflow.
-    Resume(Id),
-    /// Runs a failed job again, or a workflow from its failed tasks.
-    Rerun(Id),
+    /// Cancels jobs or workflows.
+    Cancel(Ids),
+    /// Stops jobs or workflows until they are resumed.
+    Suspend(Ids),
+    /// Resumes suspended jobs or workflows.
+    Resume(Ids),
+    /// Runs failed jobs again, or workflows from their failed tasks.
+    Rerun {
+        #[command(flatten)]
+        ids: Ids,
+        /// Run this task again, even if it succeeded, and every task downstream of it.
+        #[arg(long, value_name = "TASK")]
+        from: Option<String>,
+    },
     /// Lists cron jobs. `submit --cron` creates one.
     Crons {
         /// Delete this cron job.
         #[arg(long, value_name = "NAME")]
         delete: Option<String>,
     },
-    /// Shows the use of queues and nodes.
+    /// Stops a cron job's schedule. Its current run continues.
+    PauseCron(CronName),
+    /// Resumes a cron job's schedule.
+    ResumeCron(CronName),
+    /// Runs a cron job now, and follows the run as `submit` does.
+    Trigger {
+        #[command(flatten)]
+        cron: CronName,
+        /// Set a parameter for this run.
+        #[arg(short, long, value_name = "NAME=VALUE", value_parser = pair)]
+        param: Vec<(String, String)>,
+        /// Print the ID and return at once.
+        #[arg(short, long)]
+        detach: bool,
+        /// A repeated trigger with this key returns the first one's run.
+        #[arg(long, value_name = "KEY")]
+        idempotency_key: Option<String>,
+    },
+    /// Shows the use of queues, and the use and health of nodes.
     Top,
+    /// Keeps new jobs off a worker. Needs the administrator's token.
+    Cordon(NodeName),
+    /// Lets a worker take jobs again. Needs the administrator's token.
+    Uncordon(NodeName),
+    /// Cordons a worker, and waits until no job runs on it. Needs the administrator's token.
+    Drain {
+        #[command(flatten)]
+        node: NodeName,
+        /// Requeue the jobs that still run after this time. [default: scheduling.drainTimeoutSeconds]
+        #[arg(long, value_name = "SECONDS")]
+        timeout: Option<u64>,
+        /// Return at once.
+        #[arg(short, long)]
+        detach: bool,
+    },
+    /// Prints hours and cost by tenant, month, queue and resource.
+    Chargeback {
+        /// Only this month, in UTC.
+        #[arg(long, value_name = "YYYY-MM")]
+        month: Option<String>,
+    },
     /// Prints metered usage by queue.
     Usage {
         /// Print a record for each attempt.
@@ -87,81 +139,50 @@ pub(super) struct Id {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct SubmitArgs {
-    /// A job, or a workflow with `tasks`, in YAML or JSON. `-` is standard input.
-    #[arg(short, long, value_name = "FILE", conflicts_with = "JobFlags", required_unless_present_any = ["command", "image"])]
-    pub file: Option<PathBuf>,
-    /// Add the file's tasks to this running workflow.
-    #[arg(long, value_name = "ID", requires = "file", conflicts_with_all = ["cron", "idempotency_key", "JobFlags"])]
-    pub workflow: Option<u64>,
-    /// Print the ID and return at once.
-    #[arg(short, long)]
-    pub detach: bool,
-    /// A repeated submission with this key returns the first one's job.
-    #[arg(long, value_name = "KEY")]
-    pub idempotency_key: Option<String>,
-    /// Create or replace a cron job with this schedule, in UTC. The job needs a name.
-    #[arg(long, value_name = "SCHEDULE", conflicts_with = "idempotency_key")]
-    pub cron: Option<String>,
-    #[command(flatten)]
-    pub job: JobFlags,
+pub(super) struct Ids {
+    /// The IDs that `submit` printed.
+    #[arg(required = true, value_name = "ID")]
+    pub ids: Vec<u64>,
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Job")]
-pub(super) struct JobFlags {
-    /// A name for display.
-    #[arg(long)]
-    pub name: Option<String>,
-    /// The queue. [default: the tenant's first]
-    #[arg(long)]
-    pub queue: Option<String>,
-    /// The priority class, such as high.
-    #[arg(long, value_name = "CLASS")]
-    pub priority: Option<String>,
-    /// Run the job as a Pod with this image.
-    #[arg(long)]
-    pub image: Option<String>,
-    /// Cores, such as 500m. [default: 1]
-    #[arg(long)]
-    pub cpu: Option<String>,
-    /// Memory, such as 1Gi.
-    #[arg(long)]
-    pub memory: Option<String>,
-    /// GPUs, or a fraction of one.
-    #[arg(long)]
-    pub gpu: Option<String>,
-    /// Any other resource.
-    #[arg(long, value_name = "NAME=AMOUNT", value_parser = pair)]
-    pub resource: Vec<(String, String)>,
-    /// Start this many processes together, as a gang.
-    #[arg(long, value_name = "N")]
-    pub replicas: Option<u32>,
-    /// How often to retry a failure.
-    #[arg(long, value_name = "N")]
-    pub retries: Option<u32>,
-    /// The limit on each attempt. It lets the job backfill.
-    #[arg(long, value_name = "SECONDS")]
-    pub timeout: Option<u64>,
-    /// The limit on the whole job, with its waits and retries.
-    #[arg(long, value_name = "SECONDS")]
-    pub deadline: Option<u64>,
-    /// An environment variable.
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = pair)]
-    pub env: Vec<(String, String)>,
-    /// A label that the node must have.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
-    pub selector: Vec<(String, String)>,
-    /// Tolerate the taints with this key.
-    #[arg(long, value_name = "KEY")]
-    pub tolerate: Vec<String>,
-    /// The program and its arguments. No shell is involved.
-    #[arg(last = true)]
-    pub command: Vec<String>,
+pub(super) struct CronName {
+    /// The cron job's name.
+    pub name: String,
 }
 
-fn pair(text: &str) -> Result<(String, String), &'static str> {
-    text.split_once('=')
-        .map(|(name, value)| (name.into(), value.into()))
-        .ok_or("write NAME=VALUE")
+#[derive(Debug, Args)]
+pub(super) struct NodeName {
+    /// The worker's name, as `top` shows it.
+    pub node: String,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct JobSelection {
+    /// The ID of a job or a workflow.
+    pub id: u64,
+    /// Only this task of the workflow.
+    #[arg(long, value_name = "NAME")]
+    pub task: Option<String>,
+    /// This attempt, from 1.
+    #[arg(long, value_name = "N")]
+    pub attempt: Option<u32>,
+    /// Only this rank of a gang, from 0.
+    #[arg(long, value_name = "N")]
+    pub rank: Option<u32>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct LogsArgs {
+    #[command(flatten)]
+    pub selection: JobSelection,
+    /// Keep printing until the job has finished.
+    #[arg(short, long)]
+    pub follow: bool,
+    /// Print the last attempt's complete standard output instead.
+    #[arg(long)]
+    pub stdout: bool,
+    /// Print the last attempt's complete standard error instead.
+    #[arg(long)]
+    pub stderr: bool,
 }

@@ -1,66 +1,21 @@
-//! Follows a job or a workflow to its end, across failovers. Logs go to standard output, and progress to standard error.
+//! Follows a job or a workflow to its end, and reports its progress on standard error.
 
 use std::collections::BTreeMap;
-use std::io::Write;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use http::Method;
-use http_body_util::BodyExt;
-use quorate_kind_clients::job_queue::client::{Client, is_workflow, path_of};
+use quorate_kind_clients::job_queue::client::{Client, is_workflow};
 use quorate_kind_clients::job_queue::show::{cell, list};
-use quorate_net_client::http::RETRY_DELAY;
 use serde_json::Value;
 use tokio::time::sleep;
 
+use super::logs;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const EXPLAIN_INTERVAL: Duration = Duration::from_secs(2);
-
-/// Prints a job's log, and resumes where an interrupted stream ended.
-pub(super) async fn print_log(client: &Client, id: u64, follows: bool) -> Result<()> {
-    let mut offset = 0;
-    loop {
-        let mut response = client
-            .send(
-                Method::GET,
-                &format!("jobs/{id}/logs?follow={follows}&offset={offset}"),
-                &Value::Null,
-                None,
-            )
-            .await?;
-        let start: u64 = response
-            .headers()
-            .get("quorate-log-offset")
-            .context("the response has no offset")?
-            .to_str()?
-            .parse()?;
-        if start > offset {
-            eprintln!("[{} bytes of the log are no longer stored]", start - offset);
-        }
-        offset = start;
-        let is_complete = loop {
-            let bytes = match response.frame().await {
-                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
-                end => break end.is_none(),
-            };
-            offset += bytes.len() as u64;
-            match std::io::stdout()
-                .write_all(&bytes)
-                .and_then(|()| std::io::stdout().flush())
-            {
-                Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
-                other => other?,
-            }
-        };
-        let job = client.get(&format!("jobs/{id}")).await?;
-        if is_complete && !follows
-            || !job["finishedAt"].is_null() && job["logBytes"].as_u64() <= Some(offset)
-        {
-            return Ok(());
-        }
-        sleep(RETRY_DELAY).await;
-    }
-}
+const COUNTS_INTERVAL: Duration = Duration::from_secs(5);
+/// A workflow's document lists every job. Above this size, only its summary is polled.
+const MAX_DETAILED_JOBS: u64 = 200;
 
 /// Says why a job waits, whenever the reason changes.
 async fn report_blockers(client: &Client, id: u64) -> ! {
@@ -83,30 +38,64 @@ async fn report_blockers(client: &Client, id: u64) -> ! {
 
 /// Returns the final document.
 pub(super) async fn follow(client: &Client, document: &Value, prints_log: bool) -> Result<Value> {
-    if let Some(id) = document["id"]
-        .as_u64()
-        .filter(|_| prints_log && !is_workflow(document))
-    {
+    let id = document["id"].as_u64().context("the response has no ID")?;
+    if is_workflow(document) {
+        return follow_workflow(client, id).await;
+    }
+    if prints_log {
         tokio::select! {
-            printed = print_log(client, id, true) => printed?,
+            printed = logs::attach(client, id, document) => printed?,
             never = report_blockers(client, id) => never,
         }
     }
-    let mut states = BTreeMap::new();
     loop {
-        let current = client.get(&path_of(document)).await?;
-        if !current["finishedAt"].is_null() {
-            return Ok(current);
-        }
-        for task in list(&current["tasks"])
-            .iter()
-            .filter(|task| task["state"] != "Waiting")
-        {
-            let [name, state] = ["name", "state"].map(|field| cell(&task[field]));
-            if states.insert(name.clone(), state.clone()).as_ref() != Some(&state) {
-                eprintln!("{name}: {state}");
-            }
+        let job = client.get(&format!("jobs/{id}")).await?;
+        if !job["finishedAt"].is_null() {
+            return Ok(job);
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn follow_workflow(client: &Client, id: u64) -> Result<Value> {
+    let (mut states, mut reported) = (BTreeMap::new(), (Value::Null, Instant::now()));
+    loop {
+        let page = client
+            .get(&format!("workflows?before={}&limit=1", id + 1))
+            .await?;
+        let summary = &page["items"][0];
+        let counts = &summary["jobCounts"];
+        let jobs: u64 = counts
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(_, count)| count.as_u64())
+            .sum();
+        // With another ID, the workflow was deleted, and the next request reports that.
+        if jobs <= MAX_DETAILED_JOBS || summary["id"] != id || !summary["finishedAt"].is_null() {
+            let workflow = client.get(&format!("workflows/{id}")).await?;
+            if !workflow["finishedAt"].is_null() {
+                return Ok(workflow);
+            }
+            report_tasks(&workflow, &mut states);
+        }
+        if reported.0 != *counts && reported.1.elapsed() >= COUNTS_INTERVAL {
+            eprintln!("workflow {id}: {}", cell(counts));
+            reported = (counts.clone(), Instant::now());
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Prints the tasks whose state differs from that in `states`.
+fn report_tasks(workflow: &Value, states: &mut BTreeMap<String, String>) {
+    for task in list(&workflow["tasks"])
+        .iter()
+        .filter(|task| task["state"] != "Waiting")
+    {
+        let [name, state] = ["name", "state"].map(|field| cell(&task[field]));
+        if states.insert(name.clone(), state.clone()).as_ref() != Some(&state) {
+            eprintln!("{name}: {state}");
+        }
     }
 }

@@ -1,27 +1,42 @@
 //! `quorate jobs`: submits and inspects the jobs of a JobQueue through its HTTP API.
 
 mod args;
+mod array;
+mod download;
 mod follow;
+mod frames;
+mod inputs;
+mod logs;
+mod nodes;
+mod records;
+mod selection;
 mod submit;
+mod submit_args;
 
 use anyhow::{Result, ensure};
 use http::Method;
 use quorate_kind_clients::job_queue::client::{Client, is_workflow, path_of};
-use quorate_kind_clients::job_queue::show::{self, Columns, list, table};
+use quorate_kind_clients::job_queue::show::{self, Columns, table};
+use quorate_kind_clients::table::printable;
 use quorate_local::Control;
 use quorate_net_client::http::escape;
 use serde_json::{Value, json};
 
 use crate::output::print;
 pub(crate) use args::JobsArgs;
-use args::{Format, Id, JobsCommand};
+use args::{CronName, Format, Id, Ids, JobsCommand, NodeName};
+use submit::Submitted;
+use submit_args::SubmitArgs;
 
 /// Runs a subcommand. After a job that did not succeed, the process exits with that job's code.
 pub(crate) async fn jobs(control: Result<Control>, args: JobsArgs) -> Result<()> {
-    let has_csv = matches!(args.command, JobsCommand::Usage { .. } | JobsCommand::Audit);
+    let has_csv = matches!(
+        args.command,
+        JobsCommand::Usage { .. } | JobsCommand::Chargeback { .. } | JobsCommand::Audit
+    );
     ensure!(
         has_csv || args.output != Format::Csv,
-        "-o csv applies only to `usage` and `audit`"
+        "-o csv applies only to `usage`, `chargeback` and `audit`"
     );
     Command {
         client: Client::new(control, &args.target).await?,
@@ -29,6 +44,20 @@ pub(crate) async fn jobs(control: Result<Control>, args: JobsArgs) -> Result<()>
     }
     .run(args.command)
     .await
+}
+
+/// Appends the query parameters that have a value.
+fn with_query(path: &str, parameters: &[(&str, Option<String>)]) -> String {
+    let mut path = path.to_owned();
+    for (name, value) in parameters {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        path.extend(
+            value
+                .iter()
+                .map(|value| format!("{separator}{name}={}", escape(value))),
+        );
+    }
+    path
 }
 
 struct Command {
@@ -40,80 +69,122 @@ impl Command {
     async fn run(&self, command: JobsCommand) -> Result<()> {
         let client = &self.client;
         match command {
-            JobsCommand::Submit(args) => match submit::submit(client, &args).await? {
-                cron if args.cron.is_some() => {
-                    self.print(&cron, |cron| table(show::CRONS, &json!([cron])))
-                }
-                document if args.detach => {
-                    self.print(&document, |document| format!("{}\n", document["id"]))
-                }
-                document => self.wait(&document).await,
-            },
+            JobsCommand::Submit(args) => self.submit(&args).await,
             JobsCommand::Get { id: Some(id), .. } => {
                 self.print(&client.find(id).await?, show::details)
             }
             JobsCommand::Get {
                 workflows,
+                workflow,
                 state,
                 limit,
                 ..
             } => {
-                let (path, columns) = if workflows {
-                    ("workflows", show::WORKFLOWS)
-                } else {
-                    ("jobs", show::JOBS)
+                let (path, columns) = match (workflows, workflow) {
+                    (true, _) => ("workflows", show::WORKFLOWS),
+                    (false, Some(_)) => ("jobs", show::WORKFLOW_JOBS),
+                    (false, None) => ("jobs", show::JOBS),
                 };
-                let state = state
-                    .map(|state| format!("&state={}", escape(&state)))
-                    .unwrap_or_default();
-                self.list(&format!("{path}?limit={limit}{state}"), columns)
-                    .await
+                let filter = [
+                    ("state", state),
+                    ("workflow", workflow.map(|id| id.to_string())),
+                ];
+                self.list(
+                    &with_query(&format!("{path}?limit={limit}"), &filter),
+                    columns,
+                )
+                .await
             }
-            JobsCommand::Logs { id, follow } => {
+            JobsCommand::Logs(args) => {
                 ensure!(self.format == Format::Text, "a log has no other format");
-                follow::print_log(client, self.job(id).await?, follow).await
+                logs::logs(client, &args).await
+            }
+            JobsCommand::Download { selection, to } => {
+                let to = to.unwrap_or_else(|| format!("job-{}", selection.id).into());
+                let archives = download::download(client, &selection, &to).await?;
+                self.print(&archives, |_| format!("downloaded to {}\n", to.display()))
             }
             JobsCommand::Wait(Id { id }) => self.wait(&client.find(id).await?).await,
-            JobsCommand::Explain(Id { id }) => self.print(
-                &client
-                    .get(&format!("jobs/{}/explain", self.job(id).await?))
-                    .await?,
-                show::explanation,
-            ),
-            JobsCommand::Cancel(Id { id }) => self.change(id, "cancel").await,
-            JobsCommand::Suspend(Id { id }) => self.change(id, "suspend").await,
-            JobsCommand::Resume(Id { id }) => self.change(id, "resume").await,
-            JobsCommand::Rerun(Id { id }) => self.change(id, "rerun").await,
+            JobsCommand::Explain(Id { id }) => {
+                let path = format!("jobs/{}/explain", self.job(id).await?);
+                self.print(&client.get(&path).await?, show::explanation)
+            }
+            JobsCommand::Cancel(ids) => self.change_all(ids, "cancel", None).await,
+            JobsCommand::Suspend(ids) => self.change_all(ids, "suspend", None).await,
+            JobsCommand::Resume(ids) => self.change_all(ids, "resume", None).await,
+            JobsCommand::Rerun { ids, from } => self.change_all(ids, "rerun", from).await,
             JobsCommand::Crons { delete: None } => self.list("crons", show::CRONS).await,
             JobsCommand::Crons { delete: Some(name) } => {
+                let path = format!("crons/{}", escape(&name));
                 let cron = client
-                    .json(
-                        Method::DELETE,
-                        &format!("crons/{}", escape(&name)),
-                        &Value::Null,
-                        None,
-                    )
+                    .json(Method::DELETE, &path, &Value::Null, None)
                     .await?;
                 self.print(&cron, |_| format!("cron job {name} deleted\n"))
             }
+            JobsCommand::PauseCron(cron) => self.change_cron(cron, "pause").await,
+            JobsCommand::ResumeCron(cron) => self.change_cron(cron, "resume").await,
+            JobsCommand::Trigger {
+                cron,
+                param,
+                detach,
+                idempotency_key,
+            } => {
+                let path = format!("crons/{}/trigger", escape(cron.name));
+                let body = json!({ "parameters": Value::from_iter(param) });
+                let run = client.post_once(&path, &body, idempotency_key).await?;
+                self.wait_or_detach(&run, detach).await
+            }
             JobsCommand::Top => self.top().await,
+            JobsCommand::Cordon(node) => self.change_node(node, "cordon", false).await,
+            JobsCommand::Uncordon(node) => self.change_node(node, "uncordon", false).await,
+            JobsCommand::Drain {
+                node,
+                timeout,
+                detach,
+            } => {
+                let timeout = ("timeoutSeconds", timeout.map(|it| it.to_string()));
+                self.change_node(node, &with_query("drain", &[timeout]), !detach)
+                    .await
+            }
+            JobsCommand::Chargeback { month } => {
+                let path = with_query("usage/chargeback", &[("month", month)]);
+                self.report(&path, show::chargeback).await
+            }
             JobsCommand::Usage { records: true } => {
                 self.records("usage/records", show::USAGE_RECORDS).await
             }
-            JobsCommand::Usage { .. } if self.format == Format::Csv => {
-                print(&client.text("usage?format=csv").await?)
+            JobsCommand::Usage { .. } => {
+                self.report("usage", |items| table(show::USAGE, items))
+                    .await
             }
-            JobsCommand::Usage { .. } => self.list("usage", show::USAGE).await,
             JobsCommand::Audit => self.records("audit", show::AUDIT).await,
         }
     }
 
     fn print(&self, document: &Value, text: impl FnOnce(&Value) -> String) -> Result<()> {
         print(&if self.format == Format::Json {
-            format!("{document:#}\n")
+            printable(&format!("{document:#}\n"))
         } else {
             text(document)
         })
+    }
+
+    fn print_row(&self, document: &Value, columns: Columns) -> Result<()> {
+        self.print(document, |document| table(columns, &json!([document])))
+    }
+
+    async fn submit(&self, args: &SubmitArgs) -> Result<()> {
+        // A task that waited for its own workflow would never end.
+        let is_own_workflow = args
+            .workflow
+            .is_some_and(|id| std::env::var("QUORATE_WORKFLOW_ID") == Ok(id.to_string()));
+        match submit::submit(&self.client, args).await? {
+            Submitted::Cron(cron) => self.print_row(&cron, show::CRONS),
+            Submitted::Run(run) => {
+                self.wait_or_detach(&run, args.detach || is_own_workflow)
+                    .await
+            }
+        }
     }
 
     async fn job(&self, id: u64) -> Result<u64> {
@@ -133,24 +204,60 @@ impl Command {
         Ok(())
     }
 
-    async fn change(&self, id: u64, verb: &str) -> Result<()> {
-        let path = path_of(&self.client.find(id).await?);
-        self.print(
-            &self
-                .client
-                .post(&format!("{path}/{verb}"), &Value::Null)
-                .await?,
-            show::status,
-        )
+    /// A failure for one ID does not stop the others.
+    async fn change_all(&self, Ids { ids }: Ids, verb: &str, from: Option<String>) -> Result<()> {
+        let mut failures = 0;
+        for id in &ids {
+            match self.change(*id, verb, from.clone()).await {
+                Err(error) if ids.len() > 1 => {
+                    eprintln!("{id}: {}", printable(&format!("{error:#}")));
+                    failures += 1;
+                }
+                other => other?,
+            }
+        }
+        ensure!(failures == 0, "cannot {verb} {failures} of {}", ids.len());
+        Ok(())
+    }
+
+    async fn change(&self, id: u64, verb: &str, from: Option<String>) -> Result<()> {
+        let document = self.client.find(id).await?;
+        ensure!(
+            from.is_none() || is_workflow(&document),
+            "--from needs a workflow, and {id} is a job"
+        );
+        let path = with_query(&format!("{}/{verb}", path_of(&document)), &[("from", from)]);
+        self.print(&self.client.post(&path, &Value::Null).await?, show::status)
+    }
+
+    async fn change_cron(&self, CronName { name }: CronName, verb: &str) -> Result<()> {
+        let path = format!("crons/{}/{verb}", escape(name));
+        self.print_row(&self.client.post(&path, &Value::Null).await?, show::CRONS)
+    }
+
+    async fn change_node(&self, name: NodeName, action: &str, waits: bool) -> Result<()> {
+        let mut node = nodes::change(&self.client, &name.node, action).await?;
+        if waits {
+            node = nodes::wait_until_drained(&self.client, node).await?;
+        }
+        self.print_row(&node, show::NODES)
+    }
+
+    async fn wait_or_detach(&self, document: &Value, detaches: bool) -> Result<()> {
+        if detaches {
+            return self.print(document, |document| format!("{}\n", document["id"]));
+        }
+        self.wait(document).await
     }
 
     async fn wait(&self, document: &Value) -> Result<()> {
         eprint!("{}", show::status(document));
         let is_text = self.format == Format::Text;
         let finished = follow::follow(&self.client, document, is_text).await?;
-        match is_text && !is_workflow(document) {
-            true => eprint!("{}", show::status(&finished)),
-            false => self.print(&finished, show::details)?,
+        if is_text && !is_workflow(document) {
+            eprint!("{}{}", show::file_notes(&finished), show::status(&finished));
+        } else {
+            self.print(&finished, show::details)?;
         }
         if finished["state"] != "Succeeded" {
             std::process::exit(finished["exitCode"].as_i64().unwrap_or(1).clamp(1, 255) as i32);
@@ -175,33 +282,19 @@ impl Command {
         })
     }
 
-    /// Prints all pages.
-    async fn records(&self, path: &str, columns: Columns) -> Result<()> {
-        let (mut after, mut items) = (Some(0), Vec::new());
-        while let Some(sequence) = after {
-            let path = format!("{path}?limit=1000&after={sequence}");
-            if self.format == Format::Csv {
-                let csv = self.client.text(&format!("{path}&format=csv")).await?;
-                let (_, rows) = csv.split_once('\n').unwrap_or_default();
-                print(if sequence == 0 { &csv } else { rows })?;
-                after = rows
-                    .lines()
-                    .last()
-                    .and_then(|row| row.split(',').next()?.parse().ok());
-            } else {
-                let page = self.client.get(&path).await?;
-                items.extend_from_slice(list(&page["items"]));
-                after = list(&page["items"])
-                    .last()
-                    .and_then(|item| item["sequence"].as_u64());
-            }
-        }
+    async fn report(&self, path: &str, text: fn(&Value) -> String) -> Result<()> {
         if self.format == Format::Csv {
-            Ok(())
-        } else {
-            self.print(&json!({ "items": items }), |page| {
-                table(columns, &page["items"])
-            })
+            let path = with_query(path, &[("format", Some("csv".into()))]);
+            return print(&self.client.text(&path).await?);
         }
+        self.print(&self.client.get(path).await?, |page| text(&page["items"]))
+    }
+
+    async fn records(&self, path: &str, columns: Columns) -> Result<()> {
+        if self.format == Format::Csv {
+            return records::print_csv(&self.client, path).await;
+        }
+        let page = records::collect(&self.client, path).await?;
+        self.print(&page, |page| table(columns, &page["items"]))
     }
 }

@@ -55,6 +55,7 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuorateUnseen",
     // An upgrade has been incomplete for 6 hours.
     "QuorateUpgradeWaits",
+    "QuorateWorkerUnhealthy",
 ];
 
 const STYLE: &str = ":root { color-scheme: light dark } \

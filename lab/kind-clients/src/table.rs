@@ -41,6 +41,19 @@ impl Widths {
     }
 }
 
+/// Escapes the control characters that a terminal would interpret. JSON stays valid and equal.
+pub fn printable(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_control() && !matches!(character, '\n' | '\t') {
+            escaped += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
+
 /// A table as text.
 pub fn lines(rows: &[Vec<String>]) -> String {
     align(rows).into_iter().map(|line| line + "\n").collect()

@@ -4,6 +4,7 @@
 mod client;
 mod connection;
 mod endpoints;
+mod file_body;
 mod message;
 
 pub use client::{Client, is_connect_error, send_blocking};

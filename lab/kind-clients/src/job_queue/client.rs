@@ -1,16 +1,26 @@
 //! The client of a JobQueue's HTTP API.
 
+use std::ops::Range;
+use std::path::Path;
+
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
-use http::{Method, Request, Response, header};
+use http::{Method, Request, header};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use quorate_local::{Control, resource_types};
-use quorate_net_client::http::{Endpoints, escape, json_body, status_of, text};
+use quorate_net_client::http::{Endpoints, Refusal, escape, json_body, status_of, text};
 use quorate_wire::job_queue::{ADMIN_TOKEN, TENANT_TOKEN_PREFIX};
 use serde_json::Value;
 
 use super::target::Target;
 use crate::discovery::discover;
+
+/// How many responses in a row may break off without a byte before a download fails.
+const MAX_STALLED_DOWNLOADS: u32 = 10;
+
+/// A response whose body is not read yet.
+pub type Response = http::Response<Incoming>;
 
 /// A client of one JobQueue, with one token.
 pub struct Client {
@@ -27,7 +37,7 @@ impl Client {
         };
         let (endpoints, own_token) = match target.at.is_empty() {
             true => Self::discover(&control?, target).await?,
-            false => (Endpoints::at(&target.at)?, String::new()),
+            false => (endpoints_at(&target.at)?, String::new()),
         };
         let selects_token = target.at.is_empty() && (target.admin || target.tenant.is_some());
         let token = target
@@ -86,6 +96,24 @@ impl Client {
         Ok((endpoints, String::from_utf8(token)?))
     }
 
+    /// Whether every request names a tenant.
+    pub fn selects_tenant(&self) -> bool {
+        self.tenant.is_some()
+    }
+
+    fn request(&self, method: Method, path: &str) -> http::request::Builder {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let tenant = self
+            .tenant
+            .as_ref()
+            .map(|tenant| format!("{separator}tenant={}", escape(tenant)))
+            .unwrap_or_default();
+        Request::builder()
+            .method(method)
+            .uri(format!("/api/v1/{path}{tenant}"))
+            .header(header::AUTHORIZATION, format!("Bearer {}", self.token))
+    }
+
     /// Sends a request to `/api/v1/PATH`, and returns the successful response before its body is read.
     pub async fn send(
         &self,
@@ -93,18 +121,9 @@ impl Client {
         path: &str,
         body: &Value,
         key: Option<&str>,
-    ) -> Result<Response<Incoming>> {
-        let separator = if path.contains('?') { '&' } else { '?' };
-        let tenant = self
-            .tenant
-            .as_ref()
-            .map(|tenant| format!("{separator}tenant={}", escape(tenant)))
-            .unwrap_or_default();
+    ) -> Result<Response> {
         let is_repeatable = key.is_some() || matches!(method, Method::GET | Method::PUT);
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("/api/v1/{path}{tenant}"))
-            .header(header::AUTHORIZATION, format!("Bearer {}", self.token));
+        let request = self.request(method, path);
         let request = key.into_iter().fold(request, |request, key| {
             request.header("idempotency-key", key)
         });
@@ -114,6 +133,54 @@ impl Client {
         self.endpoints
             .send(request.body(json_body(body))?, is_repeatable, if_unknown)
             .await
+            .map_err(explain_missing_route)
+    }
+
+    /// Stores a file under its digest.
+    pub async fn upload(&self, sha256: &str, file: &Path) -> Result<()> {
+        let request = self
+            .request(Method::PUT, &format!("files/{sha256}"))
+            .body(())?;
+        self.endpoints
+            .send_file(request, file)
+            .await
+            .map(drop)
+            .map_err(explain_missing_route)
+    }
+
+    /// Passes a stored file from `missing.start` to `write`. `missing.end` is its size, and `path`
+    /// has a query. A broken transfer resumes at the next scheduler.
+    pub async fn download(
+        &self,
+        path: &str,
+        mut missing: Range<u64>,
+        mut write: impl FnMut(&[u8]) -> std::io::Result<()>,
+    ) -> Result<()> {
+        let mut stalls = 0;
+        while !missing.is_empty() {
+            let start = missing.start;
+            let path = format!("{path}&offset={start}");
+            let mut response = self.send(Method::GET, &path, &Value::Null, None).await?;
+            while let Some(Ok(frame)) = response.frame().await {
+                let bytes = frame.into_data().unwrap_or_default();
+                missing.start += bytes.len() as u64;
+                write(&bytes)?;
+            }
+            if !missing.is_empty() {
+                stalls = if missing.start == start {
+                    stalls + 1
+                } else {
+                    0
+                };
+                ensure!(
+                    stalls < MAX_STALLED_DOWNLOADS,
+                    "the download broke off after {start} of {} bytes",
+                    missing.end
+                );
+                self.endpoints.use_next().await;
+            }
+        }
+        Ok(())
     }
 
     /// The body at `/api/v1/PATH`.
@@ -144,12 +211,16 @@ impl Client {
         self.json(Method::POST, path, body, None).await
     }
 
-    /// Submits a job or a workflow. Without a key it makes one up, so that it can retry.
+    /// Submits a job or a workflow.
     pub async fn submit(&self, spec: &Value, key: Option<String>) -> Result<Value> {
+        self.post_once(collection(spec), spec, key).await
+    }
+
+    /// Posts with an idempotency key. Without a key it makes one up, so that it can retry.
+    pub async fn post_once(&self, path: &str, body: &Value, key: Option<String>) -> Result<Value> {
         let random = quorate_certificates::random_bytes().map_err(anyhow::Error::msg)?;
         let key = key.unwrap_or_else(|| random.map(|byte| format!("{byte:02x}"))[..16].concat());
-        self.json(Method::POST, collection(spec), spec, Some(&key))
-            .await
+        self.json(Method::POST, path, body, Some(&key)).await
     }
 
     /// The job or workflow with this ID.
@@ -157,12 +228,35 @@ impl Client {
         for collection in ["jobs", "workflows"] {
             match self.get(&format!("{collection}/{id}")).await {
                 Err(error) if status_of(&error) == Some(404) => {}
+                // A task's token may read its workflow, but no job.
+                Err(error) if status_of(&error) == Some(403) && collection == "jobs" => {}
                 found => return found,
             }
         }
         bail!(
             "this tenant has no job or workflow {id}; finished ones are deleted beyond limits.maxFinishedJobs"
         )
+    }
+}
+
+/// The schedulers at these URLs. A job finds their CA in its environment.
+fn endpoints_at(urls: &[String]) -> Result<Endpoints> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let file = variable("QUORATE_JOBS_CA").map(std::fs::read).transpose();
+    let authority = file.context("cannot read QUORATE_JOBS_CA")?;
+    let endpoints = Endpoints::at(urls)?;
+    Ok(match authority {
+        Some(pem) => endpoints.with_trust_anchor(pem, variable("QUORATE_JOBS_SERVER_NAME")),
+        None => endpoints,
+    })
+}
+
+fn explain_missing_route(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref() {
+        Some(Refusal(problem)) if problem.kind.ends_with("no-such-path") => {
+            error.context("the JobQueue may run a release without this feature")
+        }
+        _ => error,
     }
 }
 

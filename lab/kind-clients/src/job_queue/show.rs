@@ -1,9 +1,11 @@
 //! The text output of `quorate jobs`.
 
-use serde_json::Value;
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
 
 use super::graph;
-use crate::table::{age, lines};
+use crate::table::{age, lines, printable};
 
 /// The heading and the field of each column.
 pub type Columns = &'static [(&'static str, &'static str)];
@@ -21,6 +23,16 @@ pub const JOBS: Columns = &[
     ("NODES", "nodes"),
     ("AGE", "submittedAt"),
 ];
+/// The columns for the jobs of one workflow.
+pub const WORKFLOW_JOBS: Columns = &[
+    ("ID", "id"),
+    ("TASK", "name"),
+    ("ITEM", "item"),
+    ("STATE", "state"),
+    ("ATTEMPT", "attempt"),
+    ("NODES", "nodes"),
+    ("MESSAGE", "message"),
+];
 /// The columns for workflows.
 pub const WORKFLOWS: Columns = &[
     ("ID", "id"),
@@ -35,8 +47,9 @@ pub const CRONS: Columns = &[
     ("NAME", "name"),
     ("TENANT", "tenant"),
     ("SCHEDULE", "spec/schedule"),
+    ("TIME ZONE", "spec/timeZone"),
     ("NEXT", "nextAt"),
-    ("LAST JOB", "lastJob"),
+    ("LAST RUN", "lastJob"),
     ("MESSAGE", "message"),
 ];
 /// The columns for tenants.
@@ -66,6 +79,8 @@ pub const NODES: Columns = &[
     ("STATE", "state"),
     ("ALLOCATED", "allocated"),
     ("CAPACITY", "available"),
+    ("JOBS", "runningJobs"),
+    ("MESSAGE", "message"),
 ];
 /// The columns for usage totals.
 pub const USAGE: Columns = &[
@@ -78,6 +93,7 @@ pub const USAGE: Columns = &[
 pub const USAGE_RECORDS: Columns = &[
     ("JOB", "job"),
     ("ATTEMPT", "attempt"),
+    ("TENANT", "tenant"),
     ("QUEUE", "queue"),
     ("OUTCOME", "outcome"),
     ("FINISHED", "finishedAt"),
@@ -86,9 +102,34 @@ pub const USAGE_RECORDS: Columns = &[
 /// The columns for the audit log.
 pub const AUDIT: Columns = &[
     ("TIME", "time"),
+    ("TENANT", "tenant"),
     ("ACTOR", "actor"),
     ("ACTION", "action"),
     ("OBJECT", "object"),
+];
+const CHARGES: Columns = &[
+    ("TENANT", "tenant"),
+    ("MONTH", "month"),
+    ("QUEUE", "queue"),
+    ("RESOURCE", "resource"),
+    ("HOURS", "hours"),
+    ("COST", "cost"),
+    ("CURRENCY", "currency"),
+];
+const CHARGE_TOTALS: Columns = &[
+    ("TENANT", "tenant"),
+    ("MONTH", "month"),
+    ("TOTAL", "cost"),
+    ("CURRENCY", "currency"),
+];
+const FAILED_ITEMS: Columns = &[("JOB", "job"), ("ITEM", "item"), ("MESSAGE", "message")];
+const FILES: Columns = &[
+    ("ATTEMPT", "attempt"),
+    ("RANK", "rank"),
+    ("STDOUT BYTES", "stdout/size"),
+    ("STDERR BYTES", "stderr/size"),
+    ("ARCHIVE BYTES", "outputs/size"),
+    ("NOTE", "note"),
 ];
 const ATTEMPTS: Columns = &[
     ("ATTEMPT", "attempt"),
@@ -107,6 +148,10 @@ const JOB: Columns = &[
     ("Queue", "queue"),
     ("Image", "spec/image"),
     ("Command", "spec/command"),
+    ("Working dir", "spec/workingDir"),
+    ("Outputs", "spec/outputs"),
+    ("Secrets", "spec/secrets"),
+    ("Volumes", "spec/volumes"),
     ("Resources", "resources"),
     ("Replicas", "spec/replicas"),
     ("State", "state"),
@@ -129,6 +174,7 @@ const EXPLANATION: Columns = &[
     ("Expected start", "expectedStart"),
 ];
 const MAX_LISTED: usize = 4;
+const MAX_OUTPUT_CHARS: usize = 4096;
 
 /// The items of an array, or none for another value.
 pub fn list(value: &Value) -> &[Value] {
@@ -146,7 +192,7 @@ pub fn cell(value: &Value) -> String {
         Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(","),
         Value::Object(fields) => fields
             .iter()
-            .map(|(name, value)| format!("{name}={}", cell(value)))
+            .map(|(name, value)| format!("{}={}", printable(name), cell(value)))
             .collect::<Vec<_>>()
             .join(","),
         other => other.to_string(),
@@ -160,7 +206,15 @@ fn field(document: &Value, &(heading, path): &(&str, &str)) -> String {
     match heading {
         "AGE" => age(&cell(value), jiff::Timestamp::now()),
         "SHARE" => format!("{:.0}%", value.as_f64().unwrap_or_default() * 100.0),
-        "Command" if value.is_array() => value.to_string(),
+        "Command" if value.is_array() => printable(&value.to_string()),
+        "HOURS" | "COST" | "TOTAL" => format!("{:.4}", value.as_f64().unwrap_or_default()),
+        "TIME ZONE" if value.is_null() => "UTC".into(),
+        "NEXT" if document["spec"]["paused"] == true => "paused".into(),
+        "LAST RUN" if value.is_null() => cell(&document["lastWorkflow"]),
+        "Output" if cell(value).chars().count() > MAX_OUTPUT_CHARS => {
+            String::from_iter(cell(value).chars().take(MAX_OUTPUT_CHARS))
+                + "... (-o json has the rest)"
+        }
         "Expected start" if value.is_null() && !document["blockedBy"].is_null() => "unknown".into(),
         _ => cell(value),
     }
@@ -190,13 +244,54 @@ pub fn explanation(document: &Value) -> String {
     fields(EXPLANATION, document)
 }
 
-/// One line with the state of a job or a workflow.
-pub fn status(document: &Value) -> String {
-    let noun = if document.get("tasks").is_some() {
+/// Charges, and their total for each tenant and month.
+pub fn chargeback(charges: &Value) -> String {
+    let mut totals: BTreeMap<_, f64> = BTreeMap::new();
+    for charge in list(charges) {
+        let key = ["tenant", "month", "currency"].map(|field| cell(&charge[field]));
+        *totals.entry(key).or_default() += charge["cost"].as_f64().unwrap_or_default();
+    }
+    let totals = totals.into_iter().map(|([tenant, month, currency], cost)| {
+        json!({ "tenant": tenant, "month": month, "cost": cost, "currency": currency })
+    });
+    table(CHARGES, charges) + &section(CHARGE_TOTALS, &totals.collect())
+}
+
+/// A table after an empty line, unless it has no rows.
+fn section(columns: Columns, items: &Value) -> String {
+    if list(items).is_empty() {
+        return String::new();
+    }
+    format!("\n{}", table(columns, items))
+}
+
+/// Says what a job's last attempt could not store, and how to get its output files.
+pub fn file_notes(job: &Value) -> String {
+    let (id, mut text) = (&job["id"], String::new());
+    let mut last = list(&job["files"])
+        .iter()
+        .filter(|it| it["attempt"] == job["attempt"]);
+    for note in last.clone().filter_map(|it| it.get("note")) {
+        text += &format!("job {id}: {}\n", cell(note));
+    }
+    if last.any(|it| it["outputs"].is_object()) {
+        text += &format!("job {id} has output files: quorate jobs download {id}\n");
+    }
+    text
+}
+
+/// `job` or `workflow`, for a spec or a document.
+pub fn noun(document: &Value) -> &'static str {
+    if document.get("tasks").is_some() {
         "workflow"
     } else {
         "job"
-    };
+    }
+}
+
+/// One line with the state of a job or a workflow.
+pub fn status(document: &Value) -> String {
+    let noun = noun(document);
     let state = if document["stopping"].is_null() {
         cell(&document["state"])
     } else {
@@ -218,12 +313,9 @@ pub fn status(document: &Value) -> String {
 /// A job with its attempts, or a workflow as a graph.
 pub fn details(document: &Value) -> String {
     let Some(tasks) = document["tasks"].as_array() else {
-        let attempts =
-            Some(&document["pastAttempts"]).filter(|attempts| !list(attempts).is_empty());
         return fields(JOB, document)
-            + &attempts
-                .map(|attempts| format!("\n{}", table(ATTEMPTS, attempts)))
-                .unwrap_or_default();
+            + &section(ATTEMPTS, &document["pastAttempts"])
+            + &section(FILES, &document["files"]);
     };
     let edges: Vec<_> = tasks
         .iter()
@@ -252,5 +344,28 @@ pub fn details(document: &Value) -> String {
             cell(&task["message"]),
         ]
     });
-    status(document) + &lines(&rows.collect::<Vec<_>>())
+    let failures: String = tasks
+        .iter()
+        .map(|task| failed_items(&document["id"], task))
+        .collect();
+    status(document)
+        + &fields(&[("Parameters", "parameters")], document)
+        + &lines(&rows.collect::<Vec<_>>())
+        + &failures
+}
+
+fn failed_items(workflow: &Value, task: &Value) -> String {
+    let items = &task["failedItems"];
+    if list(items).is_empty() {
+        return String::new();
+    }
+    let mut text = format!(
+        "\nFailed items of {}:\n{}",
+        cell(&task["name"]),
+        table(FAILED_ITEMS, items)
+    );
+    if task["jobCounts"]["Failed"].as_u64() > Some(list(items).len() as u64) {
+        text += &format!("More: quorate jobs get --workflow {workflow} --state Failed\n");
+    }
+    text
 }

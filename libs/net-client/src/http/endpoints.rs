@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use http::{Request, Response, Uri};
-use http_body_util::Full;
+use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -17,13 +17,19 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
+use super::file_body::FileBody;
 use super::message::text;
 
 /// Also the interval and the timeout of pings, which detect a paused member.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// On a slow link, a ping waits behind the data of an upload.
+const UPLOAD_PING_TIMEOUT: Duration = Duration::from_secs(60);
+/// Counted from the first failure.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause before the next member is tried.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+type RequestBody = Either<Full<Bytes>, FileBody>;
 
 /// An error response.
 #[derive(Debug)]
@@ -80,10 +86,14 @@ impl Endpoints {
         })
     }
 
-    /// Uses TLS with these CAs in PEM, and verifies this server name.
-    pub fn with_trust_anchor(mut self, authority: Vec<u8>, server_name: String) -> Self {
+    /// Uses TLS with these CAs in PEM, and verifies this server name or else the URL's host.
+    pub fn with_trust_anchor(
+        mut self,
+        authority: Vec<u8>,
+        server_name: impl Into<Option<String>>,
+    ) -> Self {
         self.authority = Some(authority);
-        self.server_name = Some(server_name);
+        self.server_name = server_name.into();
         self
     }
 
@@ -111,7 +121,7 @@ impl Endpoints {
         Ok(self)
     }
 
-    async fn connect(&self, url: &Uri) -> Result<SendRequest<Full<Bytes>>> {
+    async fn connect(&self, url: &Uri, ping_timeout: Duration) -> Result<SendRequest<RequestBody>> {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let tcp = TcpStream::connect((
             host,
@@ -121,7 +131,7 @@ impl Endpoints {
         .await?;
         tcp.set_nodelay(true)?;
         let Some(authority) = &self.authority else {
-            return handshake(tcp).await;
+            return handshake(tcp, ping_timeout).await;
         };
         let mut config = quorate_certificates::anonymous_client(authority)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
@@ -130,6 +140,7 @@ impl Endpoints {
             TlsConnector::from(Arc::new(config))
                 .connect(name.try_into()?, tcp)
                 .await?,
+            ping_timeout,
         )
         .await
     }
@@ -142,16 +153,45 @@ impl Endpoints {
         is_repeatable: bool,
         if_unknown: Option<String>,
     ) -> Result<Response<Incoming>> {
-        let (started, mut is_unknown) = (Instant::now(), false);
+        self.send_with_retries(request, None, is_repeatable, if_unknown)
+            .await
+    }
+
+    /// Like [`Self::send`], for a repeatable request whose body is streamed from a file.
+    pub async fn send_file(
+        &self,
+        mut request: Request<()>,
+        file: &Path,
+    ) -> Result<Response<Incoming>> {
+        let length = tokio::fs::metadata(file).await?.len();
+        request
+            .headers_mut()
+            .insert("content-length", length.into());
+        self.send_with_retries(request.map(|()| Bytes::new()), Some(file), true, None)
+            .await
+    }
+
+    async fn send_with_retries(
+        &self,
+        request: Request<Bytes>,
+        file: Option<&Path>,
+        is_repeatable: bool,
+        if_unknown: Option<String>,
+    ) -> Result<Response<Incoming>> {
+        let ping_timeout = file.map_or(CONNECT_TIMEOUT, |_| UPLOAD_PING_TIMEOUT);
+        let (mut first_failure, mut is_unknown) = (None, false);
         loop {
             let url = &self.urls[self.current.load(Ordering::Relaxed) % self.urls.len()];
-            let mut attempt = request.clone().map(Full::new);
+            let mut attempt = request.clone().map(|body| Either::Left(Full::new(body)));
+            if let Some(file) = file {
+                *attempt.body_mut() = Either::Right(FileBody(tokio::fs::File::open(file).await?));
+            }
             if let Some(value) = &self.authorization {
                 attempt.headers_mut().insert("authorization", value.clone());
             }
             *attempt.uri_mut() =
                 format!("{}{}", url.to_string().trim_end_matches('/'), request.uri()).parse()?;
-            let error = match timeout(CONNECT_TIMEOUT, self.connect(url))
+            let error = match timeout(CONNECT_TIMEOUT, self.connect(url, ping_timeout))
                 .await
                 .map_err(Into::into)
                 .flatten()
@@ -168,7 +208,7 @@ impl Endpoints {
                     result => return result,
                 },
             };
-            if started.elapsed() > RETRY_TIMEOUT {
+            if first_failure.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT {
                 return Err(if_unknown
                     .filter(|_| is_unknown)
                     .map_or(error, anyhow::Error::msg));
@@ -186,12 +226,13 @@ impl Endpoints {
 
 async fn handshake(
     stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-) -> Result<SendRequest<Full<Bytes>>> {
+    ping_timeout: Duration,
+) -> Result<SendRequest<RequestBody>> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
         .keep_alive_interval(CONNECT_TIMEOUT)
-        .keep_alive_timeout(CONNECT_TIMEOUT)
+        .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true);
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
@@ -199,8 +240,8 @@ async fn handshake(
 }
 
 async fn exchange(
-    mut sender: SendRequest<Full<Bytes>>,
-    request: Request<Full<Bytes>>,
+    mut sender: SendRequest<RequestBody>,
+    request: Request<RequestBody>,
 ) -> Result<Response<Incoming>> {
     let mut response = sender.send_request(request).await?;
     let status = response.status();
