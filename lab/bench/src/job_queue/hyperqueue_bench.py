@@ -1,25 +1,42 @@
-"""Runs `true` as separate HyperQueue jobs, and prints the elapsed seconds and this process's CPU seconds."""
+"""Runs `true` as separate HyperQueue jobs, and prints the elapsed seconds and the CPU seconds."""
 
+import os
+import signal
 import sys
 import time
+from datetime import timedelta
 
 from hyperqueue import Job, LocalCluster
 from hyperqueue.cluster import WorkerConfig
+from hyperqueue.ffi.protocol import ResourceRequest
 
 
-def main(jobs: int, workers: int, slots: int) -> None:
+def cpu_seconds() -> float:
+    """The server and the workers are threads of this process. The main thread is the client."""
+    times = os.times()
+    return time.process_time() - time.thread_time() + times.children_user + times.children_system
+
+
+def distinct_request(number: int) -> ResourceRequest:
+    seconds, millicores = divmod(number, 500)
+    return ResourceRequest(cpus=(500 + millicores) / 1000, min_time=timedelta(seconds=3600 + seconds))
+
+
+def main(jobs: int, workers: int, slots: int, distinct: int, timeout: int) -> None:
+    signal.alarm(timeout)
     with LocalCluster() as cluster:
         for _ in range(workers):
             cluster.start_worker(WorkerConfig(cores=slots))
         client = cluster.client()
-        started, cpu = time.monotonic(), time.process_time()
+        started, cpu = time.monotonic(), cpu_seconds()
         submitted = []
-        for _ in range(jobs):
+        for number in range(jobs):
             job = Job()
-            job.program(["true"], stdout=None, stderr=None)
+            request = distinct_request(number) if distinct else None
+            job.program(["true"], stdout=None, stderr=None, resources=request)
             submitted.append(client.submit(job))
         client.wait_for_jobs(submitted)
-        print("\nresult", time.monotonic() - started, time.process_time() - cpu)
+        print("\nresult", time.monotonic() - started, cpu_seconds() - cpu)
 
 
 if __name__ == "__main__":

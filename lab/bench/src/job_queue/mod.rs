@@ -1,5 +1,10 @@
 //! Benchmarks a JobQueue end to end beside HyperQueue, then its scheduler alone.
+//!
+//! CPU per job counts the servers, the workers and the jobs of both systems, but not their clients.
 
+mod process_tree;
+
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -11,7 +16,8 @@ use quorate_devtools::shipped::build_release;
 use quorate_devtools::{root, target_folder, tool};
 use quorate_testkit::Up;
 use quorate_testkit::job_queue::Client;
-use serde_json::json;
+use rustix::process::Signal;
+use serde_json::{Value, json};
 
 use super::usage;
 
@@ -21,15 +27,21 @@ const SLOTS: usize = 16;
 const CLIENTS: usize = 8;
 const DEADLINE: Duration = Duration::from_secs(600);
 
-/// Measures JobQueue: jobs a minute beside HyperQueue, scheduling cost at scale, and utilisation.
+/// Measures JobQueue: CPU per job beside HyperQueue, scheduling cost at scale, and utilisation.
 #[derive(Debug, Args)]
 #[command(
     after_help = "It needs pip, to install HyperQueue. Example:\n  cargo xtask bench job-queue"
 )]
 pub struct Bench {
-    /// The number of jobs in each end-to-end run.
-    #[arg(long, default_value_t = 10_000)]
+    /// The number of jobs in the small end-to-end runs. The large ones have ten times as many.
+    #[arg(long, default_value_t = 1000)]
     jobs: usize,
+    /// Give up on a run of HyperQueue after this many seconds.
+    #[arg(long, default_value_t = 120)]
+    hyperqueue_timeout: usize,
+    /// Skip the benchmarks of the scheduler alone, which need a release build.
+    #[arg(long)]
+    end_to_end_only: bool,
     /// A folder with `quorate` and `quorate-job-queue` for the end-to-end runs, instead of building them.
     #[arg(long, value_name = "FOLDER")]
     binaries: Option<PathBuf>,
@@ -39,11 +51,17 @@ impl Bench {
     /// Runs all scenarios.
     pub fn run(&self) -> Result<()> {
         let binaries = self.binaries.clone().map_or_else(build_release, Ok)?;
-        for _ in 0..2 {
+        for (factor, is_distinct) in [(1, false), (10, false), (1, true), (10, true)] {
+            let run = Run {
+                jobs: factor * self.jobs,
+                is_distinct,
+            };
+            let requests = if is_distinct { "distinct" } else { "equal" };
+            say(format!("{} jobs with {requests} requests", run.jobs))?;
             // The target folder is on a real disk; the system's temporary folder may be a tmpfs.
             let folder = tempfile::tempdir_in(target_folder()?)?;
-            self.ours(&binaries, folder.path())?;
-            self.hyperqueue(folder.path())?;
+            run.ours(&binaries, folder.path())?;
+            run.hyperqueue(folder.path(), self.hyperqueue_timeout)?;
         }
         let arguments = [
             "run",
@@ -54,16 +72,34 @@ impl Bench {
             "job-queue-bench",
         ];
         ensure!(
-            tool::cargo(&root()?).args(arguments).status()?.success(),
+            self.end_to_end_only || tool::cargo(&root()?).args(arguments).status()?.success(),
             "the scheduler's benchmark failed"
         );
         say(format!("load average {}", usage::load_average()?))
+    }
+}
+
+/// One end-to-end scenario.
+struct Run {
+    jobs: usize,
+    /// Whether each job has its own pair of CPUs and time. HyperQueue's script uses the same pairs.
+    is_distinct: bool,
+}
+
+impl Run {
+    fn spec(&self, number: usize) -> Value {
+        let mut spec = json!({ "command": ["true"] });
+        if self.is_distinct {
+            spec["resources"] = json!({ "cpu": format!("{}m", 500 + number % 500) });
+            spec["timeoutSeconds"] = json!(3600 + number / 500);
+        }
+        spec
     }
 
     fn report(&self, name: &str, seconds: f64, cpu_seconds: f64) -> Result<()> {
         let jobs = self.jobs as f64;
         say(format!(
-            "{name}: {:.0} jobs a minute, {:.2} ms of CPU per job",
+            "  {name}: {:.0} jobs a minute, {:.2} ms of CPU per job",
             jobs * 60.0 / seconds,
             cpu_seconds * 1000.0 / jobs
         ))
@@ -85,16 +121,13 @@ impl Bench {
             .iter()
             .map(|endpoint| Client::new(endpoint, &secret))
             .collect::<Result<Vec<_>>>()?;
-        let pids: Vec<_> = up.members()?.iter().map(|member| member.pid).collect();
-        let (started, cpu) = (Instant::now(), usage::cpu(&pids)?);
+        let members = up.members()?;
+        let pids: Vec<_> = members.iter().map(|member| member.pid).collect();
+        let (before, started) = (process_tree::cpu(&pids)?, Instant::now());
         let submit = |number: usize| {
             let started = Instant::now();
             clients[number % clients.len()]
-                .post(
-                    "jobs",
-                    &json!({ "command": ["true"] }),
-                    Some(&number.to_string()),
-                )
+                .post("jobs", &self.spec(number), Some(&number.to_string()))
                 .map(|_| started.elapsed())
         };
         let latencies = std::thread::scope(|scope| {
@@ -110,15 +143,26 @@ impl Bench {
         up.wait("all jobs have run once", DEADLINE, || {
             Ok(clients[0].get("usage")?["items"][0]["attempts"] == self.jobs)
         })?;
+        let cpu = process_tree::cpu(&pids)?.into_iter().zip(before);
+        let cpu: Vec<_> = cpu
+            .map(|(after, before)| after.saturating_sub(before))
+            .collect();
         self.report(
             "JobQueue, three schedulers with fsync",
             started.elapsed().as_secs_f64(),
-            (usage::cpu(&pids)? - cpu).as_secs_f64(),
+            cpu.iter().sum::<Duration>().as_secs_f64(),
         )?;
         ensure!(
             clients[0].get("jobs?state=Failed")?["items"] == json!([]),
             "jobs have failed"
         );
+        for (member, cpu) in members.iter().zip(cpu) {
+            say(format!(
+                "    {}: {:.2?}",
+                member.name,
+                cpu / self.jobs.max(1) as u32
+            ))?;
+        }
         latencies.sort();
         let [p50, p99] = [50, 99].map(|percent| {
             latencies
@@ -127,12 +171,12 @@ impl Bench {
                 .unwrap_or_default()
         });
         say(format!(
-            "  submission p50 {p50:.1?}, p99 {p99:.1?}; largest process {} MB",
+            "    submission p50 {p50:.1?}, p99 {p99:.1?}; largest process {} MB",
             usage::rss_max(&pids)? / 1_000_000
         ))
     }
 
-    fn hyperqueue(&self, folder: &Path) -> Result<()> {
+    fn hyperqueue(&self, folder: &Path, timeout: usize) -> Result<()> {
         let packages = target_folder()?.join(HYPERQUEUE.replace("==", "-"));
         if !packages.is_dir() {
             tool::run(
@@ -151,11 +195,17 @@ impl Bench {
         let mut command = Command::new("python3");
         command
             .args(["-c", include_str!("hyperqueue_bench.py")])
-            .args([self.jobs, WORKERS, SLOTS].map(|number| number.to_string()));
+            .args(
+                [self.jobs, WORKERS, SLOTS, self.is_distinct.into(), timeout]
+                    .map(|number| number.to_string()),
+            );
         let output = command
             .env("PYTHONPATH", packages)
             .current_dir(folder)
             .output()?;
+        if output.status.signal() == Some(Signal::ALARM.as_raw()) {
+            return say(format!("  HyperQueue: not finished after {timeout} s"));
+        }
         let printed = String::from_utf8(output.stdout)?;
         let (seconds, cpu) = printed
             .lines()
