@@ -3,7 +3,11 @@
 mod checker;
 mod client;
 pub(crate) mod fixture;
+mod nightly;
+mod webhook_receiver;
 mod workload;
 
 pub use client::Client;
+pub use nightly::Nightly;
+pub use webhook_receiver::WebhookReceiver;
 pub use workload::JobWorkload;
