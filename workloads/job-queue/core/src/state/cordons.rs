@@ -59,7 +59,7 @@ impl State {
             }
         }
         self.changed_rows.insert(RowKey::Cordon(name.into()));
-        self.index_worker(name);
+        self.index_workers();
         self.enforce_drains();
         let policy = self.policy.clone();
         for tenant in policy.tenants.iter().map(|tenant| &tenant.share.name) {

@@ -72,14 +72,14 @@ impl State {
             is_draining: request.draining,
         };
         let has_changed = old != Some(&worker);
-        let mounts = mount_names(&request.secrets, &request.volumes);
-        if self.worker_mounts.get(&name) != Some(&mounts) {
-            self.worker_mounts.insert(name.clone(), mounts);
-            self.index_worker(&name);
-        }
         if self.silent_workers.remove(&name) || has_changed {
             self.changed_rows.insert(RowKey::Worker(name.clone()));
             self.rows.workers.insert(name.clone(), worker);
+            self.index_worker(&name);
+        }
+        let mounts = mount_names(&request.secrets, &request.volumes);
+        if self.worker_mounts.get(&name) != Some(&mounts) {
+            self.worker_mounts.insert(name.clone(), mounts);
             self.index_worker(&name);
         }
         for report in request.reports {
