@@ -1,4 +1,4 @@
-//! A lock that serializes the tests on real processes, so that each has the machine to itself.
+//! A lock that serializes the tests on real processes within one runner.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
