@@ -27,9 +27,10 @@ fn every_quick_start_runs_as_written() -> Result<()> {
 
 /// Runs every kind's quick start with the binaries in `bin`.
 pub fn run_all(bin: &Path) -> Result<()> {
-    for kind in kinds() {
+    let pages = kinds().iter().map(|kind| kind.kind_names().app);
+    for page in pages.chain(["job-queue-files", "job-queue-workflows"]) {
         // Tests run in the package's folder.
-        let page = format!("../docs/kinds/{}.md", kind.kind_names().app);
+        let page = format!("../docs/kinds/{page}.md");
         let started = Instant::now();
         run(&fs::read_to_string(&page)?, &user_path(bin)).with_context(|| page.clone())?;
         println!("{page}: {:.1} s", started.elapsed().as_secs_f64());
