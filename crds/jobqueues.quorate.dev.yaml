@@ -171,6 +171,69 @@ spec:
                 x-kubernetes-validations:
                 - message: backup needs exactly one of s3 and volume
                   rule: has(self.s3) != has(self.volume)
+              files:
+                description: >-
+                  The store for job files and complete logs. Defaults to the schedulers' own
+                  volumes.
+                nullable: true
+                properties:
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: files needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               image:
                 description: >-
                   Container image of the members. Defaults to the operator's image. Set it to
@@ -185,15 +248,24 @@ spec:
                   rule: self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')
               limits:
                 default:
+                  maxFileBytes: 4294967296
                   maxFinishedJobs: 10000
                   maxJobs: 100000
                   maxLogBytes: 268435456
                   maxRecords: 1000000
                 description: Limits for each tenant. A change restarts no pod.
                 properties:
+                  maxFileBytes:
+                    default: 4294967296
+                    description: Bytes of input files, output files and complete logs that are kept.
+                    format: int64
+                    minimum: 1048576.0
+                    type: integer
                   maxFinishedJobs:
                     default: 10000
-                    description: Finished jobs that are kept. The oldest are deleted.
+                    description: |-
+                      Finished jobs that are kept. The oldest are deleted. A workflow counts as one, and the tasks
+                      of finished workflows are limited to the larger of this number and 50,000.
                     format: int64
                     maximum: 1000000.0
                     minimum: 1.0
@@ -575,6 +647,29 @@ spec:
                 x-kubernetes-validations:
                 - message: pods.imagePullSecrets must be names of Secrets in the same namespace
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
+              pricing:
+                description: Prices for the chargeback report. A change restarts no pod.
+                nullable: true
+                properties:
+                  currency:
+                    description: The unit of the prices, such as `EUR`.
+                    maxLength: 16
+                    type: string
+                  perHour:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    description: |-
+                      The hourly price of a core, a GiB of memory, or a unit of another resource, such as
+                      `cpu: "0.04"`. Unlisted resources are free.
+                    maxProperties: 16
+                    type: object
+                required:
+                - currency
+                - perHour
+                type: object
+                x-kubernetes-validations:
+                - message: pricing.currency must consist of letters, such as EUR or credits
+                  rule: self.currency.matches('^[A-Za-z]+$')
               replicas:
                 default: 3
                 description: Number of schedulers, which form a Raft group. `kubectl scale` sets it.
@@ -725,8 +820,10 @@ spec:
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
               scheduling:
                 default:
+                  drainTimeoutSeconds: 3600
                   gracePeriodSeconds: 10
                   leaseSeconds: 20
+                  maxLostAttempts: 10
                   minRunSeconds: 30
                   preemption: true
                   priorityClasses:
@@ -738,6 +835,15 @@ spec:
                   starvationSeconds: 600
                 description: Scheduling settings. A change restarts no pod.
                 properties:
+                  drainTimeoutSeconds:
+                    default: 3600
+                    description: |-
+                      How long a rollout waits for the jobs on each worker before it interrupts them. It is also
+                      the default timeout of `quorate jobs drain`.
+                    format: int64
+                    maximum: 31536000.0
+                    minimum: 0.0
+                    type: integer
                   gracePeriodSeconds:
                     default: 10
                     description: The time between SIGTERM and SIGKILL when a job is stopped.
@@ -754,6 +860,13 @@ spec:
                     maximum: 3600.0
                     minimum: 3.0
                     type: integer
+                  maxLostAttempts:
+                    default: 10
+                    description: A job fails once this many of its attempts were lost, whatever its `retries`.
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    type: integer
                   maxTimeoutSeconds:
                     description: >-
                       The default and maximum `timeoutSeconds` of submitted jobs. It bounds how long
@@ -765,9 +878,9 @@ spec:
                     type: integer
                   minRunSeconds:
                     default: 30
-                    description: >-
-                      How long a job runs before it can be preempted. The time doubles with each of
-                      its preemptions.
+                    description: |-
+                      How long a job runs before it can be preempted. The time doubles with each of its preemptions,
+                      except against a tenant that reclaims its quota.
                     format: int64
                     maximum: 86400.0
                     minimum: 0.0
@@ -808,9 +921,9 @@ spec:
                     type: string
                   starvationSeconds:
                     default: 600
-                    description: >-
-                      A job that has been the oldest in its queue for this long goes first, whatever
-                      its priority and share.
+                    description: |-
+                      A job that has been the oldest in its queue for this long goes first, whatever its priority and share.
+                      Only jobs within a guaranteed quota go before it.
                     format: int64
                     maximum: 604800.0
                     minimum: 1.0
@@ -1064,6 +1177,24 @@ spec:
                         leaves idle. Unlisted resources have no limit.
                       maxProperties: 16
                       type: object
+                    secrets:
+                      description: |-
+                        The Secrets that its jobs may use. Its dedicated pools mount them from the JobQueue's
+                        namespace, and its Pods from `namespace`. A change drains and restarts those pools.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 32
+                      type: array
+                    volumes:
+                      description: |-
+                        The PersistentVolumeClaims that its jobs may use, mounted like `secrets`. A claim must exist,
+                        and needs `ReadWriteMany` for use on several nodes.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     weight:
                       default: 1
                       description: Its weight among the tenants, for capacity beyond their quotas.
@@ -1215,6 +1346,44 @@ spec:
                     version must be letters, digits, '-', '_' and '.', as the image's binary
                     reports it (1.2.3); leave it out to accept any
                   rule: self.matches('^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$')
+              webhooks:
+                description: The only destinations that jobs and workflows may notify.
+                items:
+                  description: A destination that jobs and workflows may notify when they finish.
+                  properties:
+                    name:
+                      description: The name by which jobs and workflows refer to it.
+                      maxLength: 63
+                      type: string
+                    tenants:
+                      description: The tenants that may use it. If empty, all may.
+                      items:
+                        maxLength: 63
+                        type: string
+                      maxItems: 64
+                      type: array
+                    url:
+                      description: An http or https URL without credentials.
+                      maxLength: 2048
+                      nullable: true
+                      type: string
+                    urlSecret:
+                      description: |-
+                        A Secret with the key `url`, for a confidential URL. Naming another Secret restarts the
+                        schedulers one at a time.
+                      maxLength: 253
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: "webhooks: a name must be a DNS label, such as on-call"
+                    rule: self.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  - message: "webhooks: each needs exactly one of url and urlSecret"
+                    rule: has(self.url) != has(self.urlSecret)
+                maxItems: 64
+                type: array
               workerPools:
                 default:
                 - capacity:
@@ -1234,7 +1403,9 @@ spec:
                       default:
                         cpu: "2"
                         memory: 2Gi
-                      description: "What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name."
+                      description: |-
+                        What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name. At its default,
+                        it follows the requests in the pool's `resources`.
                       maxProperties: 16
                       type: object
                     labels:
@@ -1268,9 +1439,9 @@ spec:
                       maxProperties: 16
                       type: object
                     resources:
-                      description: >-
-                        Requests and limits of each worker's pod. Set them to match `capacity`.
-                        Defaults to `spec.resources`.
+                      description: |-
+                        Requests and limits of each worker's pod. Defaults to `spec.resources`. CPU and memory
+                        requests that are missing or at their default follow a `capacity` other than the default.
                       nullable: true
                       properties:
                         limits:
@@ -1636,9 +1807,18 @@ spec:
                 format: int32
                 type: integer
               readyWorkers:
-                description: Ready workers out of all workers, such as `2/3`.
+                description: >-
+                  Ready workers out of all workers, such as `2/3`. Unhealthy and cordoned ones
+                  are not ready.
                 nullable: true
                 type: string
+              removedTokens:
+                description: >-
+                  The tokens of removed tenants and pools whose generated Secrets are still to be
+                  deleted.
+                items:
+                  type: string
+                type: array
               replicas:
                 default: 0
                 description: How many pods there are.
@@ -1813,6 +1993,16 @@ spec:
                 items:
                   description: One worker pool.
                   properties:
+                    cordoned:
+                      description: The workers that an administrator has cordoned or drained.
+                      items:
+                        type: string
+                      type: array
+                    legacySizing:
+                      description: |-
+                        Whether neither of `capacity` and `resources` follows the other, because an earlier release
+                        created the pool.
+                      type: boolean
                     name:
                       description: The pool's name.
                       type: string
@@ -1826,6 +2016,15 @@ spec:
                       description: Number of pods.
                       format: int32
                       type: integer
+                    unhealthy:
+                      description: The workers that were taken out of service because they cannot run jobs.
+                      items:
+                        type: string
+                      type: array
+                    warning:
+                      description: Set if the pool offers more than its pods request.
+                      nullable: true
+                      type: string
                   required:
                   - name
                   type: object
@@ -1833,6 +2032,33 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              workerRollout:
+                description: The workers' part of a rollout in progress.
+                nullable: true
+                properties:
+                  draining:
+                    description: The worker that is being drained or restarted.
+                    nullable: true
+                    properties:
+                      since:
+                        description: The start of `scheduling.drainTimeoutSeconds`.
+                        format: date-time
+                        type: string
+                      worker:
+                        description: The worker, as `POOL-ORDINAL`.
+                        type: string
+                    required:
+                    - since
+                    - worker
+                    type: object
+                  id:
+                    description: >-
+                      Identifies the rollout and its rollback. It appears in the attempts that they
+                      interrupt.
+                    type: string
+                required:
+                - id
+                type: object
             type: object
         required:
         - spec

@@ -139,6 +139,7 @@ rules:
   - secrets
   verbs:
   - create
+  - delete
   - get
   - update
 - apiGroups:

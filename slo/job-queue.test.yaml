@@ -1973,6 +1973,29 @@ tests:
         summary: "JobQueue default/demo: the same job has been the oldest in queue demo-job-0/demo-job-0 for an hour"
   - eval_time: 40m
     alertname: QuorateQueueStalled
+- name: QuorateWorkerUnhealthy
+  interval: 1m
+  input_series:
+  - series: >-
+      quorate_job_queue_unhealthy_workers{namespace="default",pod="demo-job-0",pool="demo-job-0"}
+    values: 0 0+0x9 1+0x19 0+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateWorkerUnhealthy
+  - eval_time: 30m
+    alertname: QuorateWorkerUnhealthy
+    exp_alerts:
+    - exp_labels:
+        kind: JobQueue
+        name: demo
+        namespace: default
+        pool: demo-job-0
+        severity: ticket
+      exp_annotations:
+        runbook: docs/runbooks/QuorateWorkerUnhealthy.md
+        summary: "JobQueue default/demo: a worker of pool demo-job-0 cannot run jobs and is out of service"
+  - eval_time: 40m
+    alertname: QuorateWorkerUnhealthy
 - name: QuorateDiskFull
   interval: 1m
   input_series:

@@ -441,6 +441,19 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateQueueStalled.md
       summary: "JobQueue default/demo: the same job has been the oldest in queue {{ $labels.tenant }}/{{ $labels.queue }} for an hour"
+  - alert: QuorateWorkerUnhealthy
+    expr: >-
+      max by (pool)
+      (quorate_job_queue_unhealthy_workers{namespace="default",pod=~"demo(-job|-job-worker)-[0-9]+"}) > 0
+    for: 5m
+    labels:
+      kind: JobQueue
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateWorkerUnhealthy.md
+      summary: "JobQueue default/demo: a worker of pool {{ $labels.pool }} cannot run jobs and is out of service"
   - alert: QuorateDiskFull
     expr: >-
       min by (pod)

@@ -133,6 +133,7 @@ rules:
   - secrets
   verbs:
   - create
+  - delete
   - get
   - update
 - apiGroups:
