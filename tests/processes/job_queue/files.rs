@@ -271,32 +271,34 @@ fn a_gigabyte_streams_over_tls_while_schedulers_fail() -> Result<()> {
     let schedulers = ["demo-job-0", "demo-job-1", "demo-job-2"];
     // Kills the first scheduler that has such a file open.
     let kill_user_of = |is_wanted: &dyn Fn(&str) -> bool| {
-        queue.up.wait("a transfer is under way", DEADLINE, || {
-            for member in queue.up.members()? {
-                let open = fs::read_dir(format!("/proc/{}/fd", member.pid))?.flatten();
-                if open
-                    .flat_map(|fd| fs::read_link(fd.path()))
-                    .any(|path| is_wanted(&path.to_string_lossy()))
-                {
-                    return signal(member.pid, Signal::KILL).map(|()| true);
+        queue
+            .up
+            .wait("a transfer is under way", WORKFLOW_DEADLINE, || {
+                for member in queue.up.members()? {
+                    let open = fs::read_dir(format!("/proc/{}/fd", member.pid))?.flatten();
+                    if open
+                        .flat_map(|fd| fs::read_link(fd.path()))
+                        .any(|path| is_wanted(&path.to_string_lossy()))
+                    {
+                        return signal(member.pid, Signal::KILL).map(|()| true);
+                    }
                 }
-            }
-            Ok(false)
-        })
+                Ok(false)
+            })
     };
     kill_user_of(&|path| path.contains("/blobs/incoming-"))?;
     let [write, read] =
         [1, 2].map(|offset| (id.parse::<u64>().expect("an ID") + offset).to_string());
-    queue.wait_job(&read, "state", json!("Running"))?;
+    assert_eq!(finished(&queue, &write, "Succeeded")?["attempt"], 1);
     kill_user_of(&|path| path.contains("/blobs/") && !path.contains("incoming-"))?;
-    for job in [write, read] {
-        assert_eq!(finished(&queue, &job, "Succeeded")?["attempt"], 1);
-    }
-    queue.up.wait("each scheduler has a copy", DEADLINE, || {
-        Ok(schedulers
-            .iter()
-            .all(|name| files_in(blobs_dir(&queue, name)).is_ok_and(|it| it.len() == 1)))
-    })?;
+    assert_eq!(finished(&queue, &read, "Succeeded")?["attempt"], 1);
+    queue
+        .up
+        .wait("each scheduler has a copy", WORKFLOW_DEADLINE, || {
+            Ok(schedulers
+                .iter()
+                .all(|name| files_in(blobs_dir(&queue, name)).is_ok_and(|it| it.len() == 1)))
+        })?;
     for member in queue.up.members()? {
         let status = fs::read_to_string(format!("/proc/{}/status", member.pid))?;
         let peak = status

@@ -21,8 +21,8 @@ use quorate_server_base::member_info::MemberInfo;
 use quorate_store::Disk;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::task::{JoinSet, block_in_place, spawn_blocking};
-use tokio_util::sync::CancellationToken;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::backup::{Backups, group_routes};
 use crate::lifecycle::Member;
@@ -46,7 +46,8 @@ pub struct MetadataGroup<M> {
     info: MemberInfo,
     handle: Handle,
     running: Running,
-    controller: JoinSet<()>,
+    /// Stops the controller's thread when it is dropped.
+    controller: Option<DropGuard>,
     /// Cancelled when the drain begins.
     stop: CancellationToken,
     /// Holds the lock on the data directory.
@@ -102,7 +103,7 @@ impl<M: Machine> MetadataGroup<M> {
             info,
             handle,
             running,
-            controller: JoinSet::new(),
+            controller: None,
             stop: member.stop.clone(),
             data,
             machine: PhantomData,
@@ -154,20 +155,22 @@ impl<M: Machine> MetadataGroup<M> {
         let mut status = self.handle.status();
         status.mark_changed();
         let (mut driver, mut in_flight) = (Driver::new(controller), JoinSet::new());
-        self.controller.spawn(async move {
-            loop {
+        let stop = CancellationToken::new();
+        self.controller = Some(stop.clone().drop_guard());
+        let run = async move {
+            while !stop.is_cancelled() {
                 let delay = driver.deadline().saturating_sub(now());
-                // The driver reads the state store, and a stalled disk must not block other tasks.
                 tokio::select! {
+                    () = stop.cancelled() => return,
                     event = events.recv() => match event {
                         Some(event) => driver.on_event(event, now()),
                         None => return,
                     },
                     Some(Ok((id, reply))) = in_flight.join_next() => {
-                        block_in_place(|| driver.on_reply(id, reply, &*store, now()));
+                        driver.on_reply(id, reply, &*store, now());
                     }
                     Ok(()) = status.changed() => {
-                        block_in_place(|| driver.on_status(group.status().as_ref(), &*store, now()));
+                        driver.on_status(group.status().as_ref(), &*store, now());
                     }
                     () = tokio::time::sleep(delay.max(Duration::from_millis(1))) => driver.tick(now()),
                 }
@@ -190,7 +193,9 @@ impl<M: Machine> MetadataGroup<M> {
                     }
                 }
             }
-        });
+        };
+        // On a worker thread, a long step or a stalled disk would hold up Raft's heartbeats.
+        spawn_blocking(move || tokio::runtime::Handle::current().block_on(run));
     }
 
     /// Runs `group`, if there is one, until `drained` completes. Then transfers leadership and stops it. The group stops last,
@@ -207,7 +212,7 @@ impl<M: Machine> MetadataGroup<M> {
         let until = async {
             let result = drained.as_mut().await;
             is_drained = true;
-            group.controller.abort_all();
+            drop(group.controller.take());
             result
         };
         let stopped = run_until(&group.handle, group.running, until, SHUTDOWN_TIMEOUT).await;

@@ -23,6 +23,8 @@ use crate::pool::{ConnectionPool, Connector, Io};
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The same for a file that the job can succeed without. It outlasts an election.
 const BEST_EFFORT_RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+/// The most that one try counts for. A long upload would otherwise get only one retry.
+const MAX_COUNTED_TRY: Duration = Duration::from_secs(10);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -299,32 +301,33 @@ async fn connect(address: String, config: Arc<Config>) -> Result<Box<dyn Io>> {
 /// Exponential backoff with a deadline.
 struct Retry {
     is_required: bool,
-    first_failure: Option<Instant>,
+    last_failure: Option<Instant>,
+    elapsed: Duration,
 }
 
 impl Retry {
     fn new(is_required: bool) -> Self {
         Self {
             is_required,
-            first_failure: None,
+            last_failure: None,
+            elapsed: Duration::ZERO,
         }
     }
 
     /// Waits before the next try, or returns the error after the deadline.
     async fn pause(&mut self, error: anyhow::Error) -> Result<()> {
-        let elapsed = self
-            .first_failure
-            .get_or_insert_with(Instant::now)
-            .elapsed();
+        if let Some(last) = self.last_failure.replace(Instant::now()) {
+            self.elapsed += last.elapsed().min(MAX_COUNTED_TRY);
+        }
         let timeout = if self.is_required {
             RETRY_TIMEOUT
         } else {
             BEST_EFFORT_RETRY_TIMEOUT
         };
-        if elapsed > timeout {
+        if self.elapsed > timeout {
             return Err(error.context(Unavailable));
         }
-        tokio::time::sleep((elapsed / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)).await;
+        tokio::time::sleep((self.elapsed / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)).await;
         Ok(())
     }
 }

@@ -20,6 +20,7 @@ use super::responses::{Result, read_error, unavailable, unexpected_reply, write_
 use super::s3::S3Store;
 use crate::settings::MemberSettings;
 
+pub(super) const PROBLEM_CODE: &str = "FileStoreFailing";
 /// How long a copy beyond the majority may take. Repair makes up for one that is abandoned.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -223,6 +224,6 @@ impl FileStore {
             }
             Err(_) => return,
         };
-        self.peers.handle.set_problem("FileStoreFailing", message);
+        self.peers.handle.set_problem(PROBLEM_CODE, message);
     }
 }

@@ -13,7 +13,7 @@ use quorate_job_queue_files::chunks;
 
 use super::directory::{Directory, Reservation, Volume, ignore_missing};
 use super::responses::{Result, failed, full, unexpected_reply, write_error};
-use super::store::{Backend, FileStore};
+use super::store::{Backend, FileStore, PROBLEM_CODE};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -37,7 +37,14 @@ impl FileStore {
         loop {
             let mut result = self.maintain_local().await;
             let is_leader = self.peers.handle.report.borrow().is_some();
-            if result.is_ok() && is_leader && shared_due <= Instant::now() {
+            // The sweep also shows whether a failed store has recovered.
+            let is_failing = self
+                .peers
+                .handle
+                .problems
+                .borrow()
+                .contains_key(PROBLEM_CODE);
+            if result.is_ok() && (is_failing || is_leader && shared_due <= Instant::now()) {
                 result = self.sweep_shared().await;
                 if result.is_ok() {
                     shared_due = Instant::now() + SHARED_SWEEP_INTERVAL;
