@@ -79,7 +79,10 @@ impl Tenant {
     }
 
     pub fn cancel(&self, id: u64) -> Result<()> {
-        self.post(&format!("jobs/{id}/cancel"), &json!({}))?;
+        let path = format!("jobs/{id}/cancel");
+        wait("the cancellation is accepted", || {
+            self.client.post(&path, &json!({}), None).map(Some)
+        })?;
         self.wait_job(id, "state", json!("Cancelled")).map(drop)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_job_queue_core::job::Task;
 use quorate_wire::job_queue::{Amounts, CPU, MEMORY};
 use serde_json::{Value, json};
 
@@ -138,7 +139,12 @@ fn add_text_inputs(pod: &mut Value, template: &PodTemplate<'_>) -> Vec<Value> {
         .iter()
         .enumerate()
         .map(|(at, (task, text))| {
-            annotation_file(pod, &format!("quorate.dev/input-{at}"), task, text)
+            annotation_file(
+                pod,
+                &format!("quorate.dev/input-{at}"),
+                task,
+                &Task::output_as_file(text),
+            )
         });
     let small = json!({ "downwardAPI": { "items": Value::from_iter(items) } });
     if !launch.has_inputs {
