@@ -73,8 +73,12 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             _ => error,
         }
     })?;
+    let refused = [errors.as_slice(), up.refused()].concat();
+    let has_resources = !up.node().resources().is_empty();
+    // A valid Secret must not hide why the resource beside it was refused.
+    ensure!(has_resources || refused.is_empty(), "{}", summary(&refused));
     ensure!(
-        !up.node().resources().is_empty(),
+        has_resources,
         "nothing to run: {} holds no resource; name one with -f FILE (`quorate example KIND` prints one)",
         up.node().dir.root().display()
     );
@@ -84,7 +88,6 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     for words in summary(&errors).lines() {
         screen.say(&format!("refused: {words}"));
     }
-    let refused = [errors.as_slice(), up.refused()].concat();
     screen.say(&format!(
         "state: {} (log of a member: `quorate logs POD{}`)",
         up.node().dir.root().display(),

@@ -36,6 +36,15 @@ pub(super) async fn upload(client: &Client, spec: &mut Value, base: &Path) -> Re
     Ok(())
 }
 
+/// A local file that a job's command names, if the job was sent without files.
+pub(super) fn unsent_file(spec: &Value) -> Option<&str> {
+    let words = spec["command"]
+        .as_array()
+        .filter(|_| spec["inputArchive"].is_null())?;
+    let mut words = words.iter().filter_map(Value::as_str);
+    words.find(|word| is_below(Path::new(word)) && Path::new(word).is_file())
+}
+
 /// The job itself, or a workflow's defaults and tasks.
 fn jobs_of(spec: &mut Value) -> Vec<&mut Value> {
     if !is_workflow(spec) {

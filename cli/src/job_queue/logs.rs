@@ -2,7 +2,7 @@
 //!
 //! The log is live but may have gaps. The files of an attempt are complete but exist only after it
 //! has ended. So a stream is printed from the log up to its first gap, and then from its file.
-//! Notes go to standard error, never into the data.
+//! Notes go to standard error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal, Write};
@@ -189,7 +189,8 @@ impl<'a> LogPrinter<'a> {
         let prefers_live = || self.mode == Mode::Tail || is_live && self.is_terminal(source);
         if frame.offset <= self.position(source) || !self.held.contains(&source) && prefers_live() {
             self.print_frame(frame)?;
-        } else if self.held.insert(source) && is_live {
+        } else if self.held.insert(source) && is_live && io::stderr().is_terminal() {
+            // In a file, this note could split a line of the job's standard error.
             self.note(&format!(
                 "the rest of {} follows when the attempt ends",
                 source.stream.name()

@@ -260,6 +260,11 @@ impl Command {
             self.print(&finished, show::details)?;
         }
         if finished["state"] != "Succeeded" {
+            if finished["state"] == "Failed"
+                && let Some(file) = inputs::unsent_file(&finished["spec"])
+            {
+                eprintln!("The local file {file:?} was not sent; --input sends it with the job.");
+            }
             std::process::exit(finished["exitCode"].as_i64().unwrap_or(1).clamp(1, 255) as i32);
         }
         Ok(())

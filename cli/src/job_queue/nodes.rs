@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use quorate_kind_clients::job_queue::client::Client;
 use quorate_kind_clients::job_queue::show::{cell, list};
 use quorate_net_client::http::{escape, status_of};
@@ -18,6 +18,9 @@ pub(super) async fn change(client: &Client, node: &str, action: &str) -> Result<
     {
         Err(error) if status_of(&error) == Some(403) => {
             Err(error.context("use --admin, or the administrator's token with --at"))
+        }
+        Err(error) if status_of(&error) == Some(404) => {
+            bail!("{error:#}; `quorate jobs top` lists the workers")
         }
         other => other,
     }

@@ -271,7 +271,8 @@ pub fn file_notes(job: &Value) -> String {
     let mut last = list(&job["files"])
         .iter()
         .filter(|it| it["attempt"] == job["attempt"]);
-    for note in last.clone().filter_map(|it| it.get("note")) {
+    let notes = last.clone().filter_map(|it| it.get("note"));
+    for note in notes.filter(|note| **note != job["message"]) {
         text += &format!("job {id}: {}\n", cell(note));
     }
     if last.any(|it| it["outputs"].is_object()) {

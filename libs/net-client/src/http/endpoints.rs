@@ -205,6 +205,9 @@ impl Endpoints {
                         is_unknown = true;
                         error
                     }
+                    Err(error) if error.is::<hyper::Error>() => {
+                        return Err(error.context("there was no response, so the request may or may not have taken effect"));
+                    }
                     result => return result,
                 },
             };

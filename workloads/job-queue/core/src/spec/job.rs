@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_wire::job_queue::{CPU, MEMORY, Policy, Tenant};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use utoipa::openapi::schema::{Object, SchemaType, Type};
 
 use super::webhook::WebhookSpec;
 use crate::error::{Result, require};
@@ -42,7 +43,7 @@ pub struct JobSpec {
     #[serde(skip_serializing_if = "is_default")]
     pub env: BTreeMap<String, String>,
     /// The request of each replica. The default is one CPU.
-    #[schema(value_type = BTreeMap<String, String>)]
+    #[schema(schema_with = resources_schema)]
     pub resources: Resources,
     /// The size of the gang.
     #[serde(skip_serializing_if = "is_default")]
@@ -110,6 +111,14 @@ pub struct SecretKeyRef {
     pub secret: String,
     /// The key within the Secret.
     pub key: String,
+}
+
+fn resources_schema() -> Object {
+    let types = SchemaType::from_iter([Type::String, Type::Number]);
+    Object::builder()
+        .description(Some("The request of each replica. The default is one CPU."))
+        .additional_properties(Some(Object::builder().schema_type(types)))
+        .build()
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
