@@ -60,8 +60,11 @@ fn shell(queue: &Queue, script: &str) -> Result<String> {
 }
 
 fn a_retried_task_adds_a_task(queue: &Queue) -> Result<()> {
+    // Nothing listens at the first URL, as after the loss of that scheduler.
     let script = format!(
-        "echo 'tasks: [{{name: added, command: [echo, 007]}}]' | {} jobs submit -f - \
+        "QUORATE_JOBS_URL=${{QUORATE_JOBS_URL%:*}}:1; \
+         QUORATE_JOBS_ALL_URLS=$QUORATE_JOBS_URL,$QUORATE_JOBS_ALL_URLS; \
+         echo 'tasks: [{{name: added, command: [echo, 007]}}]' | {} jobs submit -f - \
          --workflow $QUORATE_WORKFLOW_ID && test $QUORATE_ATTEMPT = 2",
         quorate().display()
     );

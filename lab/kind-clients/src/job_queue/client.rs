@@ -122,7 +122,10 @@ impl Client {
         body: &Value,
         key: Option<&str>,
     ) -> Result<Response> {
-        let is_repeatable = key.is_some() || matches!(method, Method::GET | Method::PUT);
+        // Adding the same tasks again has no effect.
+        let is_repeatable = key.is_some()
+            || path.ends_with("/tasks")
+            || matches!(method, Method::GET | Method::PUT);
         let request = self.request(method, path);
         let request = key.into_iter().fold(request, |request, key| {
             request.header("idempotency-key", key)
@@ -239,12 +242,18 @@ impl Client {
     }
 }
 
-/// The schedulers at these URLs. A job finds their CA in its environment.
+/// The schedulers at these URLs. A job finds their CA and the other schedulers in its environment.
 fn endpoints_at(urls: &[String]) -> Result<Endpoints> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let file = variable("QUORATE_JOBS_CA").map(std::fs::read).transpose();
     let authority = file.context("cannot read QUORATE_JOBS_CA")?;
-    let endpoints = Endpoints::at(urls)?;
+    let all = variable("QUORATE_JOBS_ALL_URLS").unwrap_or_default();
+    let mut urls = urls.to_vec();
+    // The token for another JobQueue must not go to these schedulers.
+    if all.split(',').any(|url| urls == [url]) {
+        urls.extend(all.split(',').map(String::from));
+    }
+    let endpoints = Endpoints::at(&urls)?;
     Ok(match authority {
         Some(pem) => endpoints.with_trust_anchor(pem, variable("QUORATE_JOBS_SERVER_NAME")),
         None => endpoints,

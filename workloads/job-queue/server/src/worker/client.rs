@@ -77,21 +77,28 @@ impl Client {
 
     /// The variables with which a job reaches the API. Blocks.
     pub fn job_variables(&self) -> Vec<(String, String)> {
-        let address = &self.addresses[self.leader.load(Ordering::Relaxed) % self.addresses.len()];
-        let (host, port) = split(address).expect("the settings were checked");
-        // Jobs do not read the hosts file that replaces DNS under `quorate up`.
-        let address = match self.transport.dialler.resolver.in_hosts_file(host) {
-            Some(ip) => SocketAddr::new(ip, port).to_string(),
-            None => address.clone(),
+        let ca = self.transport.ca_file.as_ref();
+        let scheme = if ca.is_some() { "https" } else { "http" };
+        let url = |address: &String| {
+            let (host, port) = split(address).expect("the settings were checked");
+            // Jobs do not read the hosts file that replaces DNS under `quorate up`.
+            match self.transport.dialler.resolver.in_hosts_file(host) {
+                Some(ip) => format!("{scheme}://{}", SocketAddr::new(ip, port)),
+                None => format!("{scheme}://{address}"),
+            }
         };
-        match &self.transport.ca_file {
-            None => vec![("QUORATE_JOBS_URL".into(), format!("http://{address}"))],
-            Some(ca) => vec![
-                ("QUORATE_JOBS_URL".into(), format!("https://{address}")),
-                ("QUORATE_JOBS_CA".into(), ca.display().to_string()),
-                ("QUORATE_JOBS_SERVER_NAME".into(), host.into()),
-            ],
+        let urls: Vec<_> = self.addresses.iter().map(url).collect();
+        let leader = self.leader.load(Ordering::Relaxed) % urls.len();
+        let mut variables = vec![
+            ("QUORATE_JOBS_URL".into(), urls[leader].clone()),
+            ("QUORATE_JOBS_ALL_URLS".into(), urls.join(",")),
+        ];
+        if let Some(ca) = ca {
+            let (host, _) = split(&self.addresses[leader]).expect("the settings were checked");
+            variables.push(("QUORATE_JOBS_CA".into(), ca.display().to_string()));
+            variables.push(("QUORATE_JOBS_SERVER_NAME".into(), host.into()));
         }
+        variables
     }
 
     pub async fn sync(&self, request: SyncRequest) -> Option<SyncResponse> {
