@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufWriter, Read, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use quorate_job_queue_core::files::Blob;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps};
 use tar::{EntryType, Header};
 use walkdir::WalkDir;
 
 use crate::chunks::{CHUNK_BYTES, Hasher};
 
-/// 2000-01-01. A fixed time gives equal files equal archives.
-const MTIME: u64 = 946_684_800;
+/// 2000-01-01. A folder's own time would change the archive of unchanged files.
+const FOLDER_MTIME: u64 = 946_684_800;
 
 /// A file or a folder to pack.
 #[derive(Debug)]
@@ -100,7 +100,7 @@ pub(crate) fn walk(
 }
 
 /// Writes a tar of local files and folders, each with its name in the archive. The archive depends
-/// only on names, contents and the executable bit. Blocks.
+/// only on names, contents, permissions and the modification times of files. Blocks.
 pub fn pack(sources: &[(PathBuf, PathBuf)], to: impl Write) -> Result<Blob> {
     let mut entries = Entries::new();
     for (path, name) in sources {
@@ -170,21 +170,22 @@ pub(crate) fn write_tar(entries: &Entries, to: &mut dyn Write) -> Result<()> {
 
 fn append(builder: &mut tar::Builder<&mut dyn Write>, name: &Path, entry: &Entry) -> Result<()> {
     let mut header = Header::new_gnu();
-    header.set_mtime(MTIME);
     header.set_uid(0);
     header.set_gid(0);
-    header.set_mode(if entry.metadata.mode() & 0o100 == 0 {
-        0o644
-    } else {
-        0o755
-    });
+    header.set_mode(entry.metadata.mode() & 0o777);
     if entry.metadata.is_dir() {
         header.set_entry_type(EntryType::Directory);
         header.set_size(0);
+        header.set_mtime(FOLDER_MTIME);
         return Ok(builder.append_data(&mut header, name, io::empty())?);
     }
     header.set_entry_type(EntryType::Regular);
     header.set_size(entry.metadata.len());
+    // `make` compares nanoseconds, and the header has only seconds.
+    let seconds = entry.metadata.mtime().max(0).unsigned_abs();
+    header.set_mtime(seconds);
+    let mtime = format!("{seconds}.{:09}", entry.metadata.mtime_nsec());
+    builder.append_pax_extensions([("mtime", mtime.as_bytes())])?;
     let mut file = entry.open()?;
     builder.append_data(&mut header, name, &mut file)?;
     ensure!(file.limit() == 0, "it changed while it was read");
@@ -196,7 +197,6 @@ fn append(builder: &mut tar::Builder<&mut dyn Write>, name: &Path, entry: &Entry
 pub fn unpack(from: impl Read, dir: &Path) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let mut archive = tar::Archive::new(from);
-    archive.set_preserve_mtime(false);
     for entry in archive.entries()? {
         let mut entry = entry.context("cannot read the archive as an uncompressed tar")?;
         let name = entry.path()?.into_owned();
@@ -221,8 +221,36 @@ fn unpack_entry(entry: &mut tar::Entry<'_, impl Read>, name: &Path, dir: &Path) 
         ),
         _ => bail!("it is not a file, a folder or a link"),
     }
+    let (kind, mtime) = (entry.header().entry_type(), pax_mtime(entry));
     entry.unpack_in(dir)?;
+    let path = dir.join(name);
+    if kind.is_dir() {
+        // A read-only folder could not take its files.
+        let mode = fs::symlink_metadata(&path)?.mode();
+        if mode & 0o700 != 0o700 {
+            fs::set_permissions(&path, PermissionsExt::from_mode(mode | 0o700))?;
+        }
+    } else if let Some(mtime) = mtime.filter(|_| kind.is_file()) {
+        let times = Timestamps {
+            last_access: mtime,
+            last_modification: mtime,
+        };
+        rustix::fs::utimensat(CWD, &path, &times, AtFlags::SYMLINK_NOFOLLOW)?;
+    }
     Ok(())
+}
+
+fn pax_mtime(entry: &mut tar::Entry<'_, impl Read>) -> Option<Timespec> {
+    let mut records = entry.pax_extensions().ok()??.flatten();
+    let (seconds, fraction) = records
+        .find(|it| it.key() == Ok("mtime"))?
+        .value()
+        .ok()?
+        .split_once('.')?;
+    Some(Timespec {
+        tv_sec: seconds.parse().ok()?,
+        tv_nsec: format!("{fraction:0<9.9}").parse().ok()?,
+    })
 }
 
 /// Whether the path is relative and has no `..`.

@@ -13,7 +13,7 @@ use crate::archive::{Entries, walk};
 
 /// The limit on the files of a job that declares no outputs.
 pub(crate) const MAX_UNDECLARED_BYTES: u64 = 64 << 20;
-const TAR_HEADER_BYTES: u64 = 512;
+const TAR_HEADER_BYTES: u64 = 3 * 512;
 const AS_IN_A_SHELL: MatchOptions = MatchOptions {
     case_sensitive: true,
     require_literal_separator: true,

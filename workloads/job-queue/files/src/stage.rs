@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::{FutureExt, TryStreamExt, stream};
@@ -16,9 +15,6 @@ use crate::chunks::{self, ChannelReader};
 use crate::client::Client;
 use crate::outputs::{Baseline, Selection, select};
 use crate::pool::MAX_IDLE;
-
-/// The coarsest tick of the kernel's clock for file times.
-const MTIME_RESOLUTION: Duration = Duration::from_millis(10);
 
 /// Unpacks the attempt's input archive and the outputs of its dependencies into `dir`, and writes
 /// large text inputs to `inputs_dir`.
@@ -42,8 +38,6 @@ pub async fn stage_in(client: &Client, dir: &Path, inputs_dir: &Path) -> Result<
             .await
             .with_context(|| format!("cannot write the output of task {task}"))?;
     }
-    // A change within the same tick would look like no change.
-    tokio::time::sleep(MTIME_RESOLUTION).await;
     let dir = dir.to_owned();
     spawn_blocking(move || Baseline::of(&dir)).await?
 }

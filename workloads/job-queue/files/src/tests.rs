@@ -31,11 +31,18 @@ fn names(selection: &Selection) -> String {
 }
 
 #[test]
-fn an_archive_keeps_names_contents_and_the_executable_bit() {
+fn an_archive_keeps_names_contents_permissions_and_times() {
+    let mtime = std::time::UNIX_EPOCH + std::time::Duration::new(1_600_000_000, 1000);
     let long = format!("data/{}", "x".repeat(200));
     let [first, second] = [(); 2].map(|()| {
         let (dir, mut tar) = (folder(&["run.sh", &long]), Vec::new());
         fs::set_permissions(dir.path().join("run.sh"), PermissionsExt::from_mode(0o700)).unwrap();
+        for name in ["run.sh", &long] {
+            fs::File::open(dir.path().join(name))
+                .unwrap()
+                .set_modified(mtime)
+                .unwrap();
+        }
         symlink("../run.sh", dir.path().join("data/link")).unwrap();
         (
             pack(&[(dir.path().into(), ".".into())], &mut tar).unwrap(),
@@ -45,6 +52,13 @@ fn an_archive_keeps_names_contents_and_the_executable_bit() {
     assert_eq!(first.0, second.0);
     let to = folder(&[]);
     unpack(&first.1[..], to.path()).unwrap();
+    assert_eq!(
+        fs::metadata(to.path().join(&long))
+            .unwrap()
+            .modified()
+            .unwrap(),
+        mtime
+    );
     assert_eq!(fs::read_to_string(to.path().join(&long)).unwrap(), long);
     assert_eq!(fs::read(to.path().join("data/link")).unwrap(), b"run.sh");
     assert_eq!(
@@ -53,7 +67,7 @@ fn an_archive_keeps_names_contents_and_the_executable_bit() {
             .permissions()
             .mode()
             & 0o777,
-        0o755
+        0o700
     );
 }
 
