@@ -276,8 +276,11 @@ impl State {
             } else if restarts || state.is_failure() {
                 self.reset(job, JobState::Waiting);
                 self.update(job, |job| {
-                    // Its inputs may change, so its progress no longer counts.
-                    job.checkpoint.take_if(|_| restarts);
+                    // Its inputs may change, so its progress and results no longer count. It may
+                    // end without an attempt that replaces them, as an empty fan-out does.
+                    if restarts {
+                        (job.checkpoint, job.files) = (None, Vec::new());
+                    }
                     set_task(job, |task| {
                         task.is_throttled = false;
                         task.item.take_if(|_| lists_items_again);

@@ -319,3 +319,31 @@ fn a_rerun_from_a_task_keeps_the_results_before_it() {
     assert_eq!(fixture.exit(0, "q")["QUORATE_ITEM_INDEX"], "1");
     assert_eq!(fixture.exit(0, "")["QUORATE_INPUT_B"], "p\nq");
 }
+
+#[test]
+fn a_task_that_ends_without_an_attempt_in_a_rerun_keeps_no_files() {
+    let mut fixture = Fixture::new();
+    let tasks = json!([
+        { "name": "list" },
+        { "name": "each", "itemsFrom": "list", "when": "always", "outputs": ["*"] },
+        { "name": "fallback", "dependsOn": ["list"], "when": "failed" },
+    ]);
+    fixture.workflow(None, tasks).unwrap();
+    for (id, code) in [(2, 1), (3, 0), (4, 0)] {
+        let files = json!([{ "attempt": 1, "rank": 0, "outputs": { "sha256": "0", "size": 1 } }]);
+        fixture
+            .state
+            .update(id, |job| job.files = from_value(files).unwrap());
+        fixture.exit(code, "x");
+    }
+    fixture.change_workflow(1, Verb::Rerun);
+    fixture.exit(0, "");
+    assert_eq!(
+        fixture.task_states(1),
+        "Succeeded Succeeded Skipped Succeeded"
+    );
+    assert_eq!(
+        [2, 3, 4].map(|id| fixture.state.job(id).files.len()),
+        [1, 0, 0]
+    );
+}
