@@ -3,9 +3,9 @@
 use std::fmt;
 
 use Layer::{
-    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, History, Lab, Local,
-    Manager, NetClient, Plan, Planted, Sans, Server, Shell, Sim, StatefulSetModel, Telemetry,
-    Tooling, Wire, Xtask,
+    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, Files, History, Lab,
+    Local, Manager, NetClient, Plan, Planted, Sans, Server, Shell, Sim, StatefulSetModel,
+    Telemetry, Tooling, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -45,6 +45,8 @@ pub enum Layer {
     Shell(String),
     /// `workloads/KIND/core`
     Core(String),
+    /// `workloads/KIND/files`: the file transfers that its server and the CLI share
+    Files(String),
     /// `workloads/KIND/server`, and its Kubernetes backend if it has one
     Server(String),
     /// `lab/history`
@@ -103,6 +105,7 @@ impl Layer {
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
             ["workloads", kind, "core"] => Core(kind.into()),
+            ["workloads", kind, "files"] => Files(kind.into()),
             ["workloads", kind, "server" | "kubernetes"] => Server(kind.into()),
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
@@ -132,9 +135,10 @@ impl Layer {
             Local => reaches(&Client, used) || reaches(&DryRun, used),
             Sans(_) | Core(_) => matches!(used, Sans(_) | Wire),
             Shell(_) => matches!(used, Shell(_) | Sans(_) | Backup) || reaches(&Telemetry, used),
+            Files(kind) => *used == Certificates || reaches(&Core(kind.clone()), used),
             // One workload uses another by its protocol only.
             Server(kind) => {
-                matches!(used, Core(other) | Server(other) if other == kind)
+                matches!(used, Core(other) | Files(other) | Server(other) if other == kind)
                     || reaches(&Shell(String::new()), used)
             }
             Check => matches!(used, History),
@@ -147,7 +151,7 @@ impl Layer {
             Tooling(_) => matches!(used, Tooling(_)) || Lab(String::new()).may_use(used),
             Cli => {
                 used.is_entry_points_only()
-                    || matches!(used, Lab(_) | Backup | NetClient)
+                    || matches!(used, Lab(_) | Files(_) | Backup | NetClient)
                     || reaches(&Sim, used)
                     || reaches(&Local, used)
             }
@@ -205,6 +209,7 @@ impl fmt::Display for Layer {
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),
             Core(kind) => write!(f, "workloads/{kind}/core"),
+            Files(kind) => write!(f, "workloads/{kind}/files"),
             Server(kind) => write!(f, "workloads/{kind}/server"),
             History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
             Tooling(name) | Lab(name) => write!(f, "lab/{name}"),
