@@ -190,7 +190,10 @@ impl Host for FakeHost<'_> {
     }
 
     async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
-        self.last_event.clone_from(&event.message);
+        // A warning about the resource is not the reason for an action that has its own event.
+        if !event.warning || self.last_event.is_empty() {
+            self.last_event.clone_from(&event.message);
+        }
         Ok(())
     }
 

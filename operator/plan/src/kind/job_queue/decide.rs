@@ -160,14 +160,18 @@ fn phases<'a>(
             &|_| raise_feature_level(group, listed),
             &|_| before_scaling(sets, pool::advance_canary(sets)),
             &|_| {
-                let step = roll(group, listed, drain);
+                let mut step = roll(group, listed, drain);
                 if !drain.waits_for_jobs() {
                     return before_scaling(sets, step);
                 }
-                pools()
+                let events = std::mem::take(&mut step.events);
+                let mut step = pools()
                     .filter(|(pool, _)| may_scale_during_drain(pool.view()))
                     .map(|(pool, policy)| scale(pool, policy))
-                    .fold(step, Step::and)
+                    .fold(step, Step::and);
+                // `quorate plan` prints the last event, which must name the jobs at risk.
+                step.events.extend(events);
+                step
             },
             &|_| group.scale(),
             &|_| claims::release(group),

@@ -167,7 +167,11 @@ impl<'s, 'a> Drain<'s, 'a> {
             .as_ref()
             .map_or_else(WorkerRollout::default, |record| WorkerRollout {
                 id: record.id.clone(),
-                outdated: self.workers(will_restart).collect(),
+                // A restarted worker stays listed until it is back, which saves a request.
+                outdated: self
+                    .workers(will_restart)
+                    .chain(record.draining.iter().map(|drain| drain.worker.clone()))
+                    .collect(),
                 draining: record
                     .draining
                     .iter()
@@ -183,7 +187,10 @@ impl<'s, 'a> Drain<'s, 'a> {
             step.actions.extend(self.request(&wanted));
         }
         if wanted != *applied && self.requested.borrow().is_none() {
-            let message = format!("workers left to restart: {}", wanted.outdated.len());
+            let message = match record {
+                Some(_) => format!("workers left to restart: {}", wanted.outdated.len()),
+                None => "the rollout is complete".to_owned(),
+            };
             step.events
                 .splice(..0, Step::event(Reason::UPGRADING, message).events);
         }
