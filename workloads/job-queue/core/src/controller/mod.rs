@@ -27,6 +27,8 @@ pub use sessions::POLL_TIMEOUT;
 
 /// The resolution of all timers.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// A reading of the wall clock that is further behind means that the clock was set back.
+const MAX_READING_DELAY: Millis = 10_000;
 /// The request ID of a takeover. A leader's requests use its epoch, which is never 0.
 const TAKEOVER_ID: u64 = 0;
 
@@ -133,7 +135,14 @@ impl<R> JobController<R> {
                 leader.report(out);
             }
             (Event::Rollout(_), _) => {}
-            (Event::WallClock(reading), _) => self.clocks = (reading, now),
+            (Event::WallClock(reading), _) => {
+                // A reading that waited in the queue would turn the clock back, and the records of
+                // consecutive attempts would overlap.
+                let current = self.wall_clock(now);
+                if reading > current || reading + MAX_READING_DELAY < current {
+                    self.clocks = (reading, now);
+                }
+            }
             (Event::Loaded(Some((version, rows))), Role::Loading(expected))
                 if version == *expected && self.is_raft_leader =>
             {

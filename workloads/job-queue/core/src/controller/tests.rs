@@ -288,6 +288,17 @@ fn a_leader_follows_the_wall_clock_and_the_policy() {
 }
 
 #[test]
+fn a_delayed_reading_does_not_turn_the_clock_back_but_a_correction_does() {
+    for (reading, time) in [(59_000, "00:01:00"), (30_000, "00:00:30")] {
+        let mut host = Host::leading();
+        host.event(Event::WallClock(60_000));
+        host.event(Event::WallClock(reading));
+        let job = host.document(submission());
+        assert_eq!(job["submittedAt"], format!("1970-01-01T{time}.000Z"));
+    }
+}
+
+#[test]
 fn a_leader_follows_the_feature_level() {
     let mut host = Host::leading();
     for level in [1, 2] {
