@@ -104,9 +104,10 @@ fn a_canary_and_its_rollback_interrupt_a_job_once() -> Result<()> {
         &format!("worker-1: job {id} was interrupted once"),
     )?;
     finish_job(&queue, &id, 2)?;
-    let status = wait_message(&queue, "Progressing", "no change is in progress")?;
-    ensure!(status["workerRollout"].is_null(), "{status}");
-    Ok(())
+    queue.up.wait("the last worker is back", DEADLINE, || {
+        let status = wait_message(&queue, "Progressing", "no change is in progress")?;
+        Ok(status["workerRollout"].is_null())
+    })
 }
 
 #[test]
