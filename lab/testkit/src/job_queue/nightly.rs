@@ -71,6 +71,7 @@ impl Nightly<'_> {
         let submit = [
             "submit",
             "--cpu=20m",
+            "--priority=high",
             "--deadline=600",
             "--volume=orders",
             "--",
