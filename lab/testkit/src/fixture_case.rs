@@ -32,6 +32,8 @@ pub(crate) struct Case {
     pub read: Read,
     /// Reads what a restore preserves. If it is set, the fixture has a backup. At most one case of a kind sets it.
     pub read_restorable: Option<Read>,
+    /// Whether the contents are API responses, to which a later release may add fields.
+    pub may_gain_fields: bool,
 }
 
 impl Case {

@@ -21,6 +21,7 @@ pub(crate) fn cases() -> Vec<Case> {
         write: |_, _| Ok(()),
         read: |up, case| Ok(json!({ "ping": command(&case.endpoints(up)?[0], "PING")? })),
         read_restorable: None,
+        may_gain_fields: false,
     };
     let cluster = Case {
         name: "demo",

@@ -30,6 +30,7 @@ pub(crate) fn cases() -> Vec<Case> {
         write,
         read,
         read_restorable: None,
+        may_gain_fields: false,
     };
     vec![case("single", 1), case("demo", 3)]
 }

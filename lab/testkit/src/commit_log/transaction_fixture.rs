@@ -46,6 +46,7 @@ pub(crate) fn case() -> Case {
         write,
         read,
         read_restorable: None,
+        may_gain_fields: false,
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) fn cases() -> Vec<Case> {
         write,
         read,
         read_restorable: Some(read),
+        may_gain_fields: false,
     }]
 }
 

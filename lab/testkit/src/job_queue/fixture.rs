@@ -17,6 +17,7 @@ pub(crate) fn cases() -> Vec<Case> {
         write,
         read,
         read_restorable: Some(read_restorable),
+        may_gain_fields: true,
     }]
 }
 

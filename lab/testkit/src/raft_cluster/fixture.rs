@@ -20,6 +20,7 @@ pub(crate) fn cases() -> Vec<Case> {
         write,
         read,
         read_restorable: (members == 1).then_some(read_values),
+        may_gain_fields: false,
     };
     vec![case("single", 1), case("demo", 3)]
 }

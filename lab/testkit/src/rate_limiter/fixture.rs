@@ -29,6 +29,7 @@ pub(crate) fn cases() -> Vec<Case> {
         write: |_, _| Ok(()),
         read,
         read_restorable: None,
+        may_gain_fields: false,
     };
     let cluster = Case {
         name: "demo",

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use super::{Build, backups, cases};
 use crate::Up;
 use crate::command::output;
-use crate::fixture_case::DEADLINE;
+use crate::fixture_case::{Case, DEADLINE};
 
 const ARCHIVE: &str = "state.tar.gz";
 const CONTENTS: &str = "contents.json";
@@ -146,7 +146,8 @@ impl Fixture {
             let restored = backups::restore(up, &case, &backup["name"], scratch)?;
             let key = restored.key();
             up.wait(&format!("{key} has its contents"), DEADLINE, || {
-                compare(&key, &backup["contents"], &read(up, &restored)?).map(|()| true)
+                compare_contents(&restored, &backup["contents"], read(up, &restored)?)
+                    .map(|()| true)
             })?;
             verified += 1;
         }
@@ -181,7 +182,7 @@ impl Fixture {
             case.wait_ready(up)?;
             // Followers and coordinators may still be loading.
             up.wait(&format!("{key} has its contents"), DEADLINE, || {
-                compare(key, contents, &(case.read)(up, case)?).map(|()| true)
+                compare_contents(case, contents, (case.read)(up, case)?).map(|()| true)
             })?;
         }
         Ok(())
@@ -215,6 +216,28 @@ pub(super) fn identity(object: &Value) -> String {
     ids.join(" ")
 }
 
+fn compare_contents(case: &Case, expected: &Value, mut found: Value) -> Result<()> {
+    if case.may_gain_fields {
+        remove_added_fields(expected, &mut found);
+    }
+    compare(&case.key(), expected, &found)
+}
+
+fn remove_added_fields(expected: &Value, found: &mut Value) {
+    match found {
+        Value::Object(fields) => fields.retain(|name, field| {
+            remove_added_fields(&expected[name], field);
+            expected.get(name).is_some()
+        }),
+        Value::Array(items) => {
+            for (index, item) in items.iter_mut().enumerate() {
+                remove_added_fields(&expected[index], item);
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Fails with the path of the first difference.
 fn compare(path: &str, expected: &Value, found: &Value) -> Result<()> {
     match (expected, found) {
@@ -232,6 +255,13 @@ fn compare(path: &str, expected: &Value, found: &Value) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn removing_added_fields_keeps_changed_values_and_added_items() {
+        let mut found = json!({ "items": [{ "id": 2, "new": 0 }, 3], "new": 0 });
+        remove_added_fields(&json!({ "items": [{ "id": 1 }] }), &mut found);
+        assert_eq!(found, json!({ "items": [{ "id": 2 }, 3] }));
+    }
 
     #[test]
     fn a_missing_a_changed_and_an_extra_value_are_named() {
