@@ -16,7 +16,9 @@ mod tls;
 pub use cached_queries::QueryCache;
 pub use client::{Client, Timeouts};
 pub use error::Error;
-pub use prometheus::{Prometheus, PrometheusError, QueryResult, Sample};
+pub use prometheus::{
+    Prometheus, PrometheusError, QueryOptions, QueryRange, QueryResult, Sample, TimeSeries, Tunnel,
+};
 pub use quorate_certificates::{issue, random_bytes};
 pub use resolver::{Lookup, Resolver};
 pub use status_connection::StatusConnection;

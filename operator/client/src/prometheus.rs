@@ -1,19 +1,22 @@
-//! The operator's client for instant queries against the Prometheus HTTP API, which Thanos, Mimir and Cortex also serve.
+//! A client of the Prometheus query API, which Thanos, Mimir and Cortex also serve.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Empty, Limited};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper::body::Incoming;
+use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
 
 use crate::error::error_chain;
 
@@ -36,6 +39,46 @@ pub struct Prometheus {
     pub token_file: Option<PathBuf>,
     /// The tenant header and its value.
     pub tenant: Option<(HeaderName, HeaderValue)>,
+}
+
+/// A byte stream to Prometheus, such as a port-forward.
+pub trait Tunnel: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Tunnel for T {}
+
+/// The evaluation times of a range query, in Unix seconds.
+#[derive(Clone, Copy, Debug)]
+pub struct QueryRange {
+    /// The first.
+    pub start: i64,
+    /// The last.
+    pub end: i64,
+    /// The distance between two.
+    pub step: i64,
+}
+
+/// The settings of one query.
+#[derive(Default)]
+pub struct QueryOptions<'a> {
+    /// Makes it a range query.
+    pub range: Option<QueryRange>,
+    /// Replaces the TCP connection. TLS still verifies the URL's host.
+    pub tunnel: Option<Box<dyn Tunnel>>,
+    /// PEM certificates that replace [`Prometheus::ca_file`].
+    pub ca: Option<&'a [u8]>,
+    /// A bearer token that replaces [`Prometheus::token_file`].
+    pub token: Option<&'a str>,
+    /// Replaces the default of 10 s.
+    pub timeout: Option<Duration>,
+}
+
+/// One series of a response.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TimeSeries {
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its finite values by Unix second, oldest first.
+    pub points: Vec<(i64, f64)>,
 }
 
 /// Why a query failed. The text never holds the token.
@@ -68,7 +111,10 @@ struct Data {
 struct Series {
     metric: BTreeMap<String, String>,
     /// The timestamp, and the value as a string.
-    value: (f64, String),
+    value: Option<(f64, String)>,
+    /// The same for a range query.
+    #[serde(default)]
+    values: Vec<(f64, String)>,
 }
 
 impl Prometheus {
@@ -85,8 +131,8 @@ impl Prometheus {
     /// # Errors
     /// If a file is missing or unusable.
     pub fn validate(&self) -> Result<(), PrometheusError> {
-        self.client()?;
-        self.headers().map(drop)
+        self.tls(None)?;
+        self.headers(None).map(drop)
     }
 
     /// Runs an instant query.
@@ -94,17 +140,49 @@ impl Prometheus {
     /// # Errors
     /// If no instant vector arrives in time.
     pub async fn query(&self, query: &str) -> Result<QueryResult, PrometheusError> {
+        Ok(self.request(query, QueryOptions::default()).await?.into())
+    }
+
+    /// Runs an instant or a range query, and returns its series and the server's warnings.
+    ///
+    /// # Errors
+    /// If no result arrives in time.
+    pub async fn series(
+        &self,
+        query: &str,
+        options: QueryOptions<'_>,
+    ) -> Result<(Vec<TimeSeries>, Vec<String>), PrometheusError> {
+        let response = self.request(query, options).await?;
+        let series = response.data.result.into_iter().map(TimeSeries::from);
+        Ok((series.collect(), response.warnings))
+    }
+
+    async fn request(
+        &self,
+        query: &str,
+        options: QueryOptions<'_>,
+    ) -> Result<QueryResponse, PrometheusError> {
         let base = self.url.trim_end_matches('/');
         let fail = |cause: String| PrometheusError(format!("Prometheus at {base}: {cause}"));
         let query = utf8_percent_encode(query, NON_ALPHANUMERIC);
-        let mut request = Request::get(format!("{base}/api/v1/query?query={query}"))
+        let path = match options.range {
+            Some(QueryRange { start, end, step }) => {
+                format!("query_range?query={query}&start={start}&end={end}&step={step}")
+            }
+            None => format!("query?query={query}"),
+        };
+        let mut request = Request::get(format!("{base}/api/v1/{path}"))
             .body(Empty::new())
             .map_err(|error| fail(error.to_string()))?;
-        *request.headers_mut() = self.headers()?;
-        let client = self.client()?;
+        *request.headers_mut() = self.headers(options.token)?;
+        let tls = self.tls(options.ca)?;
+        let timeout = options.timeout.unwrap_or(QUERY_TIMEOUT);
         let exchange = async {
-            let response = client.request(request).await;
-            let response = response.map_err(|error| fail(error_chain(&error)))?;
+            let response = match options.tunnel {
+                Some(tunnel) => send_through(tunnel, tls, request).await,
+                None => send(tls, request).await,
+            };
+            let response = response.map_err(|error| fail(error_chain(error.as_ref())))?;
             let status = response.status();
             let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
                 .collect()
@@ -112,9 +190,9 @@ impl Prometheus {
             let body = body.map_err(|error| fail(error_chain(error.as_ref())))?;
             Ok::<_, PrometheusError>((status, body.to_bytes()))
         };
-        let (status, body) = tokio::time::timeout(QUERY_TIMEOUT, exchange)
+        let (status, body) = tokio::time::timeout(timeout, exchange)
             .await
-            .map_err(|_| fail(format!("no response within {QUERY_TIMEOUT:?}")))??;
+            .map_err(|_| fail(format!("no response within {timeout:?}")))??;
         if matches!(status.as_u16(), 401 | 403) {
             // The body is not quoted: a proxy may echo the credentials.
             return Err(fail(format!("{status}; check the token and the tenant")));
@@ -124,34 +202,32 @@ impl Prometheus {
             let start: String = body.trim().chars().take(MAX_QUOTED_CHARS).collect();
             return Err(fail(format!("{status}: {start}")));
         }
-        let response: QueryResponse = serde_json::from_slice(&body)
-            .map_err(|error| fail(format!("not a query response ({error}); check the URL")))?;
-        Ok(response.into())
+        serde_json::from_slice(&body)
+            .map_err(|error| fail(format!("not a query response ({error}); check the URL")))
     }
 
-    fn headers(&self) -> Result<HeaderMap, PrometheusError> {
+    fn headers(&self, token: Option<&str>) -> Result<HeaderMap, PrometheusError> {
         let mut headers = HeaderMap::from_iter(self.tenant.clone());
-        if let Some(path) = &self.token_file {
-            headers.insert(header::AUTHORIZATION, bearer(path)?);
+        if let Some(token) = token {
+            let fail = |cause| PrometheusError(format!("Prometheus' token Secret: {cause}"));
+            headers.insert(header::AUTHORIZATION, bearer(token).map_err(fail)?);
+        } else if let Some(path) = &self.token_file {
+            headers.insert(header::AUTHORIZATION, bearer_from_file(path)?);
         }
         Ok(headers)
     }
 
-    fn client(
-        &self,
-    ) -> Result<Client<HttpsConnector<HttpConnector>, Empty<Bytes>>, PrometheusError> {
+    fn tls(&self, ca: Option<&[u8]>) -> Result<ClientConfig, PrometheusError> {
+        if let Some(ca) = ca {
+            return quorate_certificates::anonymous_client(ca)
+                .map_err(|error| PrometheusError(format!("Prometheus' CA: {error}")));
+        }
         let provider = rustls::crypto::ring::default_provider();
-        let tls = ClientConfig::builder_with_provider(provider.into())
+        Ok(ClientConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()
             .map_err(|error| PrometheusError(error.to_string()))?
             .with_root_certificates(self.roots()?)
-            .with_no_client_auth();
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_or_http()
-            .enable_http1()
-            .build();
-        Ok(Client::builder(TokioExecutor::new()).build(connector))
+            .with_no_client_auth())
     }
 
     fn roots(&self) -> Result<RootCertStore, PrometheusError> {
@@ -181,7 +257,48 @@ impl Prometheus {
     }
 }
 
-fn bearer(path: &Path) -> Result<HeaderValue, PrometheusError> {
+type SendResult = Result<Response<Incoming>, Box<dyn std::error::Error + Send + Sync>>;
+
+async fn send(tls: ClientConfig, request: Request<Empty<Bytes>>) -> SendResult {
+    let connector = HttpsConnectorBuilder::new()
+        .with_tls_config(tls)
+        .https_or_http()
+        .enable_http1()
+        .build();
+    let client = Client::builder(TokioExecutor::new()).build(connector);
+    Ok(client.request(request).await?)
+}
+
+async fn send_through(
+    mut tunnel: Box<dyn Tunnel>,
+    tls: ClientConfig,
+    mut request: Request<Empty<Bytes>>,
+) -> SendResult {
+    let uri = request.uri().clone();
+    let authority = uri.authority().ok_or("the URL has no host")?;
+    if uri.scheme_str() == Some("https") {
+        let name = authority.host().to_owned().try_into()?;
+        tunnel = Box::new(
+            TlsConnector::from(Arc::new(tls))
+                .connect(name, tunnel)
+                .await?,
+        );
+    }
+    request
+        .headers_mut()
+        .insert(header::HOST, authority.as_str().parse()?);
+    *request.uri_mut() = uri
+        .path_and_query()
+        .ok_or("the URL has no path")?
+        .clone()
+        .into();
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(tunnel)).await?;
+    tokio::spawn(connection);
+    Ok(sender.send_request(request).await?)
+}
+
+fn bearer_from_file(path: &Path) -> Result<HeaderValue, PrometheusError> {
     let fail = |cause: &str| {
         PrometheusError(format!(
             "Prometheus' token file {}: {cause}",
@@ -189,24 +306,37 @@ fn bearer(path: &Path) -> Result<HeaderValue, PrometheusError> {
         ))
     };
     let token = std::fs::read_to_string(path).map_err(|error| fail(&error.to_string()))?;
+    bearer(&token).map_err(fail)
+}
+
+fn bearer(token: &str) -> Result<HeaderValue, &'static str> {
     let token = token.trim();
     let value = HeaderValue::try_from(format!("Bearer {token}")).ok();
     let mut value = value
         .filter(|_| !token.is_empty())
-        .ok_or_else(|| fail("it must hold one token on one line"))?;
+        .ok_or("it must hold one token on one line")?;
     value.set_sensitive(true);
     Ok(value)
 }
 
+impl From<Series> for TimeSeries {
+    fn from(series: Series) -> Self {
+        let points = series.value.into_iter().chain(series.values);
+        let points =
+            points.filter_map(|(time, value)| Some((time as i64, value.parse::<f64>().ok()?)));
+        Self {
+            labels: series.metric,
+            points: points.filter(|(_, value)| value.is_finite()).collect(),
+        }
+    }
+}
+
 impl From<QueryResponse> for QueryResult {
     fn from(response: QueryResponse) -> Self {
-        let series = response.data.result.into_iter();
-        let samples =
-            series.filter_map(|Series { metric, value }| Some((metric, value.1.parse().ok()?)));
+        let series = response.data.result.into_iter().map(TimeSeries::from);
+        let samples = series.filter_map(|series| Some((series.labels, series.points.last()?.1)));
         Self {
-            samples: samples
-                .filter(|(_, value): &Sample| value.is_finite())
-                .collect(),
+            samples: samples.collect(),
             warnings: response.warnings,
         }
     }

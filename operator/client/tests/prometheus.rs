@@ -11,11 +11,11 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_client::{Prometheus, QueryCache};
+use quorate_client::{Prometheus, QueryCache, QueryOptions};
 use rustls_pki_types::PrivateKeyDer;
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 const TOKEN: &str = "s3cret";
 
@@ -122,4 +122,29 @@ async fn a_warning_makes_the_results_incomplete() {
     let warning = cache.refresh(&prometheus, &["partial", "up"]).await;
     assert!(warning.unwrap_err().contains("a store is down"));
     assert_eq!(read(), Some((2, false)));
+}
+
+#[tokio::test]
+async fn a_tunnel_carries_tls_for_the_host_of_the_url() {
+    let (server, folder) = serve().await;
+    let address = server.url.split('/').nth(2).unwrap();
+    let ca = std::fs::read(folder.path().join("ca.crt")).unwrap();
+    let query = async |url: &str| {
+        let prometheus = Prometheus {
+            tenant: server.tenant.clone(),
+            ..Prometheus::new(url)
+        };
+        let options = QueryOptions {
+            tunnel: Some(Box::new(TcpStream::connect(address).await.unwrap())),
+            ca: Some(&ca),
+            token: Some(TOKEN),
+            ..QueryOptions::default()
+        };
+        prometheus.series("partial", options).await
+    };
+    let (series, warnings) = query(&server.url).await.unwrap();
+    assert_eq!(series[0].points, [(1, 2.0)]);
+    assert_eq!(warnings, ["a store is down"]);
+    let error = query("https://another.invalid").await.unwrap_err();
+    assert!(error.to_string().contains("certificate"), "{error}");
 }

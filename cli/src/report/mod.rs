@@ -1,0 +1,105 @@
+//! `quorate report`: a support archive without secrets, and a postmortem draft.
+
+mod archive;
+mod history;
+mod logs;
+mod objects;
+mod postmortem;
+mod redactor;
+mod secrets;
+mod timeline;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::Args;
+use quorate_kind_clients::table::printable;
+use quorate_resource_client::ResourceClient;
+use serde_json::json;
+
+use crate::output::print;
+use crate::status::fields::{name, namespace, text};
+use crate::status::reader::Reader;
+use crate::status::screen;
+use crate::status::snapshot::{Snapshot, SnapshotArgs, positive_duration};
+use archive::Archive;
+use history::History;
+use postmortem::Postmortem;
+use timeline::Timeline;
+
+#[derive(Debug, Args)]
+pub(crate) struct ReportArgs {
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
+    /// The period that the logs and the timeline cover, such as 30m or 7d.
+    #[arg(long, value_name = "DURATION", default_value = "2h", value_parser = positive_duration)]
+    since: Duration,
+    /// The most lines to take from the end of each log; 0 omits the logs.
+    #[arg(long, value_name = "LINES", default_value_t = 10_000)]
+    tail: u32,
+    /// Where to write the archive and the draft.
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    output_dir: PathBuf,
+}
+
+pub(crate) async fn report(client: &ResourceClient, args: ReportArgs) -> Result<()> {
+    let reader = Reader::new(client, args.snapshot.timeout);
+    let snapshot = Snapshot::read(&reader, &args.snapshot).await?;
+    let (resource, start) = (&snapshot.resource, snapshot.time.checked_sub(args.since)?);
+    let (objects, logs, history) = tokio::join!(
+        objects::read(&reader, &snapshot),
+        logs::read(&reader, &snapshot, start, args.tail as usize),
+        History::read(&reader, &snapshot, start),
+    );
+    let redactor = secrets::redactor(&reader, &snapshot, &objects).await;
+    let failures = reader.failures();
+    let timeline = Timeline::new(start, resource, &objects, &history);
+    let postmortem = Postmortem {
+        snapshot: &snapshot,
+        timeline: &timeline,
+        history: &history,
+        failures: &failures,
+        redactor: &redactor,
+    };
+
+    let mut archive = Archive::new(&redactor);
+    let mut status = snapshot.document(&failures);
+    status["cliVersion"] = env!("CARGO_PKG_VERSION").into();
+    archive.add_json("status.json", status);
+    archive.add_text(
+        "status.txt",
+        &(screen::render(&snapshot) + &screen::not_read(&failures)),
+    );
+    archive.add_json("resource.json", resource.clone());
+    archive.add_json("timeline.json", json!(timeline.entries));
+    archive.add_json("objectives.json", json!(history));
+    for (plural, list) in &objects {
+        archive.add_json(&format!("objects/{plural}.json"), json!(list));
+    }
+    for member in &snapshot.members {
+        if let Some(status) = &member.status {
+            archive.add_json(&format!("members/{}.json", member.name), json!(status));
+        }
+        if let Some(metrics) = &member.metrics {
+            archive.add_text(&format!("members/{}.prom", member.name), metrics);
+        }
+    }
+    for (path, log) in logs {
+        archive.add_text(&path, &log);
+    }
+    let kind = text(&resource["kind"]).to_lowercase();
+    let label = format!("{kind}-{}-{}", namespace(resource), name(resource));
+    let [archive, draft] = archive.write(
+        &args.output_dir,
+        &label,
+        snapshot.time,
+        &postmortem.to_string(),
+    )?;
+    print(&printable(&format!(
+        "Support archive:  {}\nPostmortem draft: {}\n{}",
+        archive.display(),
+        draft.display(),
+        redactor.text(&screen::not_read(&failures)),
+    )))
+}

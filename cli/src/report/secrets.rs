@@ -1,0 +1,69 @@
+//! Reads the Secrets that a resource uses, only to remove their values from a report.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, stream};
+use serde_json::Value;
+
+use super::objects::Objects;
+use super::redactor::Redactor;
+use crate::status::fields::namespace;
+use crate::status::reader::{MAX_CONCURRENT_READS, Reader};
+use crate::status::snapshot::Snapshot;
+
+const SOURCE: &str = "Secrets (so logs and messages are redacted by pattern only)";
+
+pub(super) async fn redactor(
+    reader: &Reader<'_>,
+    snapshot: &Snapshot,
+    objects: &Objects,
+) -> Redactor {
+    let own_namespace = namespace(&snapshot.resource);
+    let (mut redactor, mut names) = (Redactor::default(), BTreeSet::new());
+    for object in objects.values().flatten().chain([&snapshot.resource]) {
+        redactor.learn_from(object);
+        if namespace(object) == own_namespace {
+            references(object, &mut names);
+        }
+    }
+    let reads = stream::iter(names).map(|name| {
+        reader.read(SOURCE, async move {
+            match reader.client.secret(own_namespace, name).await {
+                Err(error) if error.is_not_found() => Ok(Default::default()),
+                result => result,
+            }
+        })
+    });
+    let secrets: Vec<_> = reads.buffer_unordered(MAX_CONCURRENT_READS).collect().await;
+    for (_, value) in secrets.into_iter().flatten().flatten() {
+        redactor.learn_secret(&String::from_utf8_lossy(&value));
+    }
+    if let Some(token) = snapshot
+        .prometheus
+        .as_ref()
+        .and_then(|source| source.token.as_ref())
+    {
+        redactor.learn_secret(token);
+    }
+    redactor
+}
+
+/// The names of the Secrets in a spec, in volumes and in environment variables.
+fn references<'a>(value: &'a Value, names: &mut BTreeSet<&'a str>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| references(item, names)),
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                match key.as_str() {
+                    "metadata" => continue,
+                    "secret" | "secretRef" | "secretKeyRef" => names.extend(value["name"].as_str()),
+                    "secretName" | "urlSecret" => names.extend(value.as_str()),
+                    key if key.ends_with("SecretName") => names.extend(value.as_str()),
+                    _ => {}
+                }
+                references(value, names);
+            }
+        }
+        _ => {}
+    }
+}

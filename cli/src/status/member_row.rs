@@ -1,0 +1,157 @@
+//! What `quorate status` knows about one member.
+
+use std::fmt;
+
+use quorate_wire::{GroupStatus, MemberState, MemberStatus};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::fields::{items, name, text};
+
+/// How far a member is behind, in the unit of its replication protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "unit", content = "value", rename_all = "camelCase")]
+pub(crate) enum Lag {
+    Entries(u64),
+    Bytes(u64),
+    Partitions(u64),
+    Milliseconds(u64),
+}
+
+impl fmt::Display for Lag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Entries(1) => f.write_str("1 entry"),
+            Self::Entries(count) => write!(f, "{count} entries"),
+            Self::Bytes(count) => write!(f, "{count} B"),
+            Self::Partitions(1) => f.write_str("1 partition"),
+            Self::Partitions(count) => write!(f, "{count} partitions"),
+            Self::Milliseconds(count) => write!(f, "{count} ms"),
+        }
+    }
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct MemberRow {
+    pub name: String,
+    /// Whether the member answered. Otherwise its role and readiness are the last recorded ones.
+    pub reachable: bool,
+    pub ready: bool,
+    pub state: Option<String>,
+    pub role: Option<String>,
+    pub lag: Option<Lag>,
+    pub restarts: Option<u64>,
+    pub version: Option<String>,
+    pub node: Option<String>,
+    /// Kind-specific values, most important first.
+    #[serde(serialize_with = "as_map")]
+    pub details: Vec<(String, String)>,
+    pub problems: Vec<String>,
+    #[serde(skip)]
+    pub pod: Option<Value>,
+    #[serde(skip)]
+    pub status: Option<MemberStatus>,
+    #[serde(skip)]
+    pub metrics: Option<String>,
+}
+
+fn as_map<S: serde::Serializer>(pairs: &[(String, String)], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_map(pairs.iter().cloned())
+}
+
+impl MemberRow {
+    /// From the member's entry in the resource's status.
+    pub fn recorded(entry: &Value) -> Self {
+        Self {
+            name: text(&entry["name"]).to_owned(),
+            ready: entry["ready"] == true,
+            role: entry["role"].as_str().map(str::to_owned),
+            lag: entry["lag"].as_u64().map(Lag::Entries),
+            version: entry["version"].as_str().map(str::to_owned),
+            ..Self::default()
+        }
+    }
+
+    pub fn set_pod(&mut self, pod: Value) {
+        let status = &pod["status"];
+        // Container statuses are sorted by name, so an injected sidecar may come first.
+        let main = &pod["spec"]["containers"][0]["name"];
+        let container = items(&status["containerStatuses"])
+            .iter()
+            .find(|it| it["name"] == *main);
+        let container = container.unwrap_or(&Value::Null);
+        let condition = |kind: &str| {
+            let found = items(&status["conditions"])
+                .iter()
+                .find(|it| it["type"] == kind);
+            found.unwrap_or(&Value::Null)
+        };
+        let (waiting, scheduled) = (&container["state"]["waiting"], condition("PodScheduled"));
+        let states = [
+            &waiting["reason"],
+            &container["state"]["terminated"]["reason"],
+            &scheduled["reason"],
+            &status["reason"],
+            &status["phase"],
+        ];
+        let state = if pod["metadata"]["deletionTimestamp"].is_null() {
+            states
+                .into_iter()
+                .find_map(Value::as_str)
+                .unwrap_or("Pending")
+        } else {
+            "Terminating"
+        };
+        let messages = [waiting, scheduled].map(|it| it["message"].as_str().map(str::to_owned));
+        self.problems.extend(messages.into_iter().flatten());
+        self.name = name(&pod).to_owned();
+        self.state = Some(state.to_owned());
+        self.ready = condition("Ready")["status"] == "True";
+        self.restarts = container["restartCount"].as_u64();
+        self.node = pod["spec"]["nodeName"].as_str().map(str::to_owned);
+        self.pod = Some(pod);
+    }
+
+    pub fn set_status(&mut self, status: MemberStatus) {
+        self.reachable = true;
+        self.ready = status.ready;
+        self.version = Some(status.version.clone());
+        self.role = status
+            .groups
+            .first()
+            .map(|group| format!("{:?}", group.role));
+        self.lag = None;
+        for pair in status.summary.iter().filter(|pair| !pair.value.is_empty()) {
+            match pair.name.as_str() {
+                "role" => self.role = Some(pair.value.clone()),
+                // A partitioned follower reports no lag, so it is computed from all members.
+                "lag" => {}
+                _ => self.details.push((pair.name.clone(), pair.value.clone())),
+            }
+        }
+        // A member outside the metadata group stays `Empty` while it serves.
+        if status.state != MemberState::Running && !status.ready {
+            self.state = Some(format!("{:?}", status.state));
+            self.problems.extend(status.reason.clone());
+        }
+        let problems = status.problems.iter();
+        self.problems
+            .extend(problems.map(|it| format!("{}: {}", it.code, it.message)));
+        self.status = Some(status);
+    }
+
+    pub fn group(&self) -> Option<&GroupStatus> {
+        self.status.as_ref()?.groups.first()
+    }
+
+    pub fn kind_status<T: DeserializeOwned>(&self) -> Option<T> {
+        T::deserialize(self.status.as_ref()?.kind_status.as_ref()?).ok()
+    }
+
+    /// The value of an integer gauge without labels.
+    pub fn gauge(&self, metric: &str) -> Option<i64> {
+        let mut lines = self.metrics.as_ref()?.lines();
+        lines.find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse().ok())
+    }
+}

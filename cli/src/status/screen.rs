@@ -1,0 +1,270 @@
+//! The text output of `quorate status`.
+
+use jiff::Timestamp;
+use quorate_kind_clients::table::{age, lines};
+use serde_json::Value;
+
+use super::certificate::Certificate;
+use super::fields::{items, name, namespace, text};
+use super::member_row::MemberRow;
+use super::objectives::percent;
+use super::reader::ReadFailure;
+use super::snapshot::Snapshot;
+use crate::rollout::status_line;
+
+const MAX_ROWS: usize = 20;
+
+pub(crate) fn render(snapshot: &Snapshot) -> String {
+    let (resource, now) = (&snapshot.resource, snapshot.time);
+    let mut facts = conditions(resource, now);
+    facts.extend([
+        ("Rollout", status_line(&resource["status"])),
+        ("Last backup", backup(resource, now)),
+        (
+            "Certificate",
+            certificate(snapshot.certificate.as_ref(), now),
+        ),
+        ("Error budget", budget(snapshot)),
+        ("Alerts", alerts(snapshot)),
+    ]);
+    let mut screen = format!(
+        "{} {}/{}\n",
+        text(&resource["kind"]),
+        namespace(resource),
+        name(resource)
+    );
+    for (title, value) in facts {
+        screen += &format!("{:<15}{}\n", format!("{title}:"), indented(&value));
+    }
+    screen + "\n" + &members(&snapshot.members)
+}
+
+pub(crate) fn not_read(failures: &[ReadFailure]) -> String {
+    section("Could not read", failures.iter().map(ToString::to_string))
+}
+
+fn section(title: &str, entries: impl Iterator<Item = String>) -> String {
+    let body: String = entries
+        .map(|entry| format!("  {}\n", indented(&entry)))
+        .collect();
+    if body.is_empty() {
+        body
+    } else {
+        format!("\n{title}:\n{body}")
+    }
+}
+
+/// Indents the further lines of a message, such as a container's last output.
+fn indented(message: &str) -> String {
+    message.trim_end().replace('\n', "\n    ")
+}
+
+fn conditions(resource: &Value, now: Timestamp) -> Vec<(&str, String)> {
+    let status = &resource["status"];
+    let mut facts = Vec::new();
+    if status["observedGeneration"].as_i64() < resource["metadata"]["generation"].as_i64() {
+        facts.push((
+            "Warning",
+            "the operator has not observed the latest spec; check that it runs".into(),
+        ));
+    }
+    let (ready, others): (Vec<_>, Vec<_>) = items(&status["conditions"])
+        .iter()
+        .partition(|it| it["type"] == "Ready");
+    let mut shown = Vec::new();
+    for condition in ready
+        .into_iter()
+        .chain(others.into_iter().filter(|it| it["status"] == "True"))
+    {
+        let [kind, value, reason, message, since] =
+            ["type", "status", "reason", "message", "lastTransitionTime"]
+                .map(|it| text(&condition[it]));
+        let mut line = format!("{value} for {}, {reason}", age(since, now));
+        if !message.is_empty() && !shown.contains(&message) {
+            line += &format!(": {message}");
+            shown.push(message);
+        }
+        facts.push((kind, line));
+    }
+    facts
+}
+
+fn backup(resource: &Value, now: Timestamp) -> String {
+    let status = &resource["status"]["backup"];
+    let last = items(&status["backups"]).last();
+    let mut line = match last {
+        Some(last) => format!(
+            "{}, {} ago",
+            text(&last["name"]),
+            age(text(&last["time"]), now)
+        ),
+        None if resource["spec"]["backup"].is_null() => return "not configured".into(),
+        None => "none yet".into(),
+    };
+    for (flag, note) in [
+        ("suspect", " (suspect)"),
+        ("failedVerification", " (failed verification)"),
+    ] {
+        if last.is_some_and(|last| last[flag] == true) {
+            line += note;
+        }
+    }
+    for trigger in ["scheduled", "requested"] {
+        let operation = &status[trigger];
+        let Some(start) = operation["startTime"].as_str() else {
+            continue;
+        };
+        if operation["completionTime"].is_null() {
+            line += &format!("; a {trigger} operation has run for {}", age(start, now));
+        } else if let Some(error) = operation["error"].as_str()
+            && start >= text(&status["lastSuccessTime"])
+        {
+            line += &format!(
+                "; a {trigger} operation failed {} ago: {error}",
+                age(start, now)
+            );
+        }
+    }
+    line
+}
+
+fn certificate(certificate: Option<&Certificate>, now: Timestamp) -> String {
+    let Some(Certificate { not_after, source }) = certificate else {
+        return "none (no TLS)".into();
+    };
+    match *not_after {
+        None => "unknown".into(),
+        Some(end) if end <= now => format!(
+            "EXPIRED {} ago, at {end} ({source})",
+            age(&end.to_string(), now)
+        ),
+        Some(end) => format!(
+            "expires in {}, at {end} ({source})",
+            age(&now.to_string(), end)
+        ),
+    }
+}
+
+fn budget(snapshot: &Snapshot) -> String {
+    let recorded = snapshot.resource["status"]["budgetLeft"].as_str();
+    match (snapshot.objectives.budgets.as_deref(), recorded) {
+        (Some([worst, ..]), _) => {
+            format!(
+                "{} left (lowest: {} {})",
+                percent(worst.remaining),
+                worst.class,
+                worst.objective
+            )
+        }
+        (_, Some(recorded)) => format!("{recorded} left, as recorded by the operator"),
+        (Some([]), None) => "no requests recorded yet".into(),
+        (None, None) => "unknown".into(),
+    }
+}
+
+fn alerts(snapshot: &Snapshot) -> String {
+    match snapshot.objectives.alerts.as_deref() {
+        None => "unknown".into(),
+        Some([]) => "none firing".into(),
+        Some(alerts) => Vec::from_iter(alerts.iter().map(ToString::to_string)).join(", "),
+    }
+}
+
+fn members(members: &[MemberRow]) -> String {
+    if members.is_empty() {
+        return "No members found.\n".into();
+    }
+    let mut shown = Vec::from_iter(members);
+    if shown.len() > MAX_ROWS {
+        shown.sort_by_key(|it| {
+            (
+                it.ready,
+                it.reachable,
+                it.problems.is_empty(),
+                it.group().is_none(),
+            )
+        });
+        shown.truncate(MAX_ROWS);
+    }
+    let header = [
+        "MEMBER", "READY", "STATE", "ROLE", "LAG", "RESTARTS", "VERSION", "DETAILS",
+    ];
+    let mut table = vec![header.map(str::to_owned).to_vec()];
+    table.extend(shown.iter().copied().map(cells));
+    let mut screen = lines(&table);
+    if members.len() > MAX_ROWS {
+        screen += &format!("and {} more; -o json lists all\n", members.len() - MAX_ROWS);
+    }
+    let problems = shown.iter().flat_map(|member| {
+        member
+            .problems
+            .iter()
+            .map(|problem| format!("{}: {problem}", member.name))
+    });
+    screen + &section("Problems", problems)
+}
+
+fn cells(member: &MemberRow) -> Vec<String> {
+    fn cell(value: &Option<impl ToString>) -> String {
+        value.as_ref().map_or_else(String::new, ToString::to_string)
+    }
+    let details = if member.reachable {
+        Vec::from_iter(
+            member
+                .details
+                .iter()
+                .map(|(name, value)| format!("{name} {value}")),
+        )
+        .join(", ")
+    } else {
+        "NOT REACHED: last known values".into()
+    };
+    vec![
+        member.name.clone(),
+        member.ready.to_string(),
+        cell(&member.state),
+        cell(&member.role),
+        cell(&member.lag),
+        cell(&member.restarts),
+        cell(&member.version),
+        details,
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_long_table_keeps_the_unhealthy_members() {
+        let row = |n| MemberRow::recorded(&json!({ "name": format!("w-{n}"), "ready": n != 99 }));
+        let screen = members(&Vec::from_iter((0..100).map(row)));
+        assert!(
+            screen.contains("w-99 ") && screen.contains("and 80 more"),
+            "{screen}"
+        );
+    }
+
+    #[test]
+    fn a_failed_backup_is_shown_until_a_later_one_succeeds() {
+        let at = |hour: u8| format!("2026-01-01T0{hour}:00:00Z");
+        let line = |hour| {
+            let status = json!({
+                "lastSuccessTime": at(2),
+                "backups": [{ "name": "b", "time": at(2) }],
+                "scheduled": { "startTime": at(hour), "completionTime": at(hour), "error": "403" },
+            });
+            backup(
+                &json!({ "status": { "backup": status } }),
+                at(6).parse().unwrap(),
+            )
+        };
+        assert_eq!(line(1), "b, 4h ago");
+        assert_eq!(
+            line(3),
+            "b, 4h ago; a scheduled operation failed 3h ago: 403"
+        );
+    }
+}
