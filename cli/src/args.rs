@@ -5,40 +5,32 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::{OsStringValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use quorate_resource_client::LabelSelector;
 
-use super::{BackupArgs, JobsArgs, KafkaArgs, KvArgs, RebuildArgs};
+use super::{
+    BackupArgs, ConnectArgs, JobsArgs, KafkaArgs, KvArgs, LogsArgs, RebuildArgs, ReportArgs,
+    StatusArgs,
+};
 use crate::completion::CompletionArgs;
-use crate::label_selector::LabelSelector;
+use crate::host::HostArgs;
 use crate::template::Template;
 use crate::version::VersionArgs;
 use crate::wait::{WaitArgs, parse_timeout};
 
-/// Runs and manages Quorate resources on this machine.
+/// Runs and manages Quorate resources, on this machine or on Kubernetes.
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
     version,
-    after_help = "Examples:\n  quorate example        (lists the kinds)\n  quorate example cache | quorate up -f -"
+    after_help = "Examples:\n  quorate example        (lists the kinds)\n  quorate example cache | quorate up -f -\n  quorate get all\n  quorate status KIND/NAME"
 )]
 pub(crate) struct Quorate {
     #[command(flatten)]
-    pub state: StateArgs,
+    pub host: HostArgs,
     #[command(subcommand)]
     pub command: Command,
-}
-
-/// Selects the state folder.
-#[derive(Debug, Args)]
-pub(crate) struct StateArgs {
-    /// The state folder: objects, volumes, logs and the socket of the running `up`. Only the loopback addresses assigned to
-    /// each folder are recorded outside it, in /tmp/quorate-subnets.
-    /// [default: $XDG_STATE_HOME/quorate, else ~/.local/state/quorate]
-    #[arg(long, env = "QUORATE_STATE_DIR", global = true, value_name = "DIR",
-        // An empty value counts as unset, as with the XDG variables. The default path parser would reject it.
-        value_parser = OsStringValueParser::new().map(PathBuf::from))]
-    pub state_dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -48,9 +40,15 @@ pub(crate) enum Command {
     /// Members left running by a killed `up` are adopted, not restarted. The first Ctrl-C stops the members gracefully,
     /// and a second one kills them.
     #[command(
-        after_help = "Examples:\n  quorate example cache | quorate up -f -\n  quorate up -f mine.yaml --state-dir /tmp/mine --image raft:2=./next-build\n  quorate up -f mine.yaml --observe        (with dashboards and alerts)\n  quorate up        (runs the resources in the state folder)"
+        after_help = "Examples:\n  quorate example cache | quorate up -f -\n  quorate up -d -f mine.yaml        (in the background)\n  quorate up -f mine.yaml --state-dir /tmp/mine --image raft:2=./next-build\n  quorate up -f mine.yaml --observe        (with dashboards and alerts)\n  quorate up        (runs the resources in the state folder)"
     )]
     Up(UpArgs),
+    /// Stops the running `up` and its members, and keeps their data.
+    ///
+    /// It also stops members left running by a killed `up`. The members stop gracefully, and a
+    /// second `down` kills them.
+    #[command(after_help = "Example:\n  quorate down")]
+    Down,
     /// Prints an example resource of a kind, with every default in a comment.
     ///
     /// Without a kind, it lists the kinds.
@@ -58,7 +56,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate example\n  quorate example cache > mine.yaml\n  quorate example cache | quorate up -f -"
     )]
     Example(ExampleArgs),
-    /// Lists objects of the running `up`.
+    /// Lists objects.
     #[command(
         after_help = "Examples:\n  quorate get all\n  quorate get pods -o wide -w\n  quorate get pods -l app.kubernetes.io/instance=demo -o name\n  quorate get KIND NAME -o json\n  quorate get pod/NAME -o yaml\n  quorate get KIND NAME -o jsonpath='{.status.endpoints.client[0]}'"
     )]
@@ -66,6 +64,17 @@ pub(crate) enum Command {
     /// Shows the details of one object: spec, status, pods and events.
     #[command(after_help = "Example:\n  quorate describe KIND NAME")]
     Describe(ObjectArgs),
+    /// Shows a resource's roles, lag, rollout, last backup, certificate expiry and error budget.
+    #[command(after_help = "Example:\n  quorate status KIND/NAME")]
+    Status(StatusArgs),
+    /// Opens loopback ports to a resource, for clients such as redis-cli, kcat and curl.
+    #[command(
+        after_help = "Examples:\n  quorate connect cache/demo --port 6379\n  quorate connect cache/demo -- redis-cli get greeting\n  quorate connect KIND/NAME -- kcat -L"
+    )]
+    Connect(ConnectArgs),
+    /// Writes a support archive without secrets, and a postmortem draft.
+    #[command(after_help = "Example:\n  quorate report KIND/NAME --since 2h")]
+    Report(ReportArgs),
     /// Creates or updates resources from manifests.
     ///
     /// A field that a manifest omits is left unchanged, unless the previously applied manifest set it: then it is reset to its
@@ -77,7 +86,8 @@ pub(crate) enum Command {
     /// Shows what `apply` would do, without changing anything.
     ///
     /// Prints a diff of each object, which members would restart in which order and why, and which safety check would block a
-    /// step. The plan is a dry run of the operator against the running `up`, or against an empty state if none is running.
+    /// step. The plan is a dry run of the operator against the current objects. Locally, every
+    /// object is new if no `up` is running.
     #[command(after_help = "Example:\n  quorate plan -f mine.yaml")]
     Plan(PlanArgs),
     /// Sets the size of a resource, as `kubectl scale` does.
@@ -101,8 +111,8 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate delete KIND NAME\n  quorate delete pod NAME      (the pod is recreated)\n  quorate delete -f mine.yaml"
     )]
     Delete(DeleteArgs),
-    /// Prints a pod's log.
-    #[command(after_help = "Example:\n  quorate logs POD -f")]
+    /// Prints the log of a pod, or of all pods of a resource.
+    #[command(after_help = "Examples:\n  quorate logs POD -f\n  quorate logs KIND/NAME --tail 20")]
     Logs(LogsArgs),
     /// Inspects Kafka topics and consumer groups, and produces records.
     #[command(
@@ -120,14 +130,14 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate kv put config/mode fast\n  quorate kv get config/mode\n  quorate kv list config/\n  quorate kv watch --prefix config/"
     )]
     Kv(KvArgs),
-    /// Creates, lists and verifies backups, here or on Kubernetes.
+    /// Creates, lists and verifies backups.
     #[command(
-        after_help = "Examples:\n  quorate backup create KIND/NAME\n  quorate backup verify KIND/NAME --kubernetes\n  quorate backup list s3://BUCKET/PREFIX"
+        after_help = "Examples:\n  quorate backup create KIND/NAME\n  quorate backup verify KIND/NAME\n  quorate backup list s3://BUCKET/PREFIX"
     )]
     Backup(BackupArgs),
     /// Rebuilds a RaftCluster from one survivor, after most members are lost for good.
     Rebuild(RebuildArgs),
-    /// Injects faults into a resource of the running `up`.
+    /// Injects faults into a resource.
     #[command(
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"
     )]
@@ -138,7 +148,7 @@ pub(crate) enum Command {
     /// the demos. Each runs in a temporary state folder, which is kept only on failure.
     #[command(after_help = "Examples:\n  quorate demo\n  quorate demo KIND NAME --brief")]
     Demo(DemoArgs),
-    /// Prints the version of the CLI, and of `quorate up` if it is running.
+    /// Prints the version of the CLI, and of the server.
     #[command(after_help = "Example:\n  quorate version -o json")]
     Version(VersionArgs),
     /// Prints a shell completion script.
@@ -160,6 +170,17 @@ pub(crate) struct UpArgs {
     /// any, the resources of the state folder run.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
     pub files: Vec<PathBuf>,
+    /// Runs in the background until `quorate down`, and returns once every resource is ready.
+    /// The output goes to up.log in the state folder.
+    #[arg(short, long)]
+    pub detach: bool,
+    /// With --detach, exits with 1 if a resource is not ready after this long. The resources keep
+    /// running. Zero means no limit.
+    #[arg(long, value_name = "DURATION", default_value = "2m", requires = "detach", value_parser = parse_timeout)]
+    pub timeout: Duration,
+    /// Marks the background process that --detach starts.
+    #[arg(long, hide = true, requires = "detach")]
+    pub daemon: bool,
     /// Maps an image to a local binary; repeatable. Any other image runs the kind's own binary, which is looked up next to
     /// `quorate`, then on PATH.
     #[arg(long = "image", value_name = "NAME=PATH", value_parser = image_entry)]
@@ -208,9 +229,6 @@ pub(crate) struct GetArgs {
     /// Omits the header of tables.
     #[arg(long)]
     pub no_headers: bool,
-    /// The namespace.
-    #[arg(short, long, default_value = "default")]
-    pub namespace: String,
     /// Lists objects in all namespaces.
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
@@ -295,9 +313,6 @@ pub(crate) struct ObjectArgs {
     pub kind: String,
     /// The object's name, unless given as KIND/NAME.
     pub name: Option<String>,
-    /// The namespace.
-    #[arg(short, long, default_value = "default")]
-    pub namespace: String,
 }
 
 #[derive(Debug, Args)]
@@ -345,9 +360,6 @@ pub(crate) struct ScaleArgs {
         allow_negative_numbers = true
     )]
     pub replicas: i64,
-    /// The namespace.
-    #[arg(short, long, default_value = "default")]
-    pub namespace: String,
 }
 
 #[derive(Debug, Args)]
@@ -397,27 +409,9 @@ pub(crate) struct DeleteArgs {
     /// Selects objects by label, such as app=a,tier!=b.
     #[arg(short = 'l', long, conflicts_with = "files")]
     pub selector: Option<LabelSelector>,
-    /// The namespace.
-    #[arg(short, long, default_value = "default")]
-    pub namespace: String,
     /// Returns without waiting until the object is gone.
     #[arg(long)]
     pub no_wait: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct LogsArgs {
-    /// The pod.
-    pub pod: String,
-    /// Streams new log lines.
-    #[arg(short, long)]
-    pub follow: bool,
-    /// Prints only this many of the last lines.
-    #[arg(long, value_name = "LINES")]
-    pub tail: Option<usize>,
-    /// The namespace.
-    #[arg(short, long, default_value = "default")]
-    pub namespace: String,
 }
 
 #[derive(Debug, Args)]
@@ -441,11 +435,15 @@ EOF";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChaosCommand {
-    /// Runs a Chaos Mesh experiment on local members, and reports how the resource reacted.
+    /// Runs a Chaos Mesh experiment, and reports how the resource reacted.
     ///
-    /// Members can be killed, paused or partitioned (needs root). Disk faults need `up --chaos`. The command waits until the
-    /// resource is Ready before and after the fault, and exits with 1 if an expected condition is not observed. With
-    /// `up --observe` it also reports the alerts that fired. Ctrl-C removes the fault.
+    /// The command waits until the resource is Ready before and after the fault. It exits with 1 if
+    /// the fault is not injected or an expected condition is not observed. Ctrl-C removes the fault.
+    /// `-n` replaces the namespace in the file.
+    ///
+    /// On Kubernetes, Chaos Mesh must be installed. Local members can be killed, paused or
+    /// partitioned (needs root), and disk faults need `up --chaos`. With `up --observe` the command
+    /// also reports the alerts that fired.
     #[command(after_help = CHAOS_RUN_EXAMPLE)]
     Run(ChaosRunArgs),
 }

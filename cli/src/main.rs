@@ -8,24 +8,33 @@ mod chaos;
 mod cluster_resource;
 mod commit_log;
 mod completion;
+mod connect;
 mod demo;
 mod describe;
+mod detach;
+mod down;
 mod example;
 mod fault_journal;
 mod get;
+mod hints;
+mod host;
+mod invocation;
 mod job_queue;
 mod jsonpath;
 mod keyboard;
-mod label_selector;
 mod live;
+mod logs;
 mod manifest;
 mod observe;
 mod output;
+mod parse;
 mod plan;
 mod raft_cluster;
+mod report;
 mod rollout;
 mod selection;
 mod serialize;
+mod status;
 mod tally;
 mod template;
 mod up;
@@ -35,20 +44,29 @@ mod watch;
 
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context;
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 use quorate_kind_clients::table::printable;
-use quorate_local::{Control, StateDir, default_state_dir, exec_member};
+use quorate_local::exec_member;
 
-use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
+use crate::args::{Command, DryRun, Quorate};
 use backup::{BackupArgs, backup};
 use commit_log::{KafkaArgs, kafka};
+use connect::{ConnectArgs, connect};
 use job_queue::{JobsArgs, jobs};
+use logs::{LogsArgs, logs};
 use raft_cluster::{KvArgs, RebuildArgs, kv, rebuild};
+use report::{ReportArgs, report};
+use status::{StatusArgs, status};
+
+/// Limits how long a blocking task, such as a stuck DNS lookup, can delay the exit.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    let quorate = Quorate::parse();
+    let quorate = parse::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    quorate.host.invocation().set();
     if let Command::Launch { folder } = &quorate.command {
         // Before any thread exists, because this process is about to exec the member.
         let (code, message) = exec_member(folder);
@@ -77,82 +95,47 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
         .enable_all()
         .build()
         .context("cannot start the runtime")?;
-    let state = quorate.state;
-    runtime.block_on(async {
-        match quorate.command {
-            Command::Up(args) => up::up(&state, args).await,
-            Command::Example(args) => example::example(&args),
-            Command::Get(args) => get::get(&control(&state)?, args).await,
-            Command::Describe(args) => describe::describe(&control(&state)?, args).await,
-            Command::Apply(args) if args.dry_run == DryRun::Client => {
-                change::apply(optional_control(&state)?.as_ref(), &args).await
-            }
-            Command::Apply(args) => change::apply(Some(&control(&state)?), &args).await,
-            Command::Plan(args) => plan::plan(optional_control(&state)?.as_ref(), &args).await,
-            Command::Scale(args) => change::scale(&control(&state)?, &args).await,
-            Command::Rollout(args) => rollout::rollout(&control(&state)?, args).await,
-            Command::Wait(args) => wait::wait(&control(&state)?, &args).await,
-            Command::Delete(args) => change::delete(&control(&state)?, &args).await,
-            Command::Logs(args) => logs(&control(&state)?, &args).await,
-            Command::Kafka(args) => kafka(control(&state), args).await,
-            Command::Jobs(args) => jobs(control(&state), args).await,
-            Command::Kv(args) => kv(control(&state), args).await,
-            Command::Backup(args) => backup(control(&state), args).await,
-            Command::Rebuild(args) => rebuild(control(&state), args).await,
-            Command::Chaos(args) => chaos::chaos(&control(&state)?, args).await,
-            Command::Demo(args) => demo::demo(args).await,
-            Command::Version(args) => version::version(|| optional_control(&state), &args).await,
-            Command::Completion(args) => completion::completion(&args, &Quorate::command()),
-            Command::Launch { .. } => Ok(()),
+    let result = runtime.block_on(Box::pin(dispatch(quorate)));
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    result
+}
+
+async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
+    match command {
+        Command::Up(args) if args.detach && !args.daemon => {
+            detach::spawn(&host.state_path()?, &args.files).await
         }
-    })
-}
-
-/// The state folder selected by the flags and the environment.
-fn state_path(state: &StateArgs) -> anyhow::Result<std::path::PathBuf> {
-    match state
-        .state_dir
-        .as_ref()
-        .filter(|path| !path.as_os_str().is_empty())
-    {
-        Some(path) => Ok(path.clone()),
-        None => Ok(default_state_dir(
-            std::env::var_os("XDG_STATE_HOME").as_deref(),
-            std::env::var_os("HOME").as_deref(),
-        )?),
+        Command::Up(args) => up::up(&host.state_path()?, args).await,
+        Command::Down => down::down(&host.state_path()?).await,
+        Command::Example(args) => example::example(&args),
+        Command::Get(args) => get::get(&host.client().await?, args).await,
+        Command::Describe(args) => describe::describe(&host.client().await?, args).await,
+        Command::Status(args) => status(&host.client().await?, args).await,
+        Command::Connect(args) => connect(&host.client().await?, args).await,
+        Command::Report(args) => report(&host.client().await?, args).await,
+        Command::Apply(args) if args.dry_run == DryRun::Client => {
+            change::apply(host.optional_client().await?.as_ref(), &args).await
+        }
+        Command::Apply(args) => change::apply(Some(&host.client().await?), &args).await,
+        Command::Plan(args) => plan::plan(host.optional_client().await?.as_ref(), &args).await,
+        Command::Scale(args) => change::scale(&host.client().await?, &args).await,
+        Command::Rollout(args) => rollout::rollout(&host.client().await?, args).await,
+        Command::Wait(args) => wait::wait(&host.client().await?, &args).await,
+        Command::Delete(args) => change::delete(&host.client().await?, &args).await,
+        Command::Logs(args) => logs(&host.client().await?, args).await,
+        Command::Kafka(args) => kafka(host.client().await, args).await,
+        Command::Jobs(args) => jobs(host.client().await, args).await,
+        Command::Kv(args) => kv(host.client().await, args).await,
+        Command::Backup(args) => backup(host.client().await, args).await,
+        Command::Rebuild(args) => rebuild(host.client().await, args).await,
+        Command::Chaos(args) => chaos::chaos(&host.client().await?, args).await,
+        Command::Demo(args) => demo::demo(args).await,
+        Command::Version(args) => version::version(host.optional_client(), &args).await,
+        Command::Completion(args) => completion::completion(&args, &Quorate::command()),
+        Command::Launch { .. } => Ok(()),
     }
-}
-
-/// A client of the state folder's `up`. It first removes faults left by a killed `chaos run`.
-fn control(state: &StateArgs) -> anyhow::Result<Control> {
-    let path = state_path(state)?;
-    if !path.exists() {
-        return Err(quorate_local::ControlError::NotRunning(path).into());
-    }
-    let dir = StateDir::existing(&path)?;
-    for text in fault_journal::revert_abandoned(&dir.faults()) {
-        warn(&text);
-    }
-    Ok(Control::new(dir, warn))
-}
-
-/// `None` if the state folder does not exist.
-fn optional_control(state: &StateArgs) -> anyhow::Result<Option<Control>> {
-    state_path(state)?
-        .exists()
-        .then(|| control(state))
-        .transpose()
 }
 
 fn warn(text: &str) {
-    let _ = writeln!(std::io::stderr(), "Warning: {text}");
-}
-
-async fn logs(control: &Control, args: &LogsArgs) -> anyhow::Result<()> {
-    let pod = args.pod.strip_prefix("pod/").unwrap_or(&args.pod);
-    let mut out = std::io::stdout();
-    let write = |chunk: &[u8]| out.write_all(chunk).and_then(|()| out.flush());
-    Ok(control
-        .logs(&args.namespace, pod, args.tail, args.follow, write)
-        .await?)
+    let _ = writeln!(std::io::stderr(), "Warning: {}", printable(text));
 }

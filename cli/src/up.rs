@@ -1,7 +1,6 @@
 //! `quorate up`: runs resources as local processes until it is stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -9,19 +8,19 @@ use anyhow::{Context, bail, ensure};
 use quorate_faults::{FaultFs, unmount_if_stale};
 use quorate_kind_clients::status::is_ready;
 use quorate_local::{
-    Images, Node, Notice, Options, ResourceType, RunMode, StateDir, Up, member_rows, resource_rows,
+    Images, Node, Notice, Options, ResourceRow, RunMode, StateDir, Up, member_rows, resource_rows,
 };
-use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::MissedTickBehavior;
 
-use crate::args::{StateArgs, UpArgs};
+use crate::args::UpArgs;
+use crate::detach::{INCOMPLETE, STARTED};
 use crate::fault_journal::revert_abandoned;
+use crate::hints::{namespace_flag, next_steps, path_hint, state_dir_flag};
 use crate::keyboard::{HELP, Key, Keyboard};
 use crate::live::Screen;
 use crate::manifest::{self, Manifest};
 use crate::observe::{self, Observer};
-use crate::state_path;
 use crate::tally::{shorten, summary};
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
@@ -29,7 +28,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 /// group soon elects a leader without it.
 const START_FAILURE_GRACE: Duration = Duration::from_secs(5);
 
-pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
+pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
     let Manifest {
         documents, errors, ..
     } = manifest::read(&args.files)?.warn();
@@ -38,9 +37,13 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
         "{}",
         summary(&errors)
     );
+    if args.daemon {
+        // After reading the manifests, so that Ctrl-C ends a daemon that waits for its input.
+        rustix::process::setsid().context("cannot detach from the terminal")?;
+    }
     let images = images(args.images)?;
     args.observe.map_or(Ok(()), observe::check)?;
-    let dir = StateDir::create(&state_path(state)?)?;
+    let dir = StateDir::create(state)?;
     let lock = dir.lock()?;
     // Dropped after the members stop, because their files are on this mount.
     let _disks = mount_fault_fs(&dir.volumes(), args.chaos)?;
@@ -122,6 +125,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             screen.step(&shorten(&notice.text));
         }
     };
+    let mut detaching_since = args.daemon.then(Instant::now);
     let failed = loop {
         tokio::select! {
             Some(notice) = notices.recv() => show_notice(&mut screen, &notice),
@@ -130,7 +134,14 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
                     break Some(words);
                 }
                 screen.show(resource_rows(up.node()), member_rows(up.node()));
+                let resources = resource_rows(up.node());
                 start.announce_ready(up.node(), &mut screen);
+                if let Some(since) = detaching_since
+                    && let Some(line) = startup_result(&resources, &refused, since, args.timeout)
+                {
+                    screen.say(&line);
+                    detaching_since = None;
+                }
                 for words in revert_abandoned(&faults_dir) {
                     if reported.insert(words.clone()) {
                         screen.say(&words);
@@ -181,6 +192,30 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             Ok(())
         }
     }
+}
+
+/// The log line that `up --detach` waits for, once startup has succeeded or timed out.
+fn startup_result(
+    resources: &[ResourceRow],
+    refused: &[String],
+    since: Instant,
+    timeout: Duration,
+) -> Option<String> {
+    let unready = resources.iter().filter(|row| !row.ready).map(|row| {
+        let label = format!("{}{}", row.resource, namespace_flag(&row.namespace));
+        format!("{label} is not ready after {timeout:?}: {}", row.message)
+    });
+    let mut failures: Vec<_> = unready.collect();
+    if !failures.is_empty() && (timeout.is_zero() || since.elapsed() < timeout) {
+        return None;
+    }
+    if !refused.is_empty() {
+        failures.push(format!("some documents were refused: {}", summary(refused)));
+    }
+    if failures.is_empty() {
+        return Some(STARTED.to_owned());
+    }
+    Some(INCOMPLETE.to_owned() + &failures.join("; ").replace('\n', "; "))
 }
 
 /// Resolves images to binaries: by this table, then next to this executable, then on PATH.
@@ -277,159 +312,5 @@ impl Startup {
             (Some(_), Some(_)) => {}
         }
         None
-    }
-}
-
-/// The flag that selects this namespace.
-fn namespace_flag(namespace: &str) -> String {
-    match namespace {
-        "default" => String::new(),
-        other => format!(" -n {other}"),
-    }
-}
-
-/// The flag that selects this state folder from any directory. Empty for the default folder.
-fn state_dir_flag(dir: &StateDir) -> String {
-    let default =
-        state_path(&StateArgs { state_dir: None }).and_then(|path| Ok(path.canonicalize()?));
-    match default {
-        Ok(default) if default == dir.root() => String::new(),
-        _ => format!(" --state-dir {}", quoted(dir.root())),
-    }
-}
-
-/// The shell command that puts this executable on PATH, unless it is already found there.
-fn path_hint(executable: &Path, path: OsString) -> Option<String> {
-    let found = std::env::split_paths(&path)
-        .map(|folder| folder.join("quorate"))
-        .find(|file| file.is_file())
-        .and_then(|file| file.canonicalize().ok());
-    if found.is_some() && found == executable.canonicalize().ok() {
-        return None;
-    }
-    let folder = quoted(executable.parent()?);
-    Some(format!("export PATH={folder}:\"$PATH\""))
-}
-
-/// Quotes a path for a shell.
-fn quoted(path: &Path) -> String {
-    let path = path.display().to_string();
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+".contains(c);
-    match path.chars().all(is_plain) {
-        true => path,
-        false => format!("'{}'", path.replace('\'', r"'\''")),
-    }
-}
-
-fn next_steps(
-    resource_type: &ResourceType,
-    resource: &Value,
-    folder: &str,
-    path: Option<&str>,
-) -> Vec<String> {
-    let [namespace, name] =
-        ["namespace", "name"].map(|field| resource["metadata"][field].as_str().unwrap_or_default());
-    let flag = namespace_flag(namespace) + folder;
-    let Some(endpoint) = resource["status"]["endpoints"]["client"][0].as_str() else {
-        return Vec::new();
-    };
-    let mut lines = vec!["try, in another terminal:".to_owned()];
-    lines.extend(path.map(|command| format!("  {command}")));
-    if let Some(secret) = resource_type.certificates(resource) {
-        lines.push(format!(
-            r#"  quorate get secret {secret}{flag} -o json | sed -n 's/.*"ca.crt": "\(.*\)".*/\1/p' | base64 -d > ca.crt"#
-        ));
-    }
-    lines.extend(
-        resource_type
-            .example_commands(resource, endpoint)
-            .into_iter()
-            .map(|command| match command.strip_prefix("quorate ") {
-                Some(arguments) => format!("  quorate{folder} {arguments}"),
-                None => {
-                    format!("  {command}").replace("$(quorate ", &format!("$(quorate{folder} "))
-                }
-            }),
-    );
-    lines.push(format!(
-        "  quorate get {} {name}{flag} -o yaml",
-        resource_type.singular
-    ));
-    lines.push(format!(
-        "  quorate scale {}/{name}{flag} --replicas N",
-        resource_type.singular
-    ));
-    lines
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn a_path_hint_is_printed_only_when_needed() {
-        let temp = tempfile::tempdir().unwrap();
-        let folder = |name: &str| {
-            let folder = temp.path().join(name);
-            std::fs::create_dir_all(&folder).unwrap();
-            let file = folder.join("quorate");
-            std::fs::write(&file, "").unwrap();
-            std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
-            folder
-        };
-        let (ours, other) = (folder("it's ours"), folder("other"));
-        let hint_for = |path: &[&PathBuf]| {
-            path_hint(&ours.join("quorate"), std::env::join_paths(path).unwrap())
-        };
-        assert_eq!(hint_for(&[&ours, &other]), None);
-        for path in [&[&other, &ours][..], &[]] {
-            let command = hint_for(path).unwrap() + "; command -v quorate";
-            let shell = std::process::Command::new("/bin/sh")
-                .args(["-c", &command])
-                .env("PATH", std::env::join_paths(path).unwrap())
-                .output()
-                .unwrap();
-            let found = String::from_utf8(shell.stdout).unwrap();
-            assert_eq!(found.trim(), ours.join("quorate").to_str().unwrap());
-        }
-    }
-
-    #[test]
-    fn next_steps_include_the_namespace() {
-        let resource_type = quorate_local::resource_types()
-            .iter()
-            .find(|resource_type| resource_type.custom.is_some());
-        let steps = |namespace: &str| {
-            let resource_type = resource_type.unwrap();
-            let resource = json!({
-                "apiVersion": resource_type.api_version, "kind": resource_type.kind,
-                "metadata": { "name": "a", "namespace": namespace },
-                "spec": {},
-                "status": { "endpoints": { "client": ["http://127.0.0.2:7070"] } },
-            });
-            next_steps(
-                resource_type,
-                &resource,
-                " --state-dir /s",
-                Some("export PATH=x"),
-            )
-            .join("\n")
-        };
-        assert!(!steps("default").contains(" -n "));
-        assert!(steps("default").contains(" a --state-dir /s -o yaml"));
-        assert!(steps("default").contains("\n  export PATH=x\n"));
-        let elsewhere = steps("elsewhere");
-        assert!(
-            elsewhere.contains(" a -n elsewhere --state-dir /s -o yaml"),
-            "{elsewhere}"
-        );
-        assert!(
-            elsewhere.contains("/a -n elsewhere --state-dir /s --replicas"),
-            "{elsewhere}"
-        );
-        assert!(elsewhere.contains("127.0.0.2"), "{elsewhere}");
     }
 }

@@ -4,10 +4,13 @@
 
 mod commands;
 mod delete;
+mod detach;
 mod failures;
 mod fixture;
 mod folders;
 mod keys;
+mod kubeconfig;
 mod kubectl;
+mod logs;
 mod manifests;
 mod supervision;

@@ -11,6 +11,9 @@ use crate::tool;
 /// The package that holds every shipped binary.
 pub const PACKAGE: &str = "quorate-cli";
 
+/// The kubectl plugin, a launcher of `quorate`.
+pub const PLUGIN: &str = "kubectl-quorate";
+
 /// The image name that the examples use.
 pub const IMAGE: &str = "quorate.local/quorate:dev";
 
@@ -86,7 +89,7 @@ mod tests {
     fn the_cli_the_operator_and_every_kind_are_shipped_and_nothing_else() {
         let kinds = quorate_plan::kinds().iter();
         let members = kinds.map(|kind| format!("quorate-{}", kind.kind_names().app));
-        let others = ["quorate", "quorate-operator"].map(str::to_owned);
+        let others = [PLUGIN, "quorate", "quorate-operator"].map(str::to_owned);
         let mut expected: Vec<_> = members.chain(others).collect();
         expected.sort();
         assert_eq!(binaries(&workspace().unwrap()).unwrap(), expected);

@@ -16,6 +16,11 @@ use crate::shipped;
 pub fn entries(workspace: &Metadata, folder: &Path) -> Result<Vec<String>> {
     let mut entries = Vec::new();
     for binary in shipped::binaries(workspace)? {
+        if binary == shipped::PLUGIN {
+            // Its commands and flags are those of `quorate`.
+            entries.push(format!("command {binary}"));
+            continue;
+        }
         entries.extend(of_command(&folder.join(&binary), &[&binary])?);
     }
     let output = run(&folder.join("quorate"), &["demo"])?;
