@@ -1,5 +1,6 @@
 //! Test fixture: the Kubernetes cluster of `cargo xtask cluster`, with kubectl and helm.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write;
 use std::net::Ipv4Addr;
@@ -155,12 +156,7 @@ impl RunningCluster {
     pub fn up_with(options: &[&str]) -> Result<Self> {
         let it = match external_loader() {
             None => Self::start(options)?,
-            Some(_) => {
-                let kubeconfig = std::env::var_os("KUBECONFIG");
-                let kubeconfig =
-                    kubeconfig.with_context(|| format!("{LOAD} is set, KUBECONFIG is not"))?;
-                Self(Cluster::at(kubeconfig.into(), String::new())?)
-            }
+            Some(_) => Self(Cluster::external()?),
         };
         // Check before installing anything, because the tests delete everything of Quorate at the end.
         let kinds = it.kubectl(&["api-resources", "-o", "name"])?;
@@ -188,6 +184,13 @@ impl RunningCluster {
 }
 
 impl Cluster {
+    /// The cluster that KUBECONFIG names.
+    pub fn external() -> Result<Self> {
+        let kubeconfig = std::env::var_os("KUBECONFIG");
+        let kubeconfig = kubeconfig.with_context(|| format!("{LOAD} is set, KUBECONFIG is not"))?;
+        Self::at(kubeconfig.into(), String::new())
+    }
+
     fn at(kubeconfig: PathBuf, tools: String) -> Result<Self> {
         Ok(Self {
             api: ApiClient::new(&kubeconfig)?,
@@ -289,12 +292,26 @@ impl Cluster {
         self.tool("kubectl", arguments)
     }
 
-    fn tool(&self, name: &str, arguments: &[&str]) -> Command {
+    /// `quorate -k`, in this namespace.
+    pub fn quorate(&self, arguments: &[&str]) -> Command {
+        self.tool("quorate", &[&["-k"], arguments].concat())
+    }
+
+    /// KUBECONFIG, and a PATH with kubectl, helm and the binaries under test.
+    pub fn environment(&self) -> Vec<(OsString, OsString)> {
+        let built = Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("");
         let path = std::env::var("PATH").unwrap_or_default();
+        let path = format!("{}:{}{path}", built.display(), self.tools);
+        vec![
+            ("PATH".into(), path.into()),
+            ("KUBECONFIG".into(), self.kubeconfig.clone().into()),
+        ]
+    }
+
+    fn tool(&self, name: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(name);
         command
-            .env("PATH", format!("{}{path}", self.tools))
-            .env("KUBECONFIG", &self.kubeconfig)
+            .envs(self.environment())
             .args(["-n", &self.namespace])
             .args(arguments);
         command

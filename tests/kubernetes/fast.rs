@@ -9,9 +9,11 @@ use crate::cache;
 use crate::charts::check_charts_match_manifests;
 use crate::client_listener;
 use crate::cluster::{RunningCluster, external_loader, lock_machine, skipped};
+use crate::command_table;
 use crate::commit_log;
 use crate::experiments::install_chaos_mesh;
 use crate::geo_store;
+use crate::gitops;
 use crate::images::check_image;
 use crate::install::{Tier, install_crds, install_operator_chart, uninstall_all, upgrade_operator};
 use crate::job_queue;
@@ -64,6 +66,15 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     let limiter = stage("a RateLimiter serves", || rate_limiter::start(&cluster))?;
     let log = stage("a CommitLog serves", || commit_log::start(&cluster))?;
     let geo = stage("a GeoStore serves", || geo_store::start(&cluster))?;
+    stage("kubectl quorate", || {
+        let raft = cluster.within(raft_cluster::NAMESPACE);
+        command_table::check_running(&raft, "raftcluster")?;
+        command_table::check_restricted_user(&raft)?;
+        for fixture in [&cache, &limiter, &log, &geo] {
+            command_table::check_running(&fixture.resource.cluster, fixture.resource.kind)?;
+        }
+        Ok(())
+    })?;
     for fixture in [cache, limiter, log, geo] {
         targets.push(Box::new(fixture));
     }
@@ -99,6 +110,12 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         small.push((
             "passwords and traces",
             Box::new(|| client_listener::check(&cluster)),
+        ));
+    }
+    if !skipped("commands that change a resource: one needs Chaos Mesh") {
+        small.push((
+            "commands that change a resource",
+            Box::new(|| command_table::check_lifecycles(&cluster)),
         ));
     }
     in_parallel(small)?;
@@ -142,6 +159,10 @@ fn without_an_operator<'a>(cluster: &'a RunningCluster, web: Option<&'a Web>) ->
         (
             "charts",
             Box::new(move || check_charts_match_manifests(cluster)),
+        ),
+        (
+            "GitOps",
+            Box::new(move || gitops::check_without_operator(cluster)),
         ),
         ("experiments", Box::new(move || install_chaos_mesh(cluster))),
     ];

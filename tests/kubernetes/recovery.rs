@@ -1,6 +1,5 @@
 //! Kubernetes tests of issued certificates, backup and restore, and the rebuild after a quorum loss.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -44,16 +43,10 @@ fn apply(cluster: &Cluster, name: &'static str, mut spec: Value) -> Result<Resou
 
 /// Runs the CLI with kubectl's environment.
 fn quorate(cluster: &Cluster, arguments: &str) -> Result<String> {
-    let (kubectl, mut command) = (cluster.command(&[]), Command::new("timeout"));
+    let mut command = Command::new("timeout");
     command
-        .arg("240")
-        .arg(Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("quorate"));
-    command
-        .envs(
-            kubectl
-                .get_envs()
-                .filter_map(|(name, value)| Some((name, value?))),
-        )
+        .envs(cluster.environment())
+        .args(["240", "quorate"])
         .args(arguments.split(' '));
     Ok(run(command)?.trim().into())
 }

@@ -7,8 +7,13 @@ mod adoption;
 mod backup;
 mod cache;
 mod client_listener;
+mod command_table;
+#[path = "../commands/mod.rs"]
+mod commands;
 mod commit_log;
+mod connect;
 mod demonstrations;
+mod diagnostics;
 mod geo_store;
 mod install;
 mod invalid_spec;

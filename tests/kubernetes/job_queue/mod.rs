@@ -187,6 +187,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     if !crate::cluster::skipped("jobs are submitted at pod addresses") {
         run_checks(&demo, &FAST_CHECKS)?;
     }
+    crate::command_table::check_running(&demo.cluster, demo.kind)?;
     check_removed_tenant(&demo)?;
     Box::new(with_load(demo)?).finish()
 }

@@ -1,0 +1,30 @@
+# shellcheck shell=bash
+# The functions that rows of the command table use.
+set -euo pipefail
+
+quorate() { command $CLI "$@"; }
+
+ready() { quorate wait "$R" --for=condition=Ready --timeout=3m; }
+
+# manifest KIND SPEC: prints a manifest of $R.
+manifest() {
+  echo "{apiVersion: quorate.dev/v1alpha1, kind: $1, metadata: {name: ${R#*/}}, spec: $2}"
+}
+
+# Prints a manifest of $R as it runs.
+live_manifest() {
+  local kind spec
+  read -r kind spec <<<"$(quorate get "$R" -o jsonpath='{.kind} {.spec}')"
+  manifest "$kind" "$spec"
+}
+
+# Prints an experiment that kills a member of $R.
+pod_kill() {
+  echo "{apiVersion: chaos-mesh.org/v1alpha1, kind: PodChaos, spec: {action: pod-kill, mode: one,
+    selector: {labelSelectors: {app.kubernetes.io/instance: ${R#*/}}}}}"
+}
+
+# connect_curl PATH: sends a GET request to $R through `connect`.
+connect_curl() {
+  quorate connect "$R" -- sh -c 'curl -fsSL -K "$QUORATE_CURL_CONFIG" "$QUORATE_URL$0"' "$1"
+}

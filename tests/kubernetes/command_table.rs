@@ -1,0 +1,110 @@
+//! Runs the command table through `kubectl quorate`, and checks the errors of a user with few
+//! permissions.
+
+use anyhow::Result;
+use serde_json::json;
+
+use crate::cluster::Cluster;
+use crate::commands::runner::Row::{self, Fails, Prints};
+use crate::commands::runner::Runner;
+use crate::commands::table;
+use crate::stages::{Scenario, in_parallel};
+
+/// Each row runs as a ServiceAccount, in the namespace of its context.
+const RESTRICTED: &[Row] = &[
+    Prints("quorate get $R", "demo"),
+    Prints("quorate describe $R", "demo-rcl-0"),
+    Prints(
+        "quorate status $R --timeout 1m 2>&1",
+        "missing permission: *pods/portforward",
+    ),
+    Fails(
+        "quorate get $R -n default",
+        "missing permission: get raftclusters*in namespace default",
+    ),
+    Fails("quorate get secrets", "missing permission: list secrets"),
+    Fails("quorate logs $R", "missing permission: get pods/log"),
+    Fails(
+        "quorate rollout restart $R",
+        "missing permission: patch raftclusters",
+    ),
+    Fails("live_manifest | quorate plan -f -", "missing permission: "),
+    Fails(
+        "quorate kv get key",
+        "missing permission: *pods/portforward",
+    ),
+    Fails(
+        "quorate connect $R",
+        "missing permission: *pods/portforward",
+    ),
+    Fails("quorate up", "does not apply to Kubernetes"),
+];
+
+fn runner(cluster: &Cluster) -> Runner {
+    Runner {
+        cli: format!("kubectl quorate -n {}", cluster.namespace),
+        environment: cluster.environment(),
+    }
+}
+
+/// Runs the rows for the resource `demo` of this kind.
+pub fn check_running(cluster: &Cluster, kind: &str) -> Result<()> {
+    runner(cluster).run(&format!("{kind}/demo"), table::of_running(kind))
+}
+
+/// Runs the rows that create their own resources.
+pub fn check_lifecycles(cluster: &Cluster) -> Result<()> {
+    let cluster = cluster.create_namespace("commands")?;
+    cluster.apply(&json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" },
+        "spec": {
+            "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
+        },
+    }))?;
+    let runner = &runner(&cluster);
+    let scenarios = table::LIFECYCLES.map(|(resource, rows)| -> Scenario<'_> {
+        (resource, Box::new(move || runner.run(resource, rows)))
+    });
+    in_parallel(scenarios.into())
+}
+
+/// Uses the RaftCluster `demo` as a user who may only read it and its pods.
+pub fn check_restricted_user(cluster: &Cluster) -> Result<()> {
+    let namespace = &cluster.namespace;
+    let kubectl = |line: &str| cluster.kubectl(&Vec::from_iter(line.split(' ')));
+    kubectl("create serviceaccount viewer")?;
+    kubectl("create role viewer --verb=get,list --resource=raftclusters,pods")?;
+    kubectl(&format!(
+        "create rolebinding viewer --role=viewer --serviceaccount={namespace}:viewer"
+    ))?;
+    let token = kubectl("create token viewer")?;
+    let server = kubectl("config view --minify -o jsonpath={.clusters[0].name}")?;
+    let context = json!({ "cluster": server, "user": "viewer", "namespace": namespace });
+    let kubeconfig = json!({
+        "apiVersion": "v1", "kind": "Config",
+        "users": [{ "name": "viewer", "user": { "token": token.trim() } }],
+        "contexts": [{ "name": "viewer", "context": context }],
+    });
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, kubeconfig.to_string())?;
+    let files = std::env::join_paths([cluster.kubeconfig.as_path(), file.path()])?;
+    let runner = Runner {
+        cli: "kubectl quorate --context viewer".into(),
+        environment: [cluster.environment(), vec![("KUBECONFIG".into(), files)]].concat(),
+    };
+    runner.run("raftcluster/demo", RESTRICTED)
+}
+
+#[test]
+#[ignore = "TEMPORARY"]
+fn by_hand() -> Result<()> {
+    let cluster = Cluster::external()?.within(&std::env::var("NS")?);
+    for part in std::env::var("PARTS")?.split(' ') {
+        let _ = crate::stages::stage(part, || match part {
+            "life" => check_lifecycles(&cluster),
+            "user" => check_restricted_user(&cluster),
+            kind => check_running(&cluster, kind),
+        });
+    }
+    Ok(())
+}
