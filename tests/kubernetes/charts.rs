@@ -59,7 +59,11 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     ensure!(*rendered == without_empty(rules), "{rendered}");
 
     values_reach_their_objects(cluster, &operator)?;
+    listed_namespaces_get_only_roles(cluster, &operator)?;
     let refused = [
+        "namespaces={red},namespace=blue",
+        "namespaces={red,red}",
+        "namespacedInstall=true",
         "replica=3",
         "replicas=-1",
         "image=",
@@ -73,6 +77,52 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
         let name = wrong.split(['=', '[']).next().unwrap_or_default();
         let is_rejected = !output.status.success() && printed.contains(name);
         ensure!(is_rejected, "{wrong}: {printed}");
+    }
+    Ok(())
+}
+
+fn listed_namespaces_get_only_roles(cluster: &Cluster, chart: &str) -> Result<()> {
+    let values = "namespaces={red,blue},podMonitor.enabled=true";
+    let text = run(cluster.helm(&template(chart, values)))?;
+    ensure!(!text.contains("ClusterRole"), "{text}");
+    let all: Vec<Value> = serde_saphyr::from_multiple(&text)?;
+    let find = |kind: &str, name: &str, namespace: Option<&str>| {
+        let found = all.iter().find(|it| {
+            let metadata = &it["metadata"];
+            it["kind"] == kind
+                && metadata["name"] == name
+                && metadata["namespace"].as_str() == namespace
+        });
+        found.with_context(|| format!("no {kind} {name} in {namespace:?}"))
+    };
+    let manifests = objects(&std::fs::read_to_string(path("examples/operator.yaml"))?)?;
+    for namespace in ["red", "blue"].map(Some) {
+        for name in ["quorate-operator", "quorate-view", "quorate-edit"] {
+            let rules = &manifests[&format!("ClusterRole {name}")]["rules"];
+            ensure!(find("Role", name, namespace)?["rules"] == *rules, "{name}");
+        }
+        let binding = find("RoleBinding", "quorate-operator", namespace)?;
+        ensure!(binding["subjects"][0]["namespace"] == SYSTEM, "{binding}");
+    }
+    let variable = json!({ "name": "QUORATE_NAMESPACES", "value": "red,blue" });
+    let pods = &find("Deployment", "quorate-operator", Some(SYSTEM))?["spec"]["template"]["spec"];
+    let env = pods["containers"][0]["env"].as_array();
+    ensure!(env.is_some_and(|env| env.contains(&variable)), "{pods}");
+    let monitored = &find("PodMonitor", "quorate", Some(SYSTEM))?["spec"]["namespaceSelector"];
+    ensure!(
+        monitored["matchNames"] == json!([SYSTEM, "red", "blue"]),
+        "{monitored}"
+    );
+    let policy = format!("quorate-confirm-deletion-of-{SYSTEM}");
+    let binding = &find("ValidatingAdmissionPolicyBinding", &policy, None)?["spec"];
+    let selector = &binding["matchResources"]["namespaceSelector"]["matchExpressions"][0];
+    ensure!(selector["values"] == json!(["red", "blue"]), "{binding}");
+
+    for (name, object) in rendered(cluster, chart, "namespaces={red},namespacedInstall=true")? {
+        ensure!(
+            object["metadata"]["namespace"].is_string(),
+            "{name} is cluster-scoped"
+        );
     }
     Ok(())
 }

@@ -1,31 +1,56 @@
-{{- /* The suffix of cluster-scoped names. */}}
+{{- /* The watched namespaces; empty for all. */}}
+{{- define "quorate.watched" }}
+{{- toJson (.Values.namespaces | default (compact (list .Values.namespace))) }}
+{{- end }}
+
+{{- /* The value of --namespaces. */}}
+{{- define "quorate.namespaceList" }}
+{{- quote (join "," .Values.namespaces) }}
+{{- end }}
+
+{{- /* The suffix of cluster-scoped names. It does not change with the entries of `namespaces`. */}}
 {{- define "quorate.scope" }}
 {{- with .Values.namespace }}-in-{{ . }}{{ end }}
+{{- if .Values.namespaces }}-of-{{ .Release.Namespace }}{{ end }}
+{{- end }}
+
+{{- define "quorate.validate" }}
+{{- if and .Values.namespace .Values.namespaces }}
+{{- fail "`namespace` and `namespaces` are both set; add the namespace to `namespaces`, and set `namespace` to an empty string" }}
+{{- end }}
+{{- if and .Values.namespacedInstall (not .Values.namespaces) }}
+{{- fail "`namespacedInstall` needs `namespaces`: without that list, the operator needs a ClusterRole" }}
+{{- end }}
 {{- end }}
 
 {{- /* Fails if another release manages some of the same resources: the two operators would undo each other's changes. */}}
 {{- define "quorate.refuseOverlap" }}
 {{- $api := "rbac.authorization.k8s.io/v1" }}
-{{- $role := print "quorate-operator" (include "quorate.scope" .) }}
-{{- $others := list (lookup $api "ClusterRoleBinding" "" "quorate-operator") }}
-{{- range (lookup $api "ClusterRole" "" "").items }}
-{{- if or (eq .metadata.name $role) (and (not $.Values.namespace) (hasPrefix "quorate-operator-in-" .metadata.name)) }}
+{{- $others := list }}
+{{- /* A lookup that the user may not make fails the installation. */}}
+{{- if not .Values.namespacedInstall }}
+{{- $others = append $others (lookup $api "ClusterRoleBinding" "" "quorate-operator") }}
+{{- end }}
+{{- range include "quorate.watched" . | fromJsonArray | default (list "") }}
+{{- range (lookup $api "RoleBinding" . "").items }}
+{{- if has .metadata.name (list "quorate-operator" (print "quorate-operator-in-" .metadata.namespace)) }}
 {{- $others = append $others . }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- range $others }}
 {{- $name := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
 {{- $namespace := dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" . }}
 {{- if and $name (or (ne $name $.Release.Name) (ne $namespace $.Release.Namespace)) }}
-{{- fail (printf "the release %s in namespace %s would manage the same resources; give each release a different value of `namespace`, upgrading that one first" $name $namespace) }}
+{{- fail (printf "the release %s in namespace %s would manage the same resources; give each release different `namespaces`, upgrading that one first" $name $namespace) }}
 {{- end }}
 {{- end }}
 {{- end }}
 
 {{- /* The PodMonitor's namespaceSelector. Two releases must not scrape the same pods. */}}
 {{- define "quorate.monitoredNamespaces" }}
-{{- if .Values.namespace }}
-{{- toJson (dict "matchNames" (uniq (list .Release.Namespace .Values.namespace))) }}
+{{- with include "quorate.watched" . | fromJsonArray }}
+{{- toJson (dict "matchNames" (uniq (prepend . $.Release.Namespace))) }}
 {{- else }}
 {{- toJson (dict "any" true) }}
 {{- end }}

@@ -4,6 +4,7 @@
 //! `quorate-plan` makes the decisions; this crate only observes and acts.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod access;
 mod apply;
 mod budgets;
 mod ca_bundle;

@@ -278,6 +278,7 @@ fn container(image: &str) -> Container {
             plain("QUORATE_DEFAULT_IMAGE", image),
             // All namespaces, and no Prometheus.
             plain("QUORATE_NAMESPACE", ""),
+            plain("QUORATE_NAMESPACES", ""),
             plain("QUORATE_PROMETHEUS", ""),
             plain("QUORATE_PROMETHEUS_TENANT", ""),
             plain("QUORATE_PROMETHEUS_FAILURE_POLICY", "Fail"),

@@ -27,6 +27,8 @@ pub(crate) struct Metrics {
     pub rollouts: IntGaugeVec,
     /// One series per resource whose scheduled chaos experiments are blocked.
     pub chaos: IntGaugeVec,
+    /// One series per namespace of `--namespaces`.
+    pub denied_namespaces: IntGaugeVec,
 }
 
 impl Metrics {
@@ -97,6 +99,14 @@ impl Metrics {
             &["resource", "refusal"],
         )?;
         registry.register(Box::new(chaos.clone()))?;
+        let denied_namespaces = IntGaugeVec::new(
+            Opts::new(
+                "quorate_operator_namespace_denied",
+                "1 for a listed namespace in which the operator has no permissions.",
+            ),
+            &["watched_namespace"],
+        )?;
+        registry.register(Box::new(denied_namespaces.clone()))?;
         let build = Gauge::with_opts(
             Opts::new("quorate_operator_build_info", "Always 1.")
                 .const_label("version", env!("CARGO_PKG_VERSION")),
@@ -115,12 +125,19 @@ impl Metrics {
             leads,
             rollouts,
             chaos,
+            denied_namespaces,
         })
     }
 
     pub fn set_leader(&self, is_leader: bool) {
         self.is_leader.set(is_leader.into());
         self.leads.set(is_leader.into());
+    }
+
+    pub fn set_namespace_denied(&self, namespace: &str, is_denied: bool) {
+        self.denied_namespaces
+            .with_label_values(&[namespace])
+            .set(is_denied.into());
     }
 
     pub fn observe_reconcile(&self, kind: &str, result: &str, took: Duration) {

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
-use futures::{FutureExt, Stream, StreamExt, future, stream};
+use anyhow::{Context as _, bail, ensure};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt, future, stream};
 use http::{Request, Response};
 use jiff::Timestamp;
 use kube::Client;
@@ -14,17 +15,18 @@ use kube::client::{Body, ClientBuilder, DynBody};
 use kube::runtime::controller::{self, Action, Config, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
 use quorate_engine::{Expectations, HostError, Key, ReconcileOutcome, reconcile};
-use quorate_plan::{AnyKind, Argo, Registry, kinds};
+use quorate_plan::{AnyKind, Argo, Platform, Registry, kinds};
 use quorate_telemetry::Span;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tower::layer::layer_fn;
 use tower::{BoxError, Service};
 use tracing::Instrument;
 
+use crate::access::NamespaceAccess;
 use crate::budgets::ErrorBudgets;
 use crate::caches::{Caches, ChangedOwners, resources};
 use crate::check::check;
@@ -63,12 +65,17 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let config = kube::Config::infer()
         .await
         .context("no cluster: set KUBECONFIG, or run as a pod with a ServiceAccount")?;
+    // The CLI enables kube's proxy support in this binary too, and kube misapplies NO_PROXY.
+    ensure!(
+        config.proxy_url.is_none(),
+        "the operator does not connect through a proxy; unset HTTPS_PROXY and the kubeconfig's proxy-url"
+    );
     let client = ClientBuilder::try_from(config)?;
     if settings.check {
         settings.validate()?;
         let timeout = layer_fn(|inner| Timeout::new(inner, REQUEST_TIMEOUT));
         let client = client.with_layer(&timeout).build();
-        return check(settings.namespace(), kinds(), &client).await;
+        return check(&settings, kinds(), &client).await;
     }
     raise_fd_limit();
     let service = quorate_telemetry::Service {
@@ -171,6 +178,7 @@ async fn lead(
         };
         metrics.set_leader(false);
         metrics.rollouts.reset();
+        metrics.denied_namespaces.reset();
         if let Some(worked) = worked {
             worked?;
             return election.release().await.context("cannot release the lease");
@@ -212,64 +220,132 @@ async fn run_controllers(
     stop: &CancellationToken,
     integrations: Integrations,
 ) -> anyhow::Result<()> {
-    let namespace = settings.namespace();
     let Some(platform) = stop.run_until_cancelled(platform::detect(&client)).await else {
         return Ok(());
     };
-    let (caches, touched) = Caches::start(&client, namespace, integrations);
-    let shared = Arc::new(SharedContext {
-        reporter: Reporter {
-            client: client.clone(),
-            instance: settings.identity.clone(),
-        },
-        client: client.clone(),
-        caches,
-        member_metrics: quorate_client::Client::plain(members::TIMEOUT)?,
-        metrics: metrics.clone(),
-        env: settings.env(platform),
-        rules_as: integrations.rules_as,
-        rule_options: settings.rule_options(),
-        argo: Argo::of(
-            integrations.analyses,
-            settings.prometheus_for_argo(),
-            settings.argo_instance_id().map(str::to_owned),
-        ),
+    let permits = || Arc::new(Semaphore::new(settings.concurrency.into()));
+    let controllers = Controllers {
+        settings,
+        kinds: kinds.iter().map(|kind| (*kind, permits())).collect(),
+        client,
+        metrics,
+        stop,
+        integrations,
+        platform,
         budgets: ErrorBudgets::new(settings.prometheus()?, settings.prometheus_failure_policy),
-    });
-    let mut queues = BTreeMap::new();
-    let controllers = kinds.iter().map(|kind| {
-        let (queue, names) = mpsc::channel(QUEUE_CAPACITY);
-        queues.insert(kind.kind_names().app, queue);
-        let (store, resource, changed) = resources(&client, namespace, *kind);
-        let names = stream::unfold(names, |mut names| async {
-            Some((names.recv().await?, names))
-        });
-        let kind_controller = Arc::new(KindController {
-            kind: *kind,
-            resource,
-            store,
-            shared: Arc::clone(&shared),
-            resources: Mutex::default(),
-        });
-        kind_controller.run(
-            stream::select(changed, names),
-            settings.concurrency,
-            stop.clone(),
-        )
-    });
-    let controllers = future::join_all(controllers.collect::<Vec<_>>());
+    };
     let drained = async {
         stop.cancelled().await;
         tokio::time::sleep(DRAIN_TIMEOUT).await;
     };
     tokio::select! {
-        _ = controllers => {}
-        () = shared.budgets.poll() => {}
-        () = zones::annotate_pods(&client, namespace, &shared.caches) => bail!("the watch of EndpointSlices ended"),
-        () = dispatch_changes(touched, queues) => bail!("the watches ended"),
+        ended = controllers.run() => ended?,
+        () = controllers.budgets.poll() => {}
         () = drained => tracing::warn!("reconciles did not finish in time: exiting; the next leader will repeat them"),
     }
     Ok(())
+}
+
+/// Runs the controllers of all kinds. Each listed namespace has its own caches and controllers, so
+/// a cache that cannot sync holds up no other namespace.
+struct Controllers<'a> {
+    settings: &'a Settings,
+    /// Each kind, with its limit of concurrent reconciles across namespaces.
+    kinds: Vec<(&'static dyn AnyKind, Arc<Semaphore>)>,
+    client: Client,
+    metrics: &'a Metrics,
+    stop: &'a CancellationToken,
+    integrations: Integrations,
+    platform: Platform,
+    budgets: ErrorBudgets,
+}
+
+impl Controllers<'_> {
+    async fn run(&self) -> anyhow::Result<()> {
+        let Some(namespaces) = self.settings.namespaces() else {
+            return self.run_in(self.settings.namespace()).await;
+        };
+        let running = FuturesUnordered::new();
+        for namespace in namespaces {
+            running.push(self.run_while_permitted(namespace));
+        }
+        running.try_collect().await
+    }
+
+    async fn run_while_permitted(&self, namespace: &str) -> anyhow::Result<()> {
+        let access = NamespaceAccess {
+            client: &self.client,
+            metrics: self.metrics,
+            namespace,
+        };
+        while self
+            .stop
+            .run_until_cancelled(access.granted())
+            .await
+            .is_some()
+        {
+            tokio::select! {
+                ended = self.run_in(Some(namespace)) => return ended,
+                () = access.revoked() => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs in one namespace, or in all, until stopped.
+    async fn run_in(&self, namespace: Option<&str>) -> anyhow::Result<()> {
+        let (caches, touched) = Caches::start(&self.client, namespace, self.integrations);
+        let shared = Arc::new(self.shared_context(caches)?);
+        let (mut queues, mut controllers) = (BTreeMap::new(), Vec::new());
+        for (kind, permits) in &self.kinds {
+            let (queue, mut names) = mpsc::channel(QUEUE_CAPACITY);
+            queues.insert(kind.kind_names().app, queue);
+            let (store, resource, changed) = resources(&self.client, namespace, *kind);
+            let names = stream::poll_fn(move |context| names.poll_recv(context));
+            let kind_controller = Arc::new(KindController {
+                kind: *kind,
+                resource,
+                store,
+                shared: Arc::clone(&shared),
+                permits: Arc::clone(permits),
+                resources: Mutex::default(),
+            });
+            let running = kind_controller.run(
+                stream::select(changed, names),
+                self.settings.concurrency,
+                self.stop.clone(),
+            );
+            controllers.push(running.boxed());
+        }
+        tokio::select! {
+            _ = future::join_all(controllers) => Ok(()),
+            () = zones::annotate_pods(&self.client, namespace, &shared.caches) => bail!("the watch of EndpointSlices ended"),
+            () = dispatch_changes(touched, queues) => bail!("the watches ended"),
+        }
+    }
+
+    fn shared_context(&self, caches: Caches) -> anyhow::Result<SharedContext> {
+        let settings = self.settings;
+        Ok(SharedContext {
+            reporter: Reporter {
+                client: self.client.clone(),
+                instance: settings.identity.clone(),
+            },
+            client: self.client.clone(),
+            caches,
+            member_metrics: quorate_client::Client::plain(members::TIMEOUT)?,
+            metrics: self.metrics.clone(),
+            env: settings.env(self.platform),
+            rules_as: self.integrations.rules_as,
+            rule_options: settings.rule_options(),
+            argo: Argo::of(
+                self.integrations.analyses,
+                settings.prometheus_for_argo(),
+                settings.argo_instance_id().map(str::to_owned),
+            ),
+            budgets: self.budgets.clone(),
+        })
+    }
 }
 
 /// Routes each changed owner to its kind's queue.
@@ -291,7 +367,18 @@ struct KindController {
     resource: ApiResource,
     store: Store<DynamicObject>,
     shared: Arc<SharedContext>,
+    permits: Arc<Semaphore>,
     resources: Mutex<BTreeMap<Key, Arc<tokio::sync::Mutex<State>>>>,
+}
+
+impl Drop for KindController {
+    /// A namespace can lose its Role before its resources are deleted. Their series must not stay.
+    fn drop(&mut self) {
+        let resources = self.resources.get_mut();
+        for key in resources.unwrap_or_else(PoisonError::into_inner).keys() {
+            self.shared.metrics.forget(&self.resource.kind, key);
+        }
+    }
 }
 
 /// Per-resource state that persists between reconciles.
@@ -350,6 +437,7 @@ impl KindController {
         kind_controller: Arc<KindController>,
     ) -> Result<Action, Failed> {
         kind_controller.shared.caches.wait_until_synced().await;
+        let _permit = kind_controller.permits.acquire().await;
         let key = Key {
             namespace: object.metadata.namespace.clone().unwrap_or_default(),
             name: object.metadata.name.clone().unwrap_or_default(),

@@ -1,5 +1,6 @@
 //! The operator's flags and environment variables.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -54,6 +55,10 @@ pub struct Settings {
     /// Watch only this namespace; all namespaces when absent or empty
     #[arg(long, env = "QUORATE_NAMESPACE", value_name = "NAMESPACE")]
     pub namespace: Option<String>,
+
+    /// Watch only these namespaces, separated by commas; one that denies access is skipped
+    #[arg(long, env = "QUORATE_NAMESPACES", value_name = "NAMESPACES", value_parser = namespaces)]
+    pub namespaces: Option<BTreeSet<String>>,
 
     /// Image for members whose resource specifies none
     #[arg(
@@ -193,11 +198,21 @@ fn url(text: &str) -> anyhow::Result<Uri> {
     Ok(url)
 }
 
+fn is_label(label: &str) -> bool {
+    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    !label.is_empty() && label.bytes().all(is_allowed)
+}
+
+fn namespaces(text: &str) -> anyhow::Result<BTreeSet<String>> {
+    let names = text.split_terminator(',');
+    ensure!(
+        names.clone().all(is_label),
+        "write it as namespace names separated by commas, such as red,blue"
+    );
+    Ok(names.map(str::to_owned).collect())
+}
+
 fn domain(text: &str) -> anyhow::Result<String> {
-    let is_label = |label: &str| {
-        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
-        !label.is_empty() && label.bytes().all(is_allowed)
-    };
     ensure!(
         text.split('.').all(is_label),
         "write it as a lower-case DNS name without a final dot, such as {CLUSTER_DOMAIN}"
@@ -231,13 +246,22 @@ impl Settings {
         Ok(())
     }
 
-    /// The watched namespace; `None` for all.
+    /// The value of `--namespace`, unless it is empty.
     pub(crate) fn namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|name| !name.is_empty())
     }
 
+    /// The value of `--namespaces`, unless it is empty.
+    pub(crate) fn namespaces(&self) -> Option<&BTreeSet<String>> {
+        self.namespaces.as_ref().filter(|names| !names.is_empty())
+    }
+
     /// Checks the settings that depend on each other or on files.
     pub(crate) fn validate(&self) -> anyhow::Result<()> {
+        ensure!(
+            self.namespace().is_none() || self.namespaces().is_none(),
+            "--namespace and --namespaces are both set; remove --namespace"
+        );
         self.lease_duration()?;
         if let Some(prometheus) = self.prometheus()? {
             prometheus.validate()?;
@@ -342,6 +366,19 @@ mod tests {
     }
 
     #[test]
+    fn a_repeated_namespace_is_watched_once() {
+        let settings = parse("--namespace= --namespaces=red,blue,red").unwrap();
+        assert_eq!(
+            Vec::from_iter(settings.namespaces().unwrap()),
+            ["blue", "red"]
+        );
+        assert_eq!(
+            parse("--namespace=red --namespaces=").unwrap().namespaces(),
+            None
+        );
+    }
+
+    #[test]
     fn the_deprecated_lease_setting_keeps_a_chosen_duration() {
         for (flags, seconds) in [
             ("", 15),
@@ -371,6 +408,9 @@ mod tests {
     fn unusable_settings_are_refused_with_their_cause() {
         for (flags, cause) in [
             ("--lease-seconds=30 --lease-duration-seconds=20", "both set"),
+            ("--namespace=a --namespaces=b", "both set"),
+            ("--namespaces=,", "namespace names"),
+            ("--namespaces=a/b", "namespace names"),
             ("--prometheus=p:9090", "http[s]://HOST"),
             ("--prometheus=http://user:s3cret@p", "no user or password"),
             ("--prometheus-tenant=a", "no URL"),

@@ -20,6 +20,19 @@ use super::Files;
 const OPERATOR: &str = "charts/quorate";
 /// The first line of every template that reads values.
 const DEFAULTS: &str = "{{- include \"quorate.defaults\" . }}\n";
+/// Refuses values that conflict with each other or with another release.
+const CHECKS: &str =
+    "{{- include \"quorate.validate\" . }}\n{{- include \"quorate.refuseOverlap\" . }}\n";
+/// The end of the spec of the admission policy's binding. It limits the policy to `namespaces`.
+const POLICY_NAMESPACES: &str = "  {{- with .Values.namespaces }}
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: {{ toJson . }}
+  {{- end }}
+";
 const DEFINITIONS: &str = "charts/quorate-crds";
 
 /// The operator's chart, from the objects of examples/operator.yaml. Its notes and helpers are written by hand.
@@ -31,18 +44,25 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
     insert_placeholders(&mut settings, deployment)?;
     let named_templates = settings::defaults(&settings) + &include_helpers(deployment)?;
     let check = check(deployment)?;
+    let roles = roles_per_namespace(&objects)?;
     objects.iter_mut().for_each(add_scope_to_names);
-    let mut all = format!("{DEFAULTS}{{{{- include \"quorate.refuseOverlap\" . }}}}\n");
+    let mut all = format!("{DEFAULTS}{CHECKS}");
     for object in &objects {
         all += &match object["kind"].as_str() {
             // `helm install --create-namespace` or the user creates it.
             Some("Namespace") => continue,
+            Some("ClusterRole") => unless("namespaces", &document(object)?),
             Some("ClusterRoleBinding") => {
                 let (every, one) = (document(object)?, document(&in_one_namespace(object))?);
                 format!(
-                    "{{{{- if .Values.namespace }}}}\n{one}{{{{- else }}}}\n{every}{{{{- end }}}}\n"
+                    "{{{{- if .Values.namespace }}}}\n{one}{{{{- else if not .Values.namespaces }}}}\n{every}{{{{- end }}}}\n"
                 )
             }
+            Some("ValidatingAdmissionPolicy") => unless("namespacedInstall", &document(object)?),
+            Some("ValidatingAdmissionPolicyBinding") => unless(
+                "namespacedInstall",
+                &(document(object)? + POLICY_NAMESPACES),
+            ),
             _ => document(object)?,
         };
     }
@@ -64,6 +84,7 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
             template(&named_templates, notice),
         ),
         ("templates/operator.yaml", template(&all, notice)),
+        ("templates/roles.yaml", template(&roles, notice)),
         (
             "templates/podmonitor.yaml",
             template(
@@ -140,7 +161,41 @@ fn document(object: &Value) -> Result<String> {
     Ok(format!("---\n{}", expression(&text)))
 }
 
-/// Appends the watched namespace to cluster-scoped names and to references to them, so that several releases can coexist.
+/// Renders the documents only if this value is empty or false.
+fn unless(value: &str, documents: &str) -> String {
+    format!("{{{{- if not .Values.{value} }}}}\n{documents}{{{{- end }}}}\n")
+}
+
+/// The ClusterRoles and their binding, as Roles and a RoleBinding in each of `namespaces`.
+fn roles_per_namespace(objects: &[Value]) -> Result<String> {
+    const PLACEHOLDER: &str = "WATCHED_NAMESPACE";
+    let mut documents = String::new();
+    for mut object in objects.iter().cloned() {
+        match object["kind"].as_str() {
+            Some("ClusterRole") => object["kind"] = json!("Role"),
+            Some("ClusterRoleBinding") => {
+                object["kind"] = json!("RoleBinding");
+                object["roleRef"]["kind"] = json!("Role");
+            }
+            _ => continue,
+        }
+        object["metadata"]["namespace"] = json!(PLACEHOLDER);
+        // Kubernetes aggregates only ClusterRoles.
+        if let Some(labels) = object["metadata"]["labels"].as_object_mut() {
+            labels.retain(|label, _| !label.contains("/aggregate-to-"));
+        }
+        documents += &document(&object)?;
+    }
+    // Inside `range`, the dot is the namespace.
+    let documents = documents
+        .replace(" .Release.", " $.Release.")
+        .replace(PLACEHOLDER, "{{ quote . }}");
+    Ok(format!(
+        "{{{{- range .Values.namespaces }}}}\n{documents}{{{{- end }}}}\n"
+    ))
+}
+
+/// Appends a namespace to cluster-scoped names and to references to them, so that several releases can coexist.
 /// A release for all namespaces keeps the plain names.
 fn add_scope_to_names(object: &mut Value) {
     let paths: &[&str] = match object["kind"].as_str() {

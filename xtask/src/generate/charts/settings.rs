@@ -54,6 +54,21 @@ pub fn settings() -> Vec<Setting> {
             json!({ "type": "string", "pattern": "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$" }),
         ),
         setting(
+            "namespaces",
+            "The namespaces to watch, instead of `namespace`. They must exist. The chart creates Roles in each, and no ClusterRole.",
+            &[],
+            json!({
+                "type": "array", "uniqueItems": true, "default": [],
+                "items": { "type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$" },
+            }),
+        ),
+        setting(
+            "namespacedInstall",
+            "With `namespaces`, Helm itself needs no cluster-wide rights. Deleting a resource with its volumes then needs no confirmation, and a release for all namespaces is not detected.",
+            &[],
+            json!({ "type": "boolean", "default": false }),
+        ),
+        setting(
             "clusterDomain",
             "The cluster's DNS domain. Members find each other by names under it, so set it before you create resources.",
             &[Variable("QUORATE_CLUSTER_DOMAIN")],
@@ -253,6 +268,7 @@ pub fn insert_placeholders(settings: &mut [Setting], deployment: &mut Value) -> 
 /// Fills the locations whose content a named template of `_helpers.tpl` computes. Returns the named template `quorate.ownEnv`,
 /// which lists the variables that `env` may not set.
 pub fn include_helpers(deployment: &mut Value) -> Result<String> {
+    *Variable("QUORATE_NAMESPACES").of(deployment)? = json!(helper("namespaceList"));
     *Variable("QUORATE_RULE_LABELS").of(deployment)? = json!(helper("ruleLabelList"));
     *Field("/spec/template/spec/volumes").of(deployment)? = json!(helper("volumes"));
     *Field("/spec/template/spec/containers/0/volumeMounts").of(deployment)? =
