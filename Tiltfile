@@ -1,4 +1,33 @@
-# `tilt up` rebuilds on every save and deploys to kind. See docs/start/quickstart-kind.md.
+# Rebuilds on every save and deploys to kind. See docs/start/quickstart-kind.md.
+#
+#   tilt up                          a RaftCluster
+#   tilt up -- cache commit-log      these kinds
+#   tilt up -- --monitoring cache    also Prometheus and Grafana
+
+load('tilt/monitoring.star', 'monitoring', 'with_prometheus')
+
+# Each kind's forwarded ports. A CommitLog advertises pod names, and a JobQueue needs a token, so
+# their clients use `kubectl quorate`.
+FORWARDS = {
+    'raft-cluster': [
+        port_forward(7070, 7070, name='keys', link_path='/kv'),
+        port_forward(7073, 7073, name='status', link_path='/status'),
+    ],
+    'cache': [port_forward(6379, 6379, name='redis')],
+    'rate-limiter': [port_forward(8081, 8081, name='client')],
+    'commit-log': [],
+    'geo-store': [port_forward(8082, 8082, name='client')],
+    'job-queue': [],
+}
+
+config.define_string_list('kinds', args=True, usage=', '.join(FORWARDS))
+config.define_bool('monitoring', usage='also run Prometheus and Grafana')
+options = config.parse()
+requested = options.get('kinds') or ['raft-cluster']
+for kind in requested:
+    if kind not in FORWARDS:
+        fail('unknown kind %s; the kinds are %s' % (kind, ', '.join(FORWARDS)))
+kinds = [kind for kind in FORWARDS if kind in requested]
 
 custom_build(
     'quorate.local/quorate',
@@ -10,19 +39,33 @@ custom_build(
     match_in_env_vars=True,
 )
 
-k8s_yaml(listdir('crds') + ['examples/operator.yaml', 'examples/raft-cluster.yaml'])
-k8s_kind('RaftCluster')
-
+operator = read_yaml_stream('examples/operator.yaml')
+# `tilt down` removes the monitoring without the flag too.
+if options.get('monitoring') or config.tilt_subcommand == 'down':
+    monitoring(kinds)
+    operator = with_prometheus(operator)
+k8s_yaml(listdir('crds'))
+k8s_yaml(encode_yaml_stream(operator))
 k8s_resource(
     'quorate-operator',
-    port_forwards=[port_forward(8080, name='metrics', link_path='/metrics')],
+    port_forwards=[port_forward(8080, 8080, name='metrics', link_path='/metrics')],
 )
-k8s_resource(
-    'demo',
-    extra_pod_selectors={'app.kubernetes.io/name': 'raft-cluster', 'app.kubernetes.io/instance': 'demo'},
-    port_forwards=[
-        port_forward(7070, name='keys', link_path='/kv'),
-        port_forward(7073, name='status', link_path='/status'),
-    ],
-    resource_deps=['quorate-operator'],
-)
+
+# All examples are named `demo`, so Tilt's resources are named after their kinds.
+resource_names = {}
+for kind in kinds:
+    path = 'examples/%s.yaml' % kind
+    example = read_yaml(path)
+    resource_names[example['kind']] = kind
+    k8s_kind(example['kind'], api_version=example['apiVersion'], pod_readiness='wait')
+    k8s_yaml(path)
+    k8s_resource(
+        kind,
+        extra_pod_selectors={
+            'app.kubernetes.io/name': kind,
+            'app.kubernetes.io/instance': example['metadata']['name'],
+        },
+        port_forwards=FORWARDS[kind],
+        resource_deps=['quorate-operator'],
+    )
+workload_to_resource_function(lambda id: resource_names.get(id.kind, id.name))

@@ -25,13 +25,19 @@ fn the_dockerfile_matches_the_toolchain_and_xtask_image() {
     <crate::Xtask as clap::Parser>::try_parse_from(line).unwrap();
 }
 
+/// kind publishes images of only some patch releases.
 #[test]
-fn kind_runs_the_kubernetes_version_of_xtask_cluster() {
+fn kind_runs_a_pinned_image_of_the_minor_version_of_xtask_cluster() {
     let modules = read("xtask/modules/kubernetes/go.mod");
     let (_, version) = modules.split_once("k8s.io/kubernetes v").unwrap();
     let version = version.split_whitespace().next().unwrap();
+    let (minor, _) = version.rsplit_once('.').unwrap();
     let kind: Value = serde_saphyr::from_str(&read("kind-config.yaml")).unwrap();
+    let image = kind["nodes"][0]["image"].as_str().unwrap();
+    let (tag, digest) = image.split_once("@sha256:").unwrap();
+    assert!(tag.starts_with(&format!("kindest/node:v{minor}.")), "{tag}");
+    assert_eq!(digest.len(), 64);
     for node in kind["nodes"].as_array().unwrap() {
-        assert_eq!(node["image"], format!("kindest/node:v{version}"));
+        assert_eq!(node["image"], image);
     }
 }

@@ -1,6 +1,6 @@
 //! Evaluates the Tiltfile with Tilt, which needs no cluster for that, and checks the result against the repository.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use quorate_plan::kinds;
@@ -10,35 +10,73 @@ use crate::{Task, Xtask, root, workspace};
 
 const OPERATOR: &str = "quorate-operator";
 
-/// The Tilt resource with this name.
-fn manifest(name: &str) -> Value {
+/// Tilt's resource for the objects that belong to no workload.
+const OTHERS: &str = "uncategorized";
+
+/// The resources of `tilt up -- ARGUMENTS` by name, or the error.
+fn evaluate(arguments: &[&str]) -> Result<BTreeMap<String, Value>, String> {
     let output = Command::new("tilt")
-        .args(["alpha", "tiltfile-result"])
+        .args(["alpha", "tiltfile-result", "--"])
+        .args(arguments)
         .current_dir(root().unwrap())
         .env("TILT_DISABLE_ANALYTICS", "1")
         // The result must not depend on the developer's current context.
         .env("KUBECONFIG", "/dev/null")
         .output()
         .expect("this test needs tilt; `make test` installs it where micromamba is available");
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{stderr}");
-    let result: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let mut manifests = result["Manifests"].as_array().unwrap().iter();
-    let found = manifests.find(|manifest| manifest["Name"] == name);
-    found.unwrap_or_else(|| panic!("no {name}")).clone()
-}
-
-/// The first object that a resource applies: its workload.
-fn workload(manifest: &Value) -> Value {
-    let yaml = manifest["DeployTarget"]["yaml"].as_str().unwrap();
-    serde_saphyr::from_multiple(yaml).unwrap().remove(0)
-}
-
-fn assert_forwards_only(manifest: &Value, ports: &[Value]) {
-    let forwards = &manifest["DeployTarget"]["portForwardTemplateSpec"]["forwards"];
-    for forward in forwards.as_array().unwrap() {
-        assert!(ports.contains(&forward["localPort"]), "{forward}");
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).into_owned());
     }
+    let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let manifests = result["Manifests"].as_array().unwrap().iter();
+    Ok(manifests
+        .map(|it| (text(&it["Name"]).to_owned(), it.clone()))
+        .collect())
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The objects of this kind that a resource applies.
+fn objects(manifest: &Value, kind: &str) -> Vec<Value> {
+    let documents = text(&manifest["DeployTarget"]["yaml"]).split("\n---\n");
+    let line = format!("\nkind: {kind}\n");
+    let documents = documents.filter(|document| document.contains(&line));
+    documents
+        .map(|it| serde_saphyr::from_str(it).unwrap())
+        .collect()
+}
+
+fn pod_spec(manifest: &Value) -> Value {
+    objects(manifest, "Deployment")[0]["spec"]["template"]["spec"].take()
+}
+
+fn forwards(manifest: &Value) -> impl Iterator<Item = &Value> {
+    items(&manifest["DeployTarget"]["portForwardTemplateSpec"]["forwards"])
+}
+
+/// The files that ConfigMaps provide to a pod, by their path in its container.
+fn mounted_files(pod: &Value, config_maps: &[Value]) -> BTreeMap<String, String> {
+    let mut files = BTreeMap::new();
+    for mount in items(&pod["containers"][0]["volumeMounts"]) {
+        let volume = items(&pod["volumes"]).find(|it| it["name"] == mount["name"]);
+        for source in items(&volume.unwrap()["projected"]["sources"]) {
+            let name = &source["configMap"]["name"];
+            let found = config_maps
+                .iter()
+                .find(|it| it["metadata"]["name"] == *name);
+            for (file, content) in found.unwrap()["data"].as_object().unwrap() {
+                let path = format!("{}/{file}", text(&mount["mountPath"]));
+                files.insert(path, text(content).to_owned());
+            }
+        }
+    }
+    files
 }
 
 fn read(path: &str) -> String {
@@ -47,7 +85,12 @@ fn read(path: &str) -> String {
 
 #[test]
 fn tilt_gives_kind_our_image_whenever_a_source_changes() {
-    let image = &manifest(OPERATOR)["ImageTargets"][0];
+    let manifests = evaluate(&[]).unwrap();
+    assert_eq!(
+        Vec::from_iter(manifests.keys()),
+        [OPERATOR, "raft-cluster", OTHERS]
+    );
+    let image = &manifests[OPERATOR]["ImageTargets"][0];
     let (name, _) = super::NAME.split_once(':').unwrap();
     assert_eq!(image["selector"], name);
 
@@ -82,25 +125,90 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
 }
 
 #[test]
-fn tilt_forwards_ports_of_what_it_applies() {
-    let operator = manifest(OPERATOR);
-    let ports = &workload(&operator)["spec"]["template"]["spec"]["containers"][0]["ports"];
-    let ports = ports.as_array().unwrap().iter();
-    let ports: Vec<_> = ports.map(|port| port["containerPort"].clone()).collect();
-    assert_forwards_only(&operator, &ports);
+fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
+    let mut arguments: Vec<_> = kinds().iter().map(|kind| kind.kind_names().app).collect();
+    arguments.push("--monitoring");
+    let manifests = evaluate(&arguments).unwrap();
+    for name in [OPERATOR, "prometheus", "grafana"] {
+        let pod = pod_spec(&manifests[name]);
+        let forward = forwards(&manifests[name]).next().unwrap();
+        assert_eq!(
+            forward["containerPort"],
+            pod["containers"][0]["ports"][0]["containerPort"]
+        );
+    }
+    for kind in kinds() {
+        let names = kind.kind_names();
+        let manifest = &manifests[names.app];
+        let resource = objects(manifest, &kind.names().kind).remove(0);
+        let labels = json!({
+            "app.kubernetes.io/name": names.app, "app.kubernetes.io/instance": resource["metadata"]["name"],
+        });
+        let discovery = &manifest["DeployTarget"]["kubernetesDiscoveryTemplateSpec"];
+        assert_eq!(
+            discovery["extraSelectors"],
+            json!([{ "matchLabels": labels }])
+        );
+        for forward in forwards(manifest) {
+            let mut ports = names.ports.iter();
+            assert!(
+                ports.any(|port| forward["containerPort"] == port.number),
+                "{forward}"
+            );
+        }
+    }
+    let mut taken = BTreeSet::new();
+    for forward in manifests.values().flat_map(forwards) {
+        assert!(taken.insert(forward["localPort"].as_u64()), "{forward}");
+    }
+}
 
-    let demo = manifest("demo");
-    let resource = workload(&demo);
-    let kind = kinds()
-        .iter()
-        .find(|kind| resource["kind"] == kind.names().kind)
+#[test]
+fn tilt_refuses_an_unknown_kind() {
+    let error = evaluate(&["redis"]).unwrap_err();
+    assert!(
+        error.contains("unknown kind redis; the kinds are"),
+        "{error}"
+    );
+}
+
+#[test]
+fn tilt_monitors_the_chosen_kinds_with_our_rules_and_dashboards() {
+    let manifests = evaluate(&["--monitoring", "cache"]).unwrap();
+    let config_maps = objects(&manifests[OTHERS], "ConfigMap");
+    let [prometheus, grafana] = ["prometheus", "grafana"]
+        .map(|name| mounted_files(&pod_spec(&manifests[name]), &config_maps));
+    let parse = |yaml: &str| serde_saphyr::from_str::<Value>(yaml).unwrap();
+
+    let config = parse(&prometheus["/etc/prometheus/prometheus.yml"]);
+    let folder = text(&config["rule_files"][0])
+        .strip_suffix("*.yaml")
         .unwrap();
-    let labels = json!({
-        "app.kubernetes.io/name": kind.kind_names().app, "app.kubernetes.io/instance": resource["metadata"]["name"],
-    });
-    let selectors = &demo["DeployTarget"]["kubernetesDiscoveryTemplateSpec"]["extraSelectors"];
-    assert_eq!(*selectors, json!([{ "matchLabels": labels }]));
-    let ports = kind.kind_names().ports.iter();
-    let ports: Vec<_> = ports.map(|port| json!(port.number)).collect();
-    assert_forwards_only(&demo, &ports);
+    let rules = prometheus
+        .keys()
+        .filter_map(|path| path.strip_prefix(folder));
+    assert_eq!(Vec::from_iter(rules), ["cache.yaml", "operator.yaml"]);
+
+    let providers = parse(&grafana["/etc/grafana/provisioning/dashboards/providers.yaml"]);
+    let folder = text(&providers["providers"][0]["options"]["path"]);
+    for file in std::fs::read_dir(root().unwrap().join("charts/quorate/dashboards")).unwrap() {
+        let file = file.unwrap();
+        let path = format!("{folder}/{}", file.file_name().display());
+        assert!(
+            grafana[&path] == std::fs::read_to_string(file.path()).unwrap(),
+            "{path}"
+        );
+    }
+
+    let service = objects(&manifests["prometheus"], "Service").remove(0);
+    let [name, namespace] = ["name", "namespace"].map(|it| text(&service["metadata"][it]));
+    let url = format!(
+        "http://{name}.{namespace}:{}",
+        service["spec"]["ports"][0]["port"]
+    );
+    let sources = parse(&grafana["/etc/grafana/provisioning/datasources/datasources.yaml"]);
+    assert_eq!(sources["datasources"][0]["url"], url);
+    let operator = pod_spec(&manifests[OPERATOR]);
+    let variable = json!({ "name": "QUORATE_PROMETHEUS", "value": url });
+    assert!(items(&operator["containers"][0]["env"]).any(|it| *it == variable));
 }
