@@ -1,20 +1,22 @@
 //! `quorate plan`: a dry run that shows how objects would change, and which pods the operator would start, restart or remove.
 
-use quorate_local::{
-    ActionKind, Control, ControlError, DryRunResult, ObjectDiff, PlannedAction, predict_creation,
-    resource_types,
-};
+mod kubernetes;
+
+use quorate_dry_run::{ActionKind, DryRunResult, ObjectDiff, PlannedAction};
+use quorate_kind_clients::table::printable;
+use quorate_local::{predict_creation, resource_types};
+use quorate_resource_client::{ClientError, ResourceClient};
 use serde_json::Value;
 
 use crate::args::PlanArgs;
 use crate::manifest::{self, label};
 use crate::output::print_line;
 
-pub(crate) async fn plan(control: Option<&Control>, args: &PlanArgs) -> anyhow::Result<()> {
+pub(crate) async fn plan(client: Option<&ResourceClient>, args: &PlanArgs) -> anyhow::Result<()> {
     let (documents, mut tally) = manifest::read(&args.files)?.warn().tallied(0);
     for document in &documents {
         let label = label(document);
-        match plan_document(control, document).await {
+        match plan_document(client, document).await {
             Ok((result, note)) => {
                 print_line(format!("{label}{note}"));
                 let resource_type = resource_types().of_object(document);
@@ -24,7 +26,14 @@ pub(crate) async fn plan(control: Option<&Control>, args: &PlanArgs) -> anyhow::
                     true => lines(&result, args.whole),
                     false => object_lines(&result, args.whole),
                 };
-                print_line(lines.join("\n"));
+                print_line(printable(&lines.join("\n")));
+            }
+            Err(error)
+                if error
+                    .downcast_ref()
+                    .is_some_and(ClientError::is_host_failure) =>
+            {
+                return Err(error);
             }
             Err(error) => tally.record_error(format!("{label}: {error}")),
         }
@@ -32,19 +41,23 @@ pub(crate) async fn plan(control: Option<&Control>, args: &PlanArgs) -> anyhow::
     tally.finish("planned")
 }
 
-/// Plans against the running `up`, or against an empty state if there is none.
+/// Plans against Kubernetes or the running `up`, or against an empty state if there is neither.
 async fn plan_document(
-    control: Option<&Control>,
+    client: Option<&ResourceClient>,
     document: &Value,
-) -> Result<(DryRunResult, &'static str), ControlError> {
-    if let Some(control) = control {
-        match control.dry_run(document).await {
-            Err(ControlError::NotRunning(_)) => {}
-            reported => return Ok((reported?, "")),
-        }
+) -> anyhow::Result<(DryRunResult, &'static str)> {
+    let note = " (no `quorate up` is running: everything is new; use -k for Kubernetes)";
+    let Some(client) = client else {
+        return Ok((predict_creation(document)?, note));
+    };
+    let document = &client.with_default_namespace(document)?;
+    if client.kube().is_some() {
+        return Ok((kubernetes::predict(client, document).await?, ""));
     }
-    let note = " (no `quorate up` is running: everything is new)";
-    Ok((predict_creation(document)?, note))
+    match client.dry_run(document).await {
+        Err(ClientError::NotRunning(_)) => Ok((predict_creation(document)?, note)),
+        reported => Ok((reported?, "")),
+    }
 }
 
 fn object_lines(result: &DryRunResult, whole: bool) -> Vec<String> {
@@ -109,7 +122,7 @@ fn action_line(act: &PlannedAction) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_local::FinalState;
+    use quorate_dry_run::FinalState;
 
     use super::*;
 

@@ -1,5 +1,8 @@
 //! Runs `chaos-mesh/` on the real Chaos Mesh: its webhooks validate every file, and the pod experiments are executed.
 
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Stdio};
+
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::{Load, Prometheus};
 use serde_json::{Value, json};
@@ -9,11 +12,15 @@ use crate::install::{Tier, path};
 use crate::monitoring::under_its_rules;
 use crate::raft_fixture::RaftFixture;
 
+const MEMBER_KILLED: &str = "chaos-mesh/raft-cluster/member-killed.yaml";
+
 /// Installs Chaos Mesh, and checks that it accepts every experiment.
 pub fn install_chaos_mesh(cluster: &Cluster) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
     }
+    let kill = load_experiment(MEMBER_KILLED, &cluster.namespace)?;
+    expect_failure(start(cluster, &kill)?, "Chaos Mesh is not installed")?;
     println!("{}", run(cluster_command(&["chaos-mesh"]))?);
     let folder = path("chaos-mesh");
     let dry_run = cluster.kubectl(&["apply", "--dry-run=server", "--recursive", "-f", &folder])?;
@@ -26,22 +33,82 @@ pub fn run_pod_experiments(demo: &RaftFixture, load: &Load, tier: Tier) -> Resul
     if skipped("Chaos Mesh") {
         return Ok(());
     }
-    run_experiment(demo, load, "member-killed", None)?;
-    match tier {
-        Tier::Fast => Ok(()),
-        Tier::Soak => ["member-gone", "no-quorum"].iter().try_for_each(|name| {
-            under_its_rules(demo, |prometheus| {
-                run_experiment(demo, load, name, Some(prometheus))
-            })
-        }),
+    demo.measure_fault(load, MEMBER_KILLED, || check_kill(&demo.cluster))?;
+    if matches!(tier, Tier::Fast) {
+        return Ok(());
     }
+    for name in ["member-gone", "no-quorum"] {
+        under_its_rules(demo, |prometheus| {
+            run_experiment(demo, load, name, prometheus)
+        })?;
+    }
+    demo.measure_fault(load, "chaos run", || check_unfinished_runs(&demo.cluster))?;
+    Ok(())
+}
+
+fn check_kill(cluster: &Cluster) -> Result<()> {
+    let printed = run(cluster.quorate(&["chaos", "run", &path(MEMBER_KILLED)]))?;
+    ensure!(
+        printed.contains(" killed") && printed.contains("Ready again"),
+        "{printed}"
+    );
+    let left = cluster.kubectl(&["get", "podchaos", "-o", "name"])?;
+    ensure!(left.trim().is_empty(), "{left} remains");
+    Ok(())
+}
+
+/// A fault that is not injected fails the run, and a fault outlives no killed run.
+fn check_unfinished_runs(cluster: &Cluster) -> Result<()> {
+    // It expects only that the resource stays Ready, and the test cluster has no chaos-daemon.
+    let clock = load_experiment(
+        "chaos-mesh/raft-cluster/clock-ahead.yaml",
+        &cluster.namespace,
+    )?;
+    expect_failure(start(cluster, &clock)?, "did not inject")?;
+
+    let mut failure = load_experiment(
+        "chaos-mesh/raft-cluster/member-gone.yaml",
+        &cluster.namespace,
+    )?;
+    failure["spec"]["duration"] = json!("20s");
+    let (mut command, mut line) = (start(cluster, &failure)?, String::new());
+    BufReader::new(command.stdout.as_mut().context("no output")?).read_line(&mut line)?;
+    command.kill()?;
+    command.wait()?;
+    ensure!(line.contains("stopped for 20 s"), "{line}");
+    let recovered = "--for=jsonpath={.status.experiment.containerRecords[0].recoveredCount}=1";
+    cluster.kubectl(&["wait", "podchaos", "--all", recovered, "--timeout=180s"])?;
+    cluster.kubectl(&["delete", "podchaos", "--all"])?;
+    RaftFixture::new(cluster.clone(), "demo").wait_ready()
+}
+
+/// Starts `quorate -k chaos run`.
+fn start(cluster: &Cluster, experiment: &Value) -> Result<Child> {
+    let mut command = cluster.quorate(&["chaos", "run", "-"]);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = command.spawn()?;
+    write!(child.stdin.take().context("no input")?, "{experiment}")?;
+    Ok(child)
+}
+
+fn expect_failure(command: Child, cause: &str) -> Result<()> {
+    let output = command.wait_with_output()?;
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        !output.status.success() && printed.contains(cause),
+        "{output:?}"
+    );
+    Ok(())
 }
 
 fn run_experiment(
     demo: &RaftFixture,
     load: &Load,
     name: &str,
-    prometheus: Option<&Prometheus>,
+    prometheus: &Prometheus,
 ) -> Result<()> {
     let file = &format!("chaos-mesh/raft-cluster/{name}.yaml");
     let experiment = load_experiment(file, &demo.cluster.namespace)?;
@@ -72,8 +139,6 @@ fn run_experiment(
             Ok(changed.then_some(()))
         })?;
         for alert in alerts.filter(|alert| !alert.is_empty()) {
-            let prometheus =
-                prometheus.context("alerts are expected, but Prometheus is not running")?;
             wait(&format!("{alert}, as {file} says"), || {
                 let observed = prometheus.firing(&["page", "ticket"])?;
                 ensure!(

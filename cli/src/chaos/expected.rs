@@ -6,6 +6,28 @@ use anyhow::Context;
 use quorate_kind_clients::status::is_ready;
 use serde_json::Value;
 
+/// The outcome that an experiment's annotations promise.
+#[derive(Debug)]
+pub(super) struct Expectations {
+    pub conditions: Vec<ExpectedCondition>,
+    /// The alerts expected if the fault lasts for the file's duration, separated by commas.
+    pub alerts: String,
+}
+
+impl Expectations {
+    pub fn of(document: &Value) -> anyhow::Result<Self> {
+        let annotation = |name: &str| {
+            let value =
+                &document["metadata"]["annotations"][format!("quorate.dev/expected-{name}")];
+            value.as_str().unwrap_or_default()
+        };
+        Ok(Self {
+            conditions: ExpectedCondition::parse_list(annotation("conditions"))?,
+            alerts: annotation("alerts").to_owned(),
+        })
+    }
+}
+
 /// A condition, and its status or its reason: `Ready=False`, `Degraded=NoLeader`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ExpectedCondition {
@@ -77,6 +99,10 @@ impl ConditionTracker {
             }
         }
         self.ready_since = is_ready(resource).then(|| self.ready_since.unwrap_or(at));
+    }
+
+    pub fn is_ready(&self) -> bool {
+        self.ready_since.is_some()
     }
 
     /// Whether the resource is Ready and every expected condition has appeared.

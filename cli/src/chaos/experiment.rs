@@ -6,13 +6,13 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use jiff::SignedDuration;
 use quorate_faults::FaultEffect;
+use quorate_resource_client::{Expression, LabelSelector};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::expected::ExpectedCondition;
-use crate::label_selector::{Expression, LabelSelector};
+use super::expected::Expectations;
 
-const API_VERSION: &str = "chaos-mesh.org/v1alpha1";
+pub(super) const API_VERSION: &str = "chaos-mesh.org/v1alpha1";
 const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 
 /// A fault, its victims and the expected outcome.
@@ -22,10 +22,7 @@ pub(super) struct Experiment {
     pub action: FaultAction,
     /// Zero for a kill.
     pub duration: Duration,
-    /// The conditions expected on the resource.
-    pub expected: Vec<ExpectedCondition>,
-    /// The alerts expected if the fault lasts for the file's duration, separated by commas.
-    pub alerts: String,
+    pub expected: Expectations,
 }
 
 /// The fault that is injected into the victims.
@@ -102,52 +99,29 @@ struct FaultSpec {
 }
 
 impl Experiment {
-    /// Parses a document. `seconds` overrides its duration.
+    /// Parses a document whose namespaces are resolved. `seconds` overrides its duration.
     pub fn read(document: &Value, seconds: Option<u64>) -> anyhow::Result<Self> {
-        let kind = document["kind"].as_str().unwrap_or_default();
-        ensure!(
-            document["apiVersion"] == API_VERSION,
-            "{kind} is not a Chaos Mesh experiment: expected apiVersion {API_VERSION}"
-        );
+        let kind = kind_of(document)?;
         let action = document["spec"]["action"].as_str().unwrap_or_default();
         if let Some(why) = unsupported_reason(kind, action) {
             let what = format!("{kind} {action}");
             let what = what.trim_end();
             bail!("{what} is not supported on this machine: {why}. Use Chaos Mesh on Kubernetes");
         }
-        let mut fields = document.as_object().into_iter().flat_map(Map::keys);
-        if let Some(unknown) = fields.find(|name| !FIELDS.contains(&name.as_str())) {
-            bail!(
-                "{unknown}: unknown field; the fields here are {}",
-                FIELDS.join(", ")
-            );
-        }
-        let metadata = &document["metadata"];
-        let annotation = |name: &str| {
-            let value = &metadata["annotations"][format!("quorate.dev/expected-{name}")];
-            value.as_str().unwrap_or_default()
-        };
         let mut spec = document["spec"].as_object().cloned().unwrap_or_default();
         // A pod is one process here.
         spec.remove("containerNames");
-        let mut victims = victims(&mut spec).context("spec")?;
+        let victims = victims(&mut spec).context("spec")?;
         let FaultSpec {
             action,
             duration,
             direction,
-            mut target,
+            target,
             volume_path,
             methods,
             delay,
             errno,
         } = serde_path_to_error::deserialize(Value::Object(spec)).context("spec")?;
-        let namespace = metadata["namespace"].as_str().unwrap_or("default");
-        for choice in std::iter::once(&mut victims).chain(target.as_mut()) {
-            let namespaces = &mut choice.selector.namespaces;
-            if namespaces.is_empty() {
-                namespaces.push(namespace.to_owned());
-            }
-        }
         let act = match action.as_str() {
             "partition" => FaultAction::Partition(
                 target.context("spec.target is required for a partition")?,
@@ -182,10 +156,26 @@ impl Experiment {
             victims,
             action: act,
             duration: effective_duration,
-            expected: ExpectedCondition::parse_list(annotation("conditions"))?,
-            alerts: annotation("alerts").to_owned(),
+            expected: Expectations::of(document)?,
         })
     }
+}
+
+/// Checks the top-level fields of an experiment, and returns its kind.
+pub(super) fn kind_of(document: &Value) -> anyhow::Result<&str> {
+    let kind = document["kind"].as_str().unwrap_or_default();
+    ensure!(
+        document["apiVersion"] == API_VERSION,
+        "{kind} is not a Chaos Mesh experiment: expected apiVersion {API_VERSION}"
+    );
+    let mut fields = document.as_object().into_iter().flat_map(Map::keys);
+    if let Some(unknown) = fields.find(|name| !FIELDS.contains(&name.as_str())) {
+        bail!(
+            "{unknown}: unknown field; the fields here are {}",
+            FIELDS.join(", ")
+        );
+    }
+    Ok(kind)
 }
 
 /// Why an experiment cannot run locally, or `None` if it can.
@@ -207,7 +197,7 @@ fn unsupported_reason(kind: &str, action: &str) -> Option<&'static str> {
 }
 
 /// Removes the pod selection fields from the spec and parses them.
-fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<PodSelection> {
+pub(super) fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<PodSelection> {
     let fields = ["mode", "value", "selector"].into_iter();
     let fields = fields.filter_map(|name| spec.remove_entry(name));
     Ok(serde_path_to_error::deserialize(Value::Object(
@@ -215,13 +205,17 @@ fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<PodSelection> {
     ))?)
 }
 
-fn parse_duration(text: &str) -> anyhow::Result<Duration> {
+pub(super) fn parse_duration(text: &str) -> anyhow::Result<Duration> {
     let time = text.parse::<SignedDuration>().ok();
     time.and_then(|time| time.try_into().ok())
         .with_context(|| format!("`{text}` is not a duration; write it as 300ms, 20s or 1h30m"))
 }
 
 impl PodSelection {
+    pub fn namespaces(&self) -> &[String] {
+        &self.selector.namespaces
+    }
+
     /// All pods that match the selector.
     pub fn matching<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
         let Selector {
@@ -294,7 +288,8 @@ mod tests {
             true => "NetworkChaos",
             false => "PodChaos",
         };
-        json!({ "apiVersion": API_VERSION, "kind": kind, "metadata": { "namespace": "n" }, "spec": spec })
+        let document = json!({ "apiVersion": API_VERSION, "kind": kind, "spec": spec });
+        crate::chaos::namespace::resolve(&document, None, "n").unwrap()
     }
 
     #[test]

@@ -167,6 +167,7 @@ mod tests {
     mod commit_log;
     mod geo_store;
     mod job_queue;
+    mod kubernetes;
 
     use quorate_plan::testing::all;
     use quorate_plan::{ErrorBudget, Observed};

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use quorate_plan::fake::FakeMembers;
 use quorate_plan::slo::Slo;
-use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, Observed};
-use quorate_statefulset_model::{is_ready, ordinal};
+use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, Observed, Platform};
+use quorate_statefulset_model::{is_ready, is_synced, ordinal};
 use quorate_wire::CertificateProblem;
 use serde_json::Value;
 
@@ -16,6 +16,7 @@ use crate::api::{FakeApi, set_of};
 use crate::changes::{RenderedObjects, render_objects};
 use crate::planned_action::{ActionKind, PlannedAction};
 use crate::pods::{pod_status, version};
+use crate::server_defaults::match_revision;
 
 /// The requests per second that each fake member serves during an analysis.
 const REQUESTS: u64 = 100;
@@ -199,6 +200,12 @@ impl FakeCluster {
         let is_new = self.api.pods.is_empty() && self.api.resource["status"]["stable"].is_null();
         for set in self.api.sets.keys().cloned().collect::<Vec<_>>() {
             let before: BTreeSet<_> = self.api.pods.keys().cloned().collect();
+            if self.env.platform != Platform::Local
+                && !is_synced(&self.api.sets[&set])
+                && let Some(revisions) = self.api.revisions.get_mut(&set)
+            {
+                match_revision(&self.api.sets[&set], revisions);
+            }
             let deleted = self.api.run_controller(&set, self.now)?;
             let why = self.progress().1.to_owned();
             for pod in deleted {

@@ -15,7 +15,7 @@ use crate::difference::Difference;
 use crate::env::env;
 use crate::host::LocalHost;
 use crate::node::Node;
-use crate::resources::{ResourceTypes, resource_types};
+use crate::resources::{ResourceType, ResourceTypes, resource_types};
 use crate::store::{ObjectKey, StoreError};
 
 /// Predicts the creation of this resource on an empty host.
@@ -24,9 +24,9 @@ use crate::store::{ObjectKey, StoreError};
 /// If the document is invalid. The error names the field.
 pub fn predict_creation(document: &Value) -> Result<DryRunResult, StoreError> {
     let resource_type = resource_types().writable_type(document)?;
-    let at = ObjectKey::of(&resource_type.plural, document)?;
+    ObjectKey::of(&resource_type.plural, document)?;
     let Some(kind) = resource_type.custom else {
-        return predict_data_object(resource_types(), &at, document, None);
+        return predict_data_object(resource_types(), document, None);
     };
     let resource = desired_object(resource_types(), document, None)?;
     predict(
@@ -48,7 +48,7 @@ pub(crate) async fn predict_on_node(
     let resource_type = types.writable_type(document)?;
     let at = ObjectKey::of(&resource_type.plural, document)?;
     let Some(kind) = resource_type.custom else {
-        return predict_data_object(types, &at, document, node.store.get(&at).as_ref());
+        return predict_data_object(types, document, node.store.get(&at).as_ref());
     };
     let key = Key {
         namespace: at.namespace.clone(),
@@ -89,29 +89,38 @@ fn predict(
     prediction.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
 }
 
-/// The prediction for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
 fn predict_data_object(
     types: &ResourceTypes,
-    at: &ObjectKey,
     document: &Value,
     old: Option<&Value>,
 ) -> Result<DryRunResult, StoreError> {
     let resource_type = types.writable_type(document)?;
     let new = desired_object(types, document, old)?;
-    let difference = Difference::between(resource_type, old.unwrap_or(&Value::Null), &new);
+    Ok(predict_data_change(resource_type, old, &new))
+}
+
+/// The prediction for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
+#[must_use]
+pub fn predict_data_change(
+    resource_type: &ResourceType,
+    old: Option<&Value>,
+    new: &Value,
+) -> DryRunResult {
+    let name = new["metadata"]["name"].as_str().unwrap_or_default();
+    let difference = Difference::between(resource_type, old.unwrap_or(&Value::Null), new);
     let changed = (old.is_none() || !difference.is_empty()).then(|| ObjectDiff {
-        object: format!("{} {}", resource_type.kind, at.name),
+        object: format!("{} {name}", resource_type.kind),
         is_new: old.is_none(),
         lines: difference.fields.join("\n"),
     });
-    Ok(DryRunResult {
+    DryRunResult {
         objects: changed.into_iter().collect(),
         actions: Vec::new(),
         final_state: FinalState {
             is_ready: true,
             message: "it is stored".to_owned(),
         },
-    })
+    }
 }
 
 /// Adds the metadata and status that an API server would set.
