@@ -8,25 +8,22 @@ use clap::{Args, Subcommand};
 pub(crate) struct KafkaArgs {
     #[command(subcommand)]
     pub command: KafkaCommand,
-    /// The CommitLog to connect to, if the running `up` has several.
+    /// The CommitLog to connect to, if the namespace has several.
     #[arg(long, global = true, value_name = "NAME")]
     pub of: Option<String>,
-    /// The namespace.
-    #[arg(short, long, global = true, default_value = "default")]
-    pub namespace: String,
     /// Bootstrap servers of a remote CommitLog or a Kafka cluster.
     #[arg(
         long,
         global = true,
         value_name = "HOST:PORT",
         value_delimiter = ',',
-        conflicts_with = "of"
+        conflicts_with_all = ["of", "context", "kubeconfig"]
     )]
     pub at: Vec<String>,
-    /// Enables TLS for `--at`, with this CA certificate in PEM format. A local CommitLog uses the CA that its spec names.
-    #[arg(long, global = true, value_name = "FILE", requires = "at")]
+    /// The CA certificate in PEM format. With `--at`, it enables TLS. [default: the CommitLog's CA]
+    #[arg(long, global = true, value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// Authenticates as this user with SCRAM-SHA-512. The password is read from the variable KAFKA_PASSWORD.
+    /// Authenticates as this user with SCRAM-SHA-512. The password is read from KAFKA_PASSWORD, or else from the CommitLog's Secret. [default: its first super user]
     #[arg(long, global = true, value_name = "NAME")]
     pub user: Option<String>,
 }

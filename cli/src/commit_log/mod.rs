@@ -7,14 +7,14 @@ mod replay;
 mod show;
 
 use std::io::{self, BufWriter, ErrorKind, stdout};
-use std::path::PathBuf;
+use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use quorate_kind_clients::commit_log::client::Client;
-use quorate_kind_clients::commit_log::endpoints;
 use quorate_kind_clients::commit_log::tls::TlsConfig;
+use quorate_kind_clients::commit_log::{client_of, login};
 use quorate_kind_clients::table::lines;
-use quorate_local::{Control, resource_types};
+use quorate_resource_client::{Access, ResourceClient};
 
 use crate::output::print;
 use show::TailOptions;
@@ -23,44 +23,37 @@ pub(crate) use args::{KafkaArgs, KafkaCommand};
 
 const KIND: &str = "commitlogs";
 
-/// Runs a subcommand. `control` connects to the running `up`, and is needed only without `--at`.
-pub(crate) async fn kafka(control: Result<Control>, args: KafkaArgs) -> Result<()> {
-    let (addresses, trust) = match args.at.is_empty() {
-        true => discover_brokers(&control?, &args.namespace, args.of.as_deref()).await?,
-        false => {
-            let read = |file: PathBuf| {
-                let pem = std::fs::read(&file);
-                let pem = pem.with_context(|| format!("{} cannot be read", file.display()))?;
-                TlsConfig::new(&pem, None)
-            };
-            (args.at, args.ca.map(read).transpose()?)
-        }
+/// Runs a subcommand. `host` is needed only without `--at`.
+pub(crate) async fn kafka(host: Result<ResourceClient>, args: KafkaArgs) -> Result<()> {
+    let given = args.user.clone().zip(std::env::var("KAFKA_PASSWORD").ok());
+    let client = if args.at.is_empty() {
+        discover(&host?, &args, given).await?
+    } else {
+        ensure!(
+            args.user.is_none() || given.is_some(),
+            "--user needs the password in the variable KAFKA_PASSWORD"
+        );
+        let read = |file: &Path| {
+            let pem = std::fs::read(file);
+            let pem = pem.with_context(|| format!("{} cannot be read", file.display()))?;
+            TlsConfig::new(&pem, None)
+        };
+        Client::new(args.at, args.ca.as_deref().map(read).transpose()?).with_login(given)
     };
-    let password = || {
-        std::env::var("KAFKA_PASSWORD")
-            .context("--user needs the password in the variable KAFKA_PASSWORD")
-    };
-    let login = args
-        .user
-        .map(|user| password().map(|password| (user, password)))
-        .transpose()?;
     // The client is blocking.
-    tokio::task::spawn_blocking(move || {
-        run(
-            Client::new(addresses, trust).with_login(login),
-            args.command,
-        )
-    })
-    .await?
+    tokio::task::spawn_blocking(move || run(client.with_warnings(crate::warn), args.command))
+        .await?
 }
 
 fn run(mut client: Client, command: KafkaCommand) -> Result<()> {
     let client = &mut client;
     let rows = match command {
-        KafkaCommand::Topics { topic: None } => show::topics(client)?,
-        KafkaCommand::Topics { topic: Some(topic) } => show::partitions(client, &topic)?,
-        KafkaCommand::Groups => groups::groups(client)?,
-        KafkaCommand::Lag { group } => groups::lag(client, &group)?,
+        KafkaCommand::Topics { topic: None } => client.retry(show::topics)?,
+        KafkaCommand::Topics { topic: Some(topic) } => {
+            client.retry(|client| show::partitions(client, &topic))?
+        }
+        KafkaCommand::Groups => client.retry(groups::groups)?,
+        KafkaCommand::Lag { group } => client.retry(|client| groups::lag(client, &group))?,
         KafkaCommand::Produce { topic, keys } => {
             let written = produce::produce(client, &topic, keys.as_deref())?;
             eprintln!("{written} records written.");
@@ -106,23 +99,25 @@ fn ignore_broken_pipe(error: anyhow::Error) -> Result<()> {
     }
 }
 
-/// The broker addresses and TLS configuration of the selected CommitLog.
-async fn discover_brokers(
-    control: &Control,
-    namespace: &str,
-    name: Option<&str>,
-) -> Result<(Vec<String>, Option<TlsConfig>)> {
-    let resource_type = resource_types()
-        .named(KIND)
-        .context("this build has no such kind")?;
-    let response = control.get(resource_type, Some(namespace), name).await?;
-    let resource = match (name, response["items"].as_array().map(Vec::as_slice)) {
-        (Some(_), _) => &response,
-        (None, Some([only])) => only,
-        (None, Some([])) => bail!("no CommitLog runs in namespace {namespace}"),
-        (None, _) => bail!("there are several CommitLogs: select one with --of"),
+/// A client of the selected CommitLog. The users Secret is read only if no login is given.
+async fn discover(
+    host: &ResourceClient,
+    args: &KafkaArgs,
+    given: Option<(String, String)>,
+) -> Result<Client> {
+    let access = Access::find(host, KIND, args.of.as_deref()).await?;
+    let access = access.with_ca_file(args.ca.as_deref())?;
+    let auth = &access.resource()["spec"]["auth"];
+    ensure!(
+        auth.is_null() || !auth["usersSecretName"].is_null(),
+        "the CommitLog accepts only client certificates, and this command uses SASL; set \
+         spec.auth.usersSecretName"
+    );
+    let login = match given {
+        Some(given) => Some(given),
+        None => login(&access, args.user.as_deref())
+            .await
+            .context("cannot read the password (--user with KAFKA_PASSWORD can supply it)")?,
     };
-    let authority = control.trust_anchor(resource_type, resource).await?;
-    let trust = authority.map(|one| TlsConfig::new(&one.pem, Some(one.name)));
-    Ok((endpoints(resource)?, trust.transpose()?))
+    Ok(client_of(&access).await?.with_login(login))
 }

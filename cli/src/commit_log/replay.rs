@@ -12,10 +12,12 @@ use super::show::is_compacted;
 
 /// Prints the table, one key and value per line.
 pub fn replay(client: &mut Client, args: &ReplayArgs, out: &mut impl Write) -> Result<()> {
-    let topics = client.topics(Some(std::slice::from_ref(&args.topic)), false)?;
-    // Read first, so that a concurrent write does not look like an open transaction.
-    let high_watermarks = client.high_watermarks(&topics)?;
-    let mut cursors = start_cursors(client, &topics)?;
+    let (high_watermarks, mut cursors) = client.retry(|client| {
+        let topics = client.topics(Some(std::slice::from_ref(&args.topic)), false)?;
+        // Read first, so that a concurrent write does not look like an open transaction.
+        let high_watermarks = client.high_watermarks(&topics)?;
+        Ok((high_watermarks, start_cursors(client, &topics)?))
+    })?;
     cursors.retain(|cursor| args.partition.is_none_or(|index| index == cursor.index));
     ensure!(
         !cursors.is_empty(),

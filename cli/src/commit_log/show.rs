@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 use quorate_kind_clients::commit_log::client::Client;
-use quorate_kind_clients::commit_log::fetch::{Cursor, fetch, for_each_record, start_cursors};
+use quorate_kind_clients::commit_log::fetch::{Cursor, fetch, for_each_record, topic_cursors};
 
 /// `max_wait_ms` of a fetch.
 const WAIT_MS: i32 = 500;
@@ -98,8 +98,7 @@ pub fn tail(
     shown: TailOptions,
     out: &mut impl Write,
 ) -> Result<()> {
-    let topics = client.topics(Some(&[topic.to_owned()]), false)?;
-    let mut cursors = start_cursors(client, &topics)?;
+    let mut cursors = topic_cursors(client, topic)?;
     for cursor in &mut cursors {
         let last = shown
             .last
@@ -136,7 +135,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
     let (mut rows, mut is_intact) = (vec![row(heads)], true);
     for topic in topics {
         let compacts = is_compacted(client, &topic.name)?;
-        for mut cursor in start_cursors(client, std::slice::from_ref(&topic))? {
+        for mut cursor in topic_cursors(client, &topic.name)? {
             let (end, mut records, mut missing) = (cursor.end, 0_i64, 0);
             let mut found = Ok(());
             while found.is_ok() && cursor.next < end {

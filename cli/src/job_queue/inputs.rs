@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use quorate_job_queue_files::pack;
+use quorate_job_queue_files::{Exclude, pack};
 use quorate_kind_clients::job_queue::client::{Client, is_workflow};
 use serde::Deserialize;
 use serde_json::Value;
@@ -13,7 +13,12 @@ use serde_json::Value;
 type Sources = Vec<(PathBuf, PathBuf)>;
 
 /// Uploads the inputs of a job or a workflow. Relative paths start at `base`.
-pub(super) async fn upload(client: &Client, spec: &mut Value, base: &Path) -> Result<()> {
+pub(super) async fn upload(
+    client: &Client,
+    spec: &mut Value,
+    base: &Path,
+    excludes: &[Exclude],
+) -> Result<()> {
     let mut digests: BTreeMap<Sources, String> = BTreeMap::new();
     let defaults = spec["defaults"].clone();
     for job in jobs_of(spec).into_iter().filter(|job| job.is_object()) {
@@ -24,7 +29,7 @@ pub(super) async fn upload(client: &Client, spec: &mut Value, base: &Path) -> Re
         if !digests.contains_key(&sources) {
             let mut archive =
                 tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
-            let blob = pack(&sources, &mut archive)?;
+            let blob = pack(&sources, excludes, &mut archive)?;
             client
                 .upload(&blob.sha256, archive.path())
                 .await
@@ -33,6 +38,10 @@ pub(super) async fn upload(client: &Client, spec: &mut Value, base: &Path) -> Re
         }
         job["inputArchive"] = digests[&sources].as_str().into();
     }
+    ensure!(
+        excludes.is_empty() || !digests.is_empty(),
+        "--exclude needs --input, or `inputs` in the file"
+    );
     Ok(())
 }
 

@@ -34,8 +34,9 @@ pub(super) async fn logs(client: &Client, args: &LogsArgs) -> Result<()> {
     let (selection, document) = (&args.selection, client.find(args.selection.id).await?);
     ensure!(
         !args.follow || !is_workflow(&document),
-        "--follow needs a job; `quorate jobs get {0}` lists those of workflow {0}",
-        selection.id
+        "--follow needs a job; `{1} jobs get {0}` lists those of workflow {0}",
+        selection.id,
+        crate::invocation::command()
     );
     let mode = match (args.stdout, args.stderr) {
         (false, false) => Mode::Tail,

@@ -18,8 +18,8 @@ use http::Method;
 use quorate_kind_clients::job_queue::client::{Client, is_workflow, path_of};
 use quorate_kind_clients::job_queue::show::{self, Columns, table};
 use quorate_kind_clients::table::printable;
-use quorate_local::Control;
 use quorate_net_client::http::escape;
+use quorate_resource_client::ResourceClient;
 use serde_json::{Value, json};
 
 use crate::output::print;
@@ -29,7 +29,7 @@ use submit::Submitted;
 use submit_args::SubmitArgs;
 
 /// Runs a subcommand. After a job that did not succeed, the process exits with that job's code.
-pub(crate) async fn jobs(control: Result<Control>, args: JobsArgs) -> Result<()> {
+pub(crate) async fn jobs(host: Result<ResourceClient>, args: JobsArgs) -> Result<()> {
     let has_csv = matches!(
         args.command,
         JobsCommand::Usage { .. } | JobsCommand::Chargeback { .. } | JobsCommand::Audit
@@ -39,7 +39,9 @@ pub(crate) async fn jobs(control: Result<Control>, args: JobsArgs) -> Result<()>
         "-o csv applies only to `usage`, `chargeback` and `audit`"
     );
     Command {
-        client: Client::new(control, &args.target).await?,
+        client: Client::new(host, &args.target)
+            .await?
+            .with_warnings(crate::warn),
         format: args.output,
     }
     .run(args.command)
@@ -60,6 +62,10 @@ fn with_query(path: &str, parameters: &[(&str, Option<String>)]) -> String {
     path
 }
 
+fn details(document: &Value) -> String {
+    show::details(document, crate::invocation::command())
+}
+
 struct Command {
     client: Client,
     format: Format,
@@ -70,9 +76,7 @@ impl Command {
         let client = &self.client;
         match command {
             JobsCommand::Submit(args) => self.submit(&args).await,
-            JobsCommand::Get { id: Some(id), .. } => {
-                self.print(&client.find(id).await?, show::details)
-            }
+            JobsCommand::Get { id: Some(id), .. } => self.print(&client.find(id).await?, details),
             JobsCommand::Get {
                 workflows,
                 workflow,
@@ -190,7 +194,8 @@ impl Command {
     async fn job(&self, id: u64) -> Result<u64> {
         ensure!(
             !is_workflow(&self.client.find(id).await?),
-            "{id} is a workflow; `quorate jobs get {id}` lists its jobs"
+            "{id} is a workflow; `{} jobs get {id}` lists its jobs",
+            crate::invocation::command()
         );
         Ok(id)
     }
@@ -255,9 +260,13 @@ impl Command {
         let is_text = self.format == Format::Text;
         let finished = follow::follow(&self.client, document, is_text).await?;
         if is_text && !is_workflow(document) {
-            eprint!("{}{}", show::file_notes(&finished), show::status(&finished));
+            eprint!(
+                "{}{}",
+                show::file_notes(&finished, crate::invocation::command()),
+                show::status(&finished)
+            );
         } else {
-            self.print(&finished, show::details)?;
+            self.print(&finished, details)?;
         }
         if finished["state"] != "Succeeded" {
             if finished["state"] == "Failed"

@@ -20,7 +20,10 @@ pub(super) async fn change(client: &Client, node: &str, action: &str) -> Result<
             Err(error.context("use --admin, or the administrator's token with --at"))
         }
         Err(error) if status_of(&error) == Some(404) => {
-            bail!("{error:#}; `quorate jobs top` lists the workers")
+            bail!(
+                "{error:#}; `{} jobs top` lists the workers",
+                crate::invocation::command()
+            )
         }
         other => other,
     }

@@ -70,7 +70,8 @@ impl JobSelection {
         }
         ensure!(
             !jobs.is_empty(),
-            "workflow {id} has no such task; `quorate jobs get {id}` lists its tasks"
+            "workflow {id} has no such task; `{} jobs get {id}` lists its tasks",
+            crate::invocation::command()
         );
         Ok(jobs)
     }

@@ -36,7 +36,13 @@ pub(super) async fn submit(client: &Client, args: &SubmitArgs) -> Result<Submitt
     }
     set_parameters(&mut spec, &args.param)?;
     let base = args.file.as_deref().and_then(Path::parent);
-    inputs::upload(client, &mut spec, base.unwrap_or(Path::new(""))).await?;
+    inputs::upload(
+        client,
+        &mut spec,
+        base.unwrap_or(Path::new("")),
+        &args.exclude,
+    )
+    .await?;
     if let Some((name, mut cron)) = cron {
         let field = noun(&spec);
         cron[field] = spec;
@@ -82,7 +88,8 @@ fn split_cron(mut document: Value, args: &SubmitArgs) -> Result<(Value, Option<(
     for (name, _) in &args.param {
         ensure!(
             cron["timeParameters"].get(name).is_none(),
-            "--param {name}: the schedule sets it; `quorate jobs trigger` overrides it for one run"
+            "--param {name}: the schedule sets it; `{} jobs trigger` overrides it for one run",
+            crate::invocation::command()
         );
     }
     for (field, flag) in [("schedule", &args.cron), ("timeZone", &args.time_zone)] {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use quorate_job_queue_files::Exclude;
 use serde_json::{Value, json};
 
 use super::array::JobArray;
@@ -33,6 +34,9 @@ pub(super) struct SubmitArgs {
     /// Run the job for each number, which it gets in QUORATE_ITEM. 1-100%20 runs 20 at a time.
     #[arg(long, value_name = "RANGES")]
     pub array: Option<JobArray>,
+    /// Leave matching files and folders out of input folders, such as .venv or '*.pyc'.
+    #[arg(long, value_name = "GLOB")]
+    pub exclude: Vec<Exclude>,
     #[command(flatten)]
     pub job: JobFlags,
 }
@@ -106,7 +110,7 @@ pub(super) struct JobFlags {
     /// Tolerate the taints with this key.
     #[arg(long, value_name = "KEY")]
     pub tolerate: Vec<String>,
-    /// The program and its arguments. No shell is involved.
+    /// The program and its arguments. No shell is involved, and standard input is empty.
     #[arg(last = true)]
     pub command: Vec<String>,
 }

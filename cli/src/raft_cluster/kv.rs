@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
 use http_body_util::BodyExt;
-use quorate_kind_clients::discovery::discover;
+use quorate_kind_clients::discovery;
 use quorate_kind_clients::raft_cluster::{Client, decode};
-use quorate_local::Control;
 use quorate_net_client::http::{Endpoints, escape, status_of, text};
+use quorate_resource_client::{Access, ResourceClient};
 use serde_json::Value;
 
 use super::password;
@@ -19,14 +19,11 @@ use super::password;
 pub(crate) struct KvArgs {
     #[command(subcommand)]
     command: KvCommand,
-    /// The RaftCluster of the running `up`, if it has several.
+    /// The RaftCluster, if the namespace has several.
     #[arg(long, global = true, value_name = "NAME")]
     of: Option<String>,
-    /// Its namespace. [default: default]
-    #[arg(short, long, global = true)]
-    namespace: Option<String>,
-    /// The URLs of members, instead of the running `up`. A password is read from QUORATE_KV_PASSWORD.
-    #[arg(long, global = true, env = "QUORATE_KV_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace"])]
+    /// The URLs of members, for a direct connection. A password is read from QUORATE_KV_PASSWORD.
+    #[arg(long, global = true, env = "QUORATE_KV_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace", "context", "kubeconfig"])]
     at: Vec<String>,
     /// The CA certificate for https URLs.
     #[arg(long, global = true, value_name = "FILE")]
@@ -101,21 +98,19 @@ enum Format {
     Json,
 }
 
-pub(crate) async fn kv(control: Result<Control>, args: KvArgs) -> Result<()> {
-    let (mut endpoints, stored) = if args.at.is_empty() {
-        let control = control?;
-        let (endpoints, resource) = discover(
-            &control,
-            "raftclusters",
-            args.namespace.as_deref(),
-            args.of.as_deref(),
-        )
-        .await?;
-        (endpoints, password::from_secret(&control, &resource).await?)
+pub(crate) async fn kv(host: Result<ResourceClient>, args: KvArgs) -> Result<()> {
+    let mut authorization = password::from_environment();
+    let mut endpoints = if args.at.is_empty() {
+        let access = Access::find(&host?, "raftclusters", args.of.as_deref()).await?;
+        if authorization.is_none() {
+            authorization = password::from_secret(&access).await?;
+        }
+        discovery::endpoints(&access.with_ca_file(args.ca.as_deref())?).await?
     } else {
-        (Endpoints::at(&args.at)?, None)
+        Endpoints::at(&args.at)?
     };
-    endpoints.authorization = password::from_environment().or(stored);
+    endpoints.authorization = authorization;
+    endpoints.warn = Some(crate::warn);
     let client = Client(endpoints.trusting(args.ca.as_deref(), args.server_name)?);
     match run(&client, args.command).await {
         Err(error) if error.downcast_ref::<OutputClosed>().is_some() => Ok(()),

@@ -3,8 +3,7 @@
 use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::HeaderValue;
-use quorate_local::{Control, resource_types};
-use serde_json::Value;
+use quorate_resource_client::Access;
 
 /// A flag would show the password in the process list.
 pub(super) const VARIABLE: &str = "QUORATE_KV_PASSWORD";
@@ -15,27 +14,12 @@ pub(super) fn from_environment() -> Option<HeaderValue> {
     Some(header(password.into_encoded_bytes()))
 }
 
-/// The `Authorization` header for a resource of the running `up`, if its Secret has a password.
-pub(super) async fn from_secret(
-    control: &Control,
-    resource: &Value,
-) -> Result<Option<HeaderValue>> {
-    let Some(name) = resource["spec"]["auth"]["secretName"].as_str() else {
-        return Ok(None);
-    };
-    let secrets = resource_types()
-        .named("secrets")
-        .context("this build has no Secrets")?;
-    let namespace = resource["metadata"]["namespace"]
-        .as_str()
-        .unwrap_or("default");
-    let secret = control.find(secrets, namespace, name).await?;
-    let encoded = secret
-        .as_ref()
-        .and_then(|it| it["data"]["password"].as_str());
-    encoded
-        .map(|it| Ok(header(BASE64_STANDARD.decode(it)?)))
-        .transpose()
+/// The `Authorization` header for the password in a resource's Secret, if it has one.
+pub(super) async fn from_secret(access: &Access) -> Result<Option<HeaderValue>> {
+    let password = access.password().await;
+    let password =
+        password.with_context(|| format!("cannot read the password ({VARIABLE} can supply it)"))?;
+    Ok(password.map(header))
 }
 
 /// Basic can carry any byte, unlike Bearer. Members ignore a password's trailing newlines.

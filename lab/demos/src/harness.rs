@@ -9,9 +9,9 @@ use quorate_faults::signal;
 use quorate_kind_clients::status::{is_ready, process};
 use quorate_kind_clients::table::timed;
 use quorate_local::{
-    Control, Images, Notice, Options, ResourceType, RunMode, StateDir, Up, resource_rows,
-    resource_types,
+    Images, Notice, Options, ResourceType, RunMode, StateDir, Up, resource_rows, resource_types,
 };
+use quorate_resource_client::ResourceClient;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -94,7 +94,7 @@ pub(crate) struct Harness {
     started: Instant,
     resource_type: &'static ResourceType,
     name: String,
-    pub control: Control,
+    pub client: ResourceClient,
     up: Up,
     _notices: mpsc::UnboundedReceiver<Notice>,
     folder: TempDir,
@@ -124,7 +124,7 @@ impl Harness {
             started: Instant::now(),
             resource_type,
             name,
-            control: Control::new(dir, |text| eprintln!("Warning: {text}")),
+            client: ResourceClient::local(dir, |text| eprintln!("Warning: {text}")),
             up,
             _notices: notices,
             folder,
@@ -157,7 +157,7 @@ impl Harness {
     /// The current state of the resource.
     pub async fn resource(&self) -> anyhow::Result<Value> {
         let resource = self
-            .control
+            .client
             .get(self.resource_type, None, Some(&self.name))
             .await;
         Ok(resource?)
@@ -218,7 +218,7 @@ impl Harness {
     /// Sets the size of the resource: members, or shards for a cache.
     pub async fn scale(&self, replicas: i64) -> anyhow::Result<()> {
         let scaled = self
-            .control
+            .client
             .scale(self.resource_type, "default", &self.name, replicas);
         scaled.await?;
         Ok(())

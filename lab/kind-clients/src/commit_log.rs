@@ -1,13 +1,66 @@
 //! A blocking Kafka client for CommitLog.
 
 pub mod client;
+mod error;
 pub mod fetch;
 pub mod producer;
 pub mod replay;
+#[cfg(test)]
+mod tests;
 pub mod tls;
+mod transport;
 
-use anyhow::{Context, Result};
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use quorate_resource_client::Access;
 use serde_json::Value;
+
+use crate::discovery::PortForwards;
+use client::Client;
+use tls::TlsConfig;
+
+/// A client of a resource's brokers, with its CA. It blocks, so use it in `spawn_blocking`.
+pub async fn client_of(access: &Access) -> Result<Client> {
+    let forwards = PortForwards::of(access).await?;
+    let anchor = access.trust_anchor().await?;
+    let trust = anchor
+        .map(|it| TlsConfig::new(&it.pem, Some(it.name)))
+        .transpose()?;
+    let Some(forwards) = forwards else {
+        return Ok(Client::new(endpoints(access.resource())?, trust));
+    };
+    let client = Client::new(forwards.addresses().collect(), trust);
+    Ok(client.with_dialer(Arc::new(forwards)))
+}
+
+/// A SASL user and its password from the users Secret, or `None` if there is no such Secret in the
+/// spec. The default user is the first super user with a password.
+pub async fn login(access: &Access, user: Option<&str>) -> Result<Option<(String, String)>> {
+    let auth = &access.resource()["spec"]["auth"];
+    let Some(name) = auth["usersSecretName"].as_str() else {
+        ensure!(
+            user.is_none(),
+            "--user needs a CommitLog with spec.auth.usersSecretName"
+        );
+        return Ok(None);
+    };
+    let passwords = access.secret(name).await?;
+    let principals = auth["superUsers"].as_array().into_iter().flatten();
+    let mut super_users = principals.filter_map(|it| it.as_str()?.strip_prefix("User:"));
+    let user = user
+        .or_else(|| super_users.find(|it| passwords.contains_key(*it)))
+        .with_context(|| format!("Secret {name} has no super user; select a user with --user"))?;
+    let password = passwords
+        .get(user)
+        .with_context(|| format!("Secret {name} has no user {user}"))?;
+    let password = str::from_utf8(password).context("the password is not UTF-8")?;
+    // Brokers ignore a password's trailing newlines.
+    Ok(Some((
+        user.into(),
+        password.trim_end_matches(['\r', '\n']).into(),
+    )))
+}
 
 /// The `HOST:PORT` of each broker in the status of a resource.
 pub fn endpoints(resource: &Value) -> Result<Vec<String>> {
@@ -20,22 +73,4 @@ pub fn endpoints(resource: &Value) -> Result<Vec<String>> {
         address.with_context(|| format!("{endpoint} is not a valid address"))
     });
     addresses.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn broker_addresses_come_from_the_client_endpoints() {
-        let of = |urls: &[&str]| {
-            let resource = json!({ "status": { "endpoints": { "client": urls } } });
-            endpoints(&resource).map_err(|why| why.to_string())
-        };
-        assert_eq!(of(&["kafka://a:1", "kafka://b:2"]).unwrap(), ["a:1", "b:2"]);
-        assert_eq!(of(&["kafka+ssl://a:1"]).unwrap(), ["a:1"]);
-        assert!(of(&[]).is_err());
-    }
 }

@@ -1,35 +1,83 @@
-//! Finds the HTTP endpoints of a resource under `quorate up`.
+//! Finds the members that serve a resource's clients, on either host.
 
-use anyhow::{Context, Result, bail};
-use quorate_local::{Control, resource_types};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use quorate_net_client::dialer::{Dialer, Dialing, Stream};
 use quorate_net_client::http::Endpoints;
-use serde_json::Value;
+use quorate_resource_client::{Access, ClientError, Member};
 
-/// The members of a resource of the running `up`, and that resource. Without a name, it must be
-/// the only one.
-pub async fn discover(
-    control: &Control,
-    plural: &str,
-    namespace: Option<&str>,
-    name: Option<&str>,
-) -> Result<(Endpoints, Value)> {
-    let resource_type = resource_types()
-        .named(plural)
-        .context("this build has no such type")?;
-    let (kind, namespace) = (&resource_type.kind, namespace.unwrap_or("default"));
-    let response = control.get(resource_type, Some(namespace), name).await?;
-    let resource = match response["items"].as_array().map(Vec::as_slice) {
-        None => &response,
-        Some([only]) => only,
-        Some([]) => bail!("no {kind} runs in namespace {namespace}"),
-        Some(_) => bail!("there are several {kind}s: select one with --of"),
+/// The HTTP endpoints of a resource, with its CA.
+pub async fn endpoints(access: &Access) -> Result<Endpoints> {
+    let forwards = PortForwards::of(access).await?;
+    let anchor = access.trust_anchor().await?;
+    let endpoints = match forwards {
+        Some(forwards) => {
+            let scheme = if anchor.is_some() { "https" } else { "http" };
+            let urls = forwards.addresses().map(|it| format!("{scheme}://{it}"));
+            let urls: Vec<_> = urls.collect();
+            Endpoints::at(&urls)?.with_dialer(Arc::new(forwards))
+        }
+        None => {
+            let urls = access.resource()["status"]["endpoints"]["client"].clone();
+            Endpoints::at(&serde_json::from_value::<Vec<String>>(urls).unwrap_or_default())?
+        }
     };
-    let urls: Vec<String> =
-        serde_json::from_value(resource["status"]["endpoints"]["client"].clone())
-            .unwrap_or_default();
-    let mut endpoints = Endpoints::at(&urls)?;
-    if let Some(anchor) = control.trust_anchor(resource_type, resource).await? {
-        endpoints = endpoints.with_trust_anchor(anchor.pem, anchor.name);
+    Ok(match anchor {
+        Some(anchor) => endpoints.with_trust_anchor(anchor.pem, anchor.name),
+        None => endpoints,
+    })
+}
+
+/// Dials the pods of one resource through the API server.
+pub(crate) struct PortForwards {
+    access: Access,
+    /// The pods with a client port when the command started, the Ready ones first.
+    members: Vec<Member>,
+}
+
+impl PortForwards {
+    /// `None` under `quorate up`, where members are reached directly.
+    pub(crate) async fn of(access: &Access) -> Result<Option<Self>> {
+        if access.client().kube().is_none() {
+            return Ok(None);
+        }
+        let mut members = access.members().await?;
+        members.retain(|member| member.port("client").is_some());
+        members.sort_by_key(|member| !member.is_ready);
+        ensure!(!members.is_empty(), "no member serves clients yet");
+        let access = access.clone();
+        Ok(Some(Self { access, members }))
     }
-    Ok((endpoints, resource.clone()))
+
+    /// `POD:PORT` of each member. Unlike its IP address, a pod's name outlasts its deletion.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = String> {
+        let members = self.members.iter();
+        members.filter_map(|member| Some(format!("{}:{}", member.name, member.port("client")?)))
+    }
+
+    async fn open(&self, host: &str, port: u16) -> Result<Box<dyn Stream>, ClientError> {
+        let find = |members: &[Member]| members.iter().find(|it| it.has_host(host)).cloned();
+        let member = match find(&self.members) {
+            Some(member) => member,
+            // The resource may have been scaled out.
+            None => find(&self.access.members().await?)
+                .ok_or_else(|| ClientError::Connection(format!("no pod is named {host}")))?,
+        };
+        Ok(Box::new(self.access.client().open(&member, port).await?))
+    }
+}
+
+impl Dialer for PortForwards {
+    fn dial<'a>(&'a self, host: &'a str, port: u16) -> Dialing<'a> {
+        Box::pin(async move {
+            self.open(host, port).await.map_err(|error| match error {
+                ClientError::Refused {
+                    code: 401 | 403, ..
+                } => io::Error::new(ErrorKind::PermissionDenied, error),
+                _ => io::Error::other(error),
+            })
+        })
+    }
 }

@@ -4,5 +4,7 @@ pub mod client;
 mod graph;
 pub mod show;
 mod target;
+mod token;
 
 pub use target::Target;
+pub use token::token;

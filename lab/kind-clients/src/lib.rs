@@ -1,5 +1,5 @@
 //! What the `quorate` command and the demos share: a client for each kind's API, discovery of the
-//! members under `quorate up`, and text tables.
+//! members, and text tables.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod commit_log;

@@ -9,7 +9,7 @@ use quorate_kafka::apis::*;
 use quorate_kind_clients::commit_log::client::Client;
 use quorate_kind_clients::commit_log::endpoints;
 use quorate_kind_clients::commit_log::fetch::{
-    Cursor, MAX_DECOMPRESSED_BYTES, fetch, start_cursors,
+    Cursor, MAX_DECOMPRESSED_BYTES, fetch_once, start_cursors,
 };
 use tokio::sync::oneshot;
 
@@ -150,7 +150,7 @@ pub fn read_next(
     cursors: &mut [Cursor],
 ) -> Result<BTreeMap<RecordPosition, Record>> {
     let mut records = BTreeMap::new();
-    fetch(client, cursors, 50, |cursor, batch| {
+    fetch_once(client, cursors, 50, |cursor, batch| {
         let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
             if record.offset >= cursor.next {
                 let owned = |part: Option<&[u8]>| part.map(<[u8]>::to_vec);

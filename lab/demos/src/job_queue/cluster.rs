@@ -33,7 +33,7 @@ impl<'h> Tenant<'h> {
         };
         Ok(Self {
             harness,
-            client: Client::new(Ok(harness.control.clone()), &target).await?,
+            client: Client::new(Ok(harness.client.clone()), &target).await?,
         })
     }
 

@@ -28,12 +28,12 @@ pub(super) async fn workflow(harness: &Harness) -> Result<Vec<Assertion>> {
             "Failed",
         )
         .await?;
-    tenant.print(&details(&failed)).await;
+    tenant.print(&details(&failed, "quorate")).await;
     harness.say("the workflow is rerun");
     let rerun = tenant
         .wait_state(&tenant.change(&failed, "rerun").await?, "Succeeded")
         .await?;
-    tenant.print(&details(&rerun)).await;
+    tenant.print(&details(&rerun, "quorate")).await;
     let sum = tenant
         .client
         .get(&format!("jobs/{}", rerun["tasks"][2]["jobs"][0]))

@@ -98,7 +98,7 @@ pub(super) async fn preemption(harness: &Harness) -> Result<Vec<Assertion>> {
         )
         .await?;
     let low = tenant.wait_state(&low, "Succeeded").await?;
-    tenant.print(&details(&low)).await;
+    tenant.print(&details(&low, "quorate")).await;
     let first = &low["pastAttempts"][0];
     Ok(vec![
         Assertion::new(

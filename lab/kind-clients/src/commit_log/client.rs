@@ -1,18 +1,26 @@
 //! A minimal blocking Kafka client for the CLI.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{ErrorKind, Read, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, Reader, Request, encode_request, read_response, scram};
+use quorate_net_client::dialer::{Dialer, has_io_error};
+use quorate_net_client::retry::RetryTimer;
+use tokio::runtime::Handle;
 
+use super::error::{FatalError, RetriableError};
 use super::tls::TlsConfig;
+use super::transport::{Stream, Transport, is_any_reachable};
 
 /// The default connect and read timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a request is retried before it fails.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 /// Bounds the allocation for a response from an untrusted peer.
 const MAX_RESPONSE_BYTES: u32 = 256 << 20;
 const MAX_ELEMENTS: usize = 10_000_000;
@@ -29,25 +37,13 @@ pub struct Client {
     /// The SASL user and password.
     login: Option<(String, String)>,
     timeout: Duration,
+    transport: Transport,
+    warn: Option<fn(&str)>,
+    /// Whether a broker has been reached at its advertised address.
+    has_reached_broker: bool,
     brokers: BTreeMap<i32, String>,
     connections: BTreeMap<String, Connection>,
 }
-
-/// A non-retriable error.
-#[derive(Debug)]
-pub struct FatalError(pub ErrorCode);
-
-impl std::fmt::Display for FatalError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
-
-impl std::error::Error for FatalError {}
-
-/// A plaintext or TLS stream.
-trait Stream: Read + Write {}
-impl<T: Read + Write> Stream for T {}
 
 struct Connection {
     stream: Box<dyn Stream>,
@@ -62,6 +58,9 @@ impl Client {
             trust,
             timeout: REQUEST_TIMEOUT,
             login: None,
+            transport: Transport::Tcp,
+            warn: None,
+            has_reached_broker: false,
             brokers: BTreeMap::new(),
             connections: BTreeMap::new(),
         }
@@ -75,6 +74,44 @@ impl Client {
     /// Sets the connect and read timeout.
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
+    }
+
+    /// Connects through this dialer, on the current runtime.
+    pub(super) fn with_dialer(self, dialer: Arc<dyn Dialer>) -> Self {
+        Self {
+            transport: Transport::Dialer(dialer, Handle::current()),
+            ..self
+        }
+    }
+
+    /// Reports requests that have been retried for several seconds.
+    pub fn with_warnings(self, warn: fn(&str)) -> Self {
+        Self {
+            warn: Some(warn),
+            ..self
+        }
+    }
+
+    pub(super) fn retry_timer(&self) -> RetryTimer {
+        RetryTimer::new(RETRY_TIMEOUT, self.warn)
+    }
+
+    /// Repeats `step` while a broker fails over. The step must refresh the metadata.
+    pub fn retry<T>(&mut self, mut step: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
+        let mut timer = self.retry_timer();
+        loop {
+            match step(self) {
+                // Before the first metadata response, a wrong address or setting is more likely.
+                Err(error)
+                    if error.is::<RetriableError>()
+                        && !self.brokers.is_empty()
+                        && timer.allows_retry(&error) =>
+                {
+                    std::thread::sleep(RETRY_BACKOFF);
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Fetches the metadata of these topics, or of all, and refreshes the broker addresses.
@@ -92,12 +129,18 @@ impl Client {
         let response = self.request_any(9, &request)?;
         let brokers = response.brokers.into_iter();
         let brokers = brokers.map(|one| (one.id, format!("{}:{}", one.host, one.port)));
-        self.brokers = brokers.collect();
+        let brokers: BTreeMap<_, _> = brokers.collect();
+        // A broker that has just started knows neither brokers nor topics.
+        ensure!(
+            !brokers.is_empty(),
+            RetriableError("no broker is available".into())
+        );
+        self.brokers = brokers;
         let mut topics = response.topics.iter();
         if let Some(bad) = topics.find(|topic| topic.error != ErrorCode::NONE) {
             ensure!(
                 bad.error != ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-                FatalError(bad.error)
+                FatalError(bad.error.to_string())
             );
             bail!("topic {}: {}", bad.name, bad.error);
         }
@@ -169,10 +212,13 @@ impl Client {
     pub fn request_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         let mut addresses = self.bootstrap_servers.clone();
         addresses.extend(self.brokers.values().cloned());
-        let mut last = None;
+        // A dead broker at the front of the list would delay every request.
+        addresses.sort_by_key(|address| !self.connections.contains_key(address));
+        let mut last = None::<anyhow::Error>;
         for address in addresses {
             match self.request_at(&address, version, request) {
                 Ok(response) => return Ok(response),
+                Err(_) if last.as_ref().is_some_and(|it| it.is::<FatalError>()) => {}
                 Err(error) => last = Some(error),
             }
         }
@@ -187,8 +233,43 @@ impl Client {
         request: &R,
     ) -> Result<R::Response> {
         let address = self.brokers.get(&broker).cloned();
-        let address = address.with_context(|| format!("broker {broker} is unavailable"))?;
-        self.request_at(&address, version, request)
+        let address = address.ok_or_else(|| match broker {
+            ..0 => RetriableError("a partition has no leader".into()),
+            _ => RetriableError(format!("broker {broker} is unavailable")),
+        })?;
+        let response = self.request_at(&address, version, request);
+        match &response {
+            Ok(_) => self.has_reached_broker = true,
+            Err(error) if self.reaches_only_bootstrap() => bail!(FatalError(format!(
+                "the bootstrap server responds, but none of the addresses that it advertises can \
+                 be reached from here ({error:#}); for a CommitLog on Kubernetes, use -k instead \
+                 of --at"
+            ))),
+            Err(_) => {}
+        }
+        response
+    }
+
+    /// Tells a wrong advertised listener, as behind a forwarded port, from a failed broker.
+    fn reaches_only_bootstrap(&self) -> bool {
+        let mut advertised = self.brokers.values();
+        matches!(self.transport, Transport::Tcp)
+            && !self.has_reached_broker
+            && !advertised.any(|address| self.bootstrap_servers.contains(address))
+            && is_any_reachable(self.bootstrap_servers.iter())
+            && !is_any_reachable(self.brokers.values())
+    }
+
+    fn connect(&self, address: &str) -> Result<Connection> {
+        let mut stream = self.transport.open(address, self.timeout)?;
+        if let Some(trust) = &self.trust {
+            stream = Box::new(trust.connect(stream, address)?);
+        }
+        let connection = Connection {
+            stream,
+            correlation_id: 0,
+        };
+        connection.log_in(self.login.as_ref())
     }
 
     fn request_at<R: Request>(
@@ -199,35 +280,28 @@ impl Client {
     ) -> Result<R::Response> {
         let asked = match self.connections.remove(address) {
             Some(connection) => Ok(connection),
-            None => Connection::open(address, self.trust.as_ref(), self.timeout)
-                .and_then(|new| new.log_in(self.login.as_ref())),
+            None => self.connect(address),
         };
         let asked = asked
             .and_then(|mut connection| Ok((connection.request(version, request)?, connection)));
-        let (response, connection) = asked.with_context(|| format!("the broker at {address}"))?;
+        let (response, connection) = asked.map_err(|error| classify(&error, address))?;
         // A connection is reused only after a successful request.
         self.connections.insert(address.to_owned(), connection);
         Ok(response)
     }
 }
 
-impl Connection {
-    fn open(address: &str, trust: Option<&TlsConfig>, timeout: Duration) -> Result<Self> {
-        let found = address.to_socket_addrs()?.next();
-        let found = found.context("the host name does not resolve")?;
-        let stream = TcpStream::connect_timeout(&found, timeout)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(timeout))?;
-        let stream: Box<dyn Stream> = match trust {
-            Some(trust) => Box::new(trust.connect(stream, address)?),
-            None => Box::new(stream),
-        };
-        Ok(Self {
-            stream,
-            correlation_id: 0,
-        })
+/// Keeps only the text of the cause, so that a broken socket is not mistaken for a closed stdout.
+fn classify(error: &anyhow::Error, address: &str) -> anyhow::Error {
+    let text = format!("the broker at {address}: {error:#}");
+    if error.is::<FatalError>() || has_io_error(error, ErrorKind::PermissionDenied) {
+        FatalError(text).into()
+    } else {
+        RetriableError(text).into()
     }
+}
 
+impl Connection {
     fn log_in(mut self, login: Option<&(String, String)>) -> Result<Self> {
         let Some((user, password)) = login else {
             return Ok(self);
@@ -254,7 +328,7 @@ impl Connection {
             )?;
             ensure!(
                 response.error == ErrorCode::NONE,
-                FatalError(response.error)
+                FatalError(response.error.to_string())
             );
             Ok(String::from_utf8(response.token.into())?)
         };
@@ -275,9 +349,14 @@ impl Connection {
         self.stream.write_all(&frame)?;
         self.stream.flush()?;
         let mut length = [0; 4];
-        self.stream
-            .read_exact(&mut length)
-            .context("no response; if the broker requires authentication, pass --user")?;
+        self.stream.read_exact(&mut length).map_err(|error| {
+            let is_first = self.correlation_id == 1 && error.kind() != ErrorKind::ConnectionRefused;
+            anyhow::Error::new(error).context(if is_first {
+                "no response; if the broker requires authentication, pass --user"
+            } else {
+                "no response"
+            })
+        })?;
         let length = u32::from_be_bytes(length);
         ensure!(
             length <= MAX_RESPONSE_BYTES,

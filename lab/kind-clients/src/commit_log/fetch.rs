@@ -7,11 +7,18 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{AbortedFilter, Batch, BatchError, ErrorCode, READ_COMMITTED, Record};
 
 use super::client::Client;
+use super::error::RetriableError;
 
 /// The size limit of one fetch.
 const MAX_FETCH_BYTES: i32 = 8 << 20;
 /// The size limit of a decompressed batch.
 pub const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
+
+/// The errors of a broker that does not lead the partition, or not yet.
+const LEADER_ERRORS: [ErrorCode; 2] = [
+    ErrorCode::LEADER_NOT_AVAILABLE,
+    ErrorCode::NOT_LEADER_OR_FOLLOWER,
+];
 
 /// The read position in a partition.
 #[derive(Clone, Debug)]
@@ -42,7 +49,10 @@ pub fn start_cursors(client: &mut Client, topics: &[MetadataTopic]) -> Result<Ve
         let id = (topic, index);
         let (start, end) = (starts.get(&id), ends.get(&id));
         let (Some(start), Some(end)) = (start.copied(), end.copied()) else {
-            bail!("partition {index} of {} has no leader", id.0);
+            bail!(RetriableError(format!(
+                "partition {index} of {} has no leader",
+                id.0
+            )));
         };
         Ok(Cursor {
             topic: id.0,
@@ -56,9 +66,44 @@ pub fn start_cursors(client: &mut Client, topics: &[MetadataTopic]) -> Result<Ve
     cursors.collect()
 }
 
+/// Like [`start_cursors`] for one topic, but waits for a failover.
+pub fn topic_cursors(client: &mut Client, topic: &str) -> Result<Vec<Cursor>> {
+    client.retry(|client| {
+        let topics = client.topics(Some(&[topic.to_owned()]), false)?;
+        start_cursors(client, &topics)
+    })
+}
+
+/// Like [`fetch_once`], but follows partitions to their new leaders. No batch is visited twice.
+pub fn fetch(
+    client: &mut Client,
+    cursors: &mut [Cursor],
+    wait_ms: i32,
+    mut visit: impl FnMut(&Cursor, &Batch<'_>) -> Result<()>,
+) -> Result<()> {
+    let mut is_retry = false;
+    client.retry(|client| {
+        if std::mem::replace(&mut is_retry, true) {
+            refresh_leaders(client, cursors)?;
+        }
+        fetch_once(client, cursors, wait_ms, &mut visit)
+    })
+}
+
+fn refresh_leaders(client: &mut Client, cursors: &mut [Cursor]) -> Result<()> {
+    let names: BTreeSet<_> = cursors.iter().map(|cursor| cursor.topic.clone()).collect();
+    for topic in client.topics(Some(&Vec::from_iter(names)), false)? {
+        for cursor in cursors.iter_mut().filter(|it| it.topic == topic.name) {
+            let partition = topic.partitions.iter().find(|it| it.index == cursor.index);
+            cursor.leader = partition.map_or(-1, |it| it.leader);
+        }
+    }
+    Ok(())
+}
+
 /// Fetches once from each leader and visits the batches. A leader without new records waits up to `wait_ms`.
 /// Aborted batches and markers are visited as empty batches.
-pub fn fetch(
+pub fn fetch_once(
     client: &mut Client,
     cursors: &mut [Cursor],
     wait_ms: i32,
@@ -110,6 +155,9 @@ fn visit_batches(
     found: &FetchedPartition,
     visit: &mut impl FnMut(&Cursor, &Batch<'_>) -> Result<()>,
 ) -> Result<()> {
+    if LEADER_ERRORS.contains(&found.error) {
+        bail!(RetriableError(found.error.to_string()));
+    }
     if found.error != ErrorCode::NONE {
         bail!("{}", found.error);
     }

@@ -1,18 +1,15 @@
 //! An idempotent producer, which writes each batch once even if brokers fail.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use jiff::Timestamp;
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
 
-use super::client::{Client, FatalError};
+use super::client::{Client, RETRY_BACKOFF};
+use super::error::FatalError;
 
-/// How long a request is retried before it fails.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 const TIMEOUT_MS: i32 = 10_000;
 
 /// Retriable errors: the partition has a new leader, or soon will.
@@ -118,19 +115,19 @@ impl<'a> Producer<'a> {
             .base_offset()
             .or_else(|error| match RETRIABLE_ERRORS.contains(&error) {
                 true => bail!("{error}"),
-                false => Err(FatalError(error).into()),
+                false => Err(FatalError(error.to_string()).into()),
             })
     }
 
     /// Retries `step` until it succeeds, fails permanently or times out.
     fn retry<T>(&mut self, mut step: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
-        let until = Instant::now() + DELIVERY_TIMEOUT;
+        let mut timer = self.client.retry_timer();
         loop {
             let error = match step(self) {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
-            if Instant::now() > until || error.is::<FatalError>() {
+            if error.is::<FatalError>() || !timer.allows_retry(&error) {
                 return Err(error.context(format!("cannot produce to topic {}", self.topic)));
             }
             std::thread::sleep(RETRY_BACKOFF);

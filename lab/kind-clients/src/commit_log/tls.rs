@@ -1,6 +1,6 @@
 //! TLS for the connections of `quorate kafka` to brokers.
 
-use std::net::TcpStream;
+use std::io::{Read, Write};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -24,11 +24,11 @@ impl TlsConfig {
     }
 
     /// Wraps a connection to the broker at `address` in TLS.
-    pub fn connect(
+    pub fn connect<S: Read + Write>(
         &self,
-        stream: TcpStream,
+        stream: S,
         address: &str,
-    ) -> Result<StreamOwned<ClientConnection, TcpStream>> {
+    ) -> Result<StreamOwned<ClientConnection, S>> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let name = self.name.as_deref().unwrap_or(host).to_owned();
@@ -40,8 +40,7 @@ impl TlsConfig {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read, Write};
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
 
     use quorate_testkit::certificates;
     use rustls::crypto::ring::default_provider;

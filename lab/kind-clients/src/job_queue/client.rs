@@ -4,17 +4,16 @@ use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use base64::Engine;
 use http::{Method, Request, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use quorate_local::{Control, resource_types};
 use quorate_net_client::http::{Endpoints, Refusal, escape, json_body, status_of, text};
-use quorate_wire::job_queue::{ADMIN_TOKEN, TENANT_TOKEN_PREFIX};
+use quorate_resource_client::{Access, ResourceClient};
 use serde_json::Value;
 
 use super::target::Target;
-use crate::discovery::discover;
+use super::token::token;
+use crate::discovery::endpoints;
 
 /// How many responses in a row may break off without a byte before a download fails.
 const MAX_STALLED_DOWNLOADS: u32 = 10;
@@ -30,17 +29,13 @@ pub struct Client {
 }
 
 impl Client {
-    /// `control` connects to the running `up`, and is needed only without URLs.
-    pub async fn new(control: Result<Control>, target: &Target) -> Result<Self> {
+    /// `host` is needed only without URLs.
+    pub async fn new(host: Result<ResourceClient>, target: &Target) -> Result<Self> {
         let read = |file: &std::path::PathBuf| {
             std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))
         };
-        let (endpoints, own_token) = match target.at.is_empty() {
-            true => Self::discover(&control?, target).await?,
-            false => (endpoints_at(&target.at)?, String::new()),
-        };
         let selects_token = target.at.is_empty() && (target.admin || target.tenant.is_some());
-        let token = target
+        let given = target
             .token_file
             .as_ref()
             .map(read)
@@ -48,7 +43,22 @@ impl Client {
             .or(std::env::var("QUORATE_TOKEN")
                 .ok()
                 .filter(|_| !selects_token));
-        let token = token.unwrap_or(own_token).trim().to_owned();
+        let (endpoints, token) = if target.at.is_empty() {
+            let access = Access::find(&host?, "jobqueues", target.of.as_deref()).await?;
+            let access = access.with_ca_file(target.ca.as_deref())?;
+            let endpoints = endpoints(&access).await?;
+            let token = match given.filter(|it| !it.is_empty() || target.token_file.is_some()) {
+                Some(given) => given,
+                None => token(&access, target.tenant.as_deref(), target.admin)
+                    .await
+                    .context("cannot read the token (--token-file can supply it)")?,
+            };
+            ensure!(!token.trim().is_empty(), "the token is empty");
+            (endpoints, token)
+        } else {
+            (endpoints_at(&target.at)?, given.unwrap_or_default())
+        };
+        let token = token.trim().to_owned();
         ensure!(
             !token.is_empty(),
             "--at needs a token in QUORATE_TOKEN or --token-file"
@@ -60,40 +70,10 @@ impl Client {
         })
     }
 
-    /// The schedulers of the running `up`, and the selected token.
-    async fn discover(control: &Control, target: &Target) -> Result<(Endpoints, String)> {
-        let namespace = target.namespace.as_deref().unwrap_or("default");
-        let (endpoints, resource) =
-            discover(control, "jobqueues", Some(namespace), target.of.as_deref()).await?;
-        let secrets = resource_types()
-            .named("secrets")
-            .context("this build has no Secrets");
-        let tenant = target
-            .tenant
-            .as_deref()
-            .or(resource["spec"]["tenants"][0]["name"].as_str())
-            .unwrap_or_default();
-        let token = if target.admin {
-            ADMIN_TOKEN.into()
-        } else {
-            format!("{TENANT_TOKEN_PREFIX}{tenant}")
-        };
-        let name = format!(
-            "{}-job-{token}",
-            resource["metadata"]["name"].as_str().unwrap_or_default()
-        );
-        let secret = control
-            .find(secrets?, namespace, &name)
-            .await?
-            .with_context(|| {
-                format!("there is no Secret {name}; is the tenant in spec.tenants?")
-            })?;
-        let token = base64::engine::general_purpose::STANDARD.decode(
-            secret["data"]["token"]
-                .as_str()
-                .context("the Secret has no token")?,
-        )?;
-        Ok((endpoints, String::from_utf8(token)?))
+    /// Reports requests that have been retried for several seconds.
+    pub fn with_warnings(mut self, warn: fn(&str)) -> Self {
+        self.endpoints.warn = Some(warn);
+        self
     }
 
     /// Whether every request names a tenant.

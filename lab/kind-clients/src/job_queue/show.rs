@@ -265,8 +265,9 @@ fn section(columns: Columns, items: &Value) -> String {
     format!("\n{}", table(columns, items))
 }
 
-/// Says what a job's last attempt could not store, and how to get its output files.
-pub fn file_notes(job: &Value) -> String {
+/// Says what a job's last attempt could not store, and how to get its output files. `program`
+/// is how the user invokes the CLI.
+pub fn file_notes(job: &Value, program: &str) -> String {
     let (id, mut text) = (&job["id"], String::new());
     let mut last = list(&job["files"])
         .iter()
@@ -276,7 +277,7 @@ pub fn file_notes(job: &Value) -> String {
         text += &format!("job {id}: {}\n", cell(note));
     }
     if last.any(|it| it["outputs"].is_object()) {
-        text += &format!("job {id} has output files: quorate jobs download {id}\n");
+        text += &format!("job {id} has output files: {program} jobs download {id}\n");
     }
     text
 }
@@ -311,8 +312,8 @@ pub fn status(document: &Value) -> String {
     )
 }
 
-/// A job with its attempts, or a workflow as a graph.
-pub fn details(document: &Value) -> String {
+/// A job with its attempts, or a workflow as a graph. `program` is how the user invokes the CLI.
+pub fn details(document: &Value, program: &str) -> String {
     let Some(tasks) = document["tasks"].as_array() else {
         return fields(JOB, document)
             + &section(ATTEMPTS, &document["pastAttempts"])
@@ -347,7 +348,7 @@ pub fn details(document: &Value) -> String {
     });
     let failures: String = tasks
         .iter()
-        .map(|task| failed_items(&document["id"], task))
+        .map(|task| failed_items(&document["id"], task, program))
         .collect();
     status(document)
         + &fields(&[("Parameters", "parameters")], document)
@@ -355,7 +356,7 @@ pub fn details(document: &Value) -> String {
         + &failures
 }
 
-fn failed_items(workflow: &Value, task: &Value) -> String {
+fn failed_items(workflow: &Value, task: &Value, program: &str) -> String {
     let items = &task["failedItems"];
     if list(items).is_empty() {
         return String::new();
@@ -366,7 +367,7 @@ fn failed_items(workflow: &Value, task: &Value) -> String {
         table(FAILED_ITEMS, items)
     );
     if task["jobCounts"]["Failed"].as_u64() > Some(list(items).len() as u64) {
-        text += &format!("More: quorate jobs get --workflow {workflow} --state Failed\n");
+        text += &format!("More: {program} jobs get --workflow {workflow} --state Failed\n");
     }
     text
 }

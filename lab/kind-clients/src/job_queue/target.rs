@@ -8,20 +8,17 @@ use clap::Args;
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Target {
-    /// The JobQueue of the running `up`, if it has several.
+    /// The JobQueue, if the namespace has several.
     #[arg(long, global = true, value_name = "NAME")]
     pub of: Option<String>,
-    /// Its namespace. [default: default]
-    #[arg(short, long, global = true)]
-    pub namespace: Option<String>,
-    /// The tenant whose token `up` supplies. [default: the first]
+    /// The tenant whose token is read from its Secret. [default: the first]
     #[arg(long, global = true, env = "QUORATE_TENANT")]
     pub tenant: Option<String>,
-    /// Use the administrator's token from `up`. It sees all tenants, or the one in --tenant.
+    /// Use the administrator's token. It sees all tenants, or the one in --tenant.
     #[arg(long, global = true)]
     pub admin: bool,
-    /// The URLs of schedulers, instead of the running `up`. The token comes from QUORATE_TOKEN or --token-file.
-    #[arg(long, global = true, env = "QUORATE_JOBS_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace", "admin"])]
+    /// The URLs of schedulers, for a direct connection. The token comes from QUORATE_TOKEN or --token-file.
+    #[arg(long, global = true, env = "QUORATE_JOBS_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace", "context", "kubeconfig", "admin"])]
     pub at: Vec<String>,
     /// A file with the token.
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "admin")]

@@ -1,9 +1,10 @@
 //! An HTTP/2 client that tries the members in turn, and repeats a request only where that is safe.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
@@ -14,11 +15,14 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use quorate_wire::Problem;
 use tokio::net::TcpStream;
+use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
 use super::file_body::FileBody;
 use super::message::text;
+use crate::dialer::{Dialer, Stream, has_io_error};
+use crate::retry::RetryTimer;
 
 /// Also the interval and the timeout of pings, which detect a paused member.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,10 +30,16 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const UPLOAD_PING_TIMEOUT: Duration = Duration::from_secs(60);
 /// Counted from the first failure.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Replaces `CONNECT_TIMEOUT` with a dialer, whose connections cross several proxies.
+const DIALER_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Replaces `RETRY_TIMEOUT` with a dialer. It covers the restart of a pod or of a proxy.
+const DIALER_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause before the next member is tried.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 type RequestBody = Either<Full<Bytes>, FileBody>;
+/// A connection. A response holds a reference while its body is read.
+type Sender = Arc<SendRequest<RequestBody>>;
 
 /// An error response.
 #[derive(Debug)]
@@ -68,6 +78,11 @@ pub struct Endpoints {
     pub urls: Vec<Uri>,
     /// The `Authorization` header of every request.
     pub authorization: Option<http::HeaderValue>,
+    /// Receives a warning when a request has been retried for several seconds.
+    pub warn: Option<fn(&str)>,
+    dialer: Option<Arc<dyn Dialer>>,
+    /// The last reusable connection. Dialing is too slow to repeat for each poll.
+    cached: Mutex<Option<(Uri, Sender)>>,
     current: AtomicUsize,
     authority: Option<Vec<u8>>,
     server_name: Option<String>,
@@ -97,6 +112,12 @@ impl Endpoints {
         self
     }
 
+    /// Connects through this dialer instead of TCP.
+    pub fn with_dialer(mut self, dialer: Arc<dyn Dialer>) -> Self {
+        self.dialer = Some(dialer);
+        self
+    }
+
     /// Applies `--ca` and `--server-name`.
     pub fn trusting(
         mut self,
@@ -107,8 +128,8 @@ impl Endpoints {
             self.authority = Some(
                 std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?,
             );
-            self.server_name = server_name.or(self.server_name);
         }
+        self.server_name = server_name.or(self.server_name);
         let scheme = if self.authority.is_some() {
             "https"
         } else {
@@ -121,24 +142,42 @@ impl Endpoints {
         Ok(self)
     }
 
-    async fn connect(&self, url: &Uri, ping_timeout: Duration) -> Result<SendRequest<RequestBody>> {
+    /// The cached connection if it is idle, or else a new one.
+    async fn reuse_or_connect(&self, url: &Uri, ping_timeout: Duration) -> Result<Sender> {
+        if let Some((cached_url, sender)) = &*self.cached.lock().await
+            && cached_url == url
+            && Arc::strong_count(sender) == 1
+            && !sender.is_closed()
+        {
+            return Ok(Arc::clone(sender));
+        }
+        let sender = self.connect(url, ping_timeout).await?;
+        *self.cached.lock().await = Some((url.clone(), Arc::clone(&sender)));
+        Ok(sender)
+    }
+
+    async fn connect(&self, url: &Uri, ping_timeout: Duration) -> Result<Sender> {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-        let tcp = TcpStream::connect((
-            host,
-            url.port_u16()
-                .unwrap_or(if self.authority.is_some() { 443 } else { 80 }),
-        ))
-        .await?;
-        tcp.set_nodelay(true)?;
+        let port = url
+            .port_u16()
+            .unwrap_or(if self.authority.is_some() { 443 } else { 80 });
+        let stream: Box<dyn Stream> = match &self.dialer {
+            Some(dialer) => dialer.dial(host, port).await?,
+            None => {
+                let tcp = TcpStream::connect((host, port)).await?;
+                tcp.set_nodelay(true)?;
+                Box::new(tcp)
+            }
+        };
         let Some(authority) = &self.authority else {
-            return handshake(tcp, ping_timeout).await;
+            return handshake(stream, ping_timeout).await;
         };
         let mut config = quorate_certificates::anonymous_client(authority)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
         let name = self.server_name.as_deref().unwrap_or(host).to_owned();
         handshake(
             TlsConnector::from(Arc::new(config))
-                .connect(name.try_into()?, tcp)
+                .connect(name.try_into()?, stream)
                 .await?,
             ping_timeout,
         )
@@ -178,8 +217,14 @@ impl Endpoints {
         is_repeatable: bool,
         if_unknown: Option<String>,
     ) -> Result<Response<Incoming>> {
-        let ping_timeout = file.map_or(CONNECT_TIMEOUT, |_| UPLOAD_PING_TIMEOUT);
-        let (mut first_failure, mut is_unknown) = (None, false);
+        let (connect_timeout, retry_timeout) = match self.dialer {
+            Some(_) => (DIALER_CONNECT_TIMEOUT, DIALER_RETRY_TIMEOUT),
+            None => (CONNECT_TIMEOUT, RETRY_TIMEOUT),
+        };
+        let ping_timeout = file.map_or(connect_timeout, |_| UPLOAD_PING_TIMEOUT);
+        // A cached connection may be dead, which would leave the outcome of a request unknown.
+        let may_reuse = self.dialer.is_some() && is_repeatable && file.is_none();
+        let (mut timer, mut is_unknown) = (RetryTimer::new(retry_timeout, self.warn), false);
         loop {
             let url = &self.urls[self.current.load(Ordering::Relaxed) % self.urls.len()];
             let mut attempt = request.clone().map(|body| Either::Left(Full::new(body)));
@@ -191,14 +236,31 @@ impl Endpoints {
             }
             *attempt.uri_mut() =
                 format!("{}{}", url.to_string().trim_end_matches('/'), request.uri()).parse()?;
-            let error = match timeout(CONNECT_TIMEOUT, self.connect(url, ping_timeout))
+            let connecting = async {
+                if may_reuse {
+                    self.reuse_or_connect(url, ping_timeout).await
+                } else {
+                    self.connect(url, ping_timeout).await
+                }
+            };
+            let error = match timeout(connect_timeout, connecting)
                 .await
                 .map_err(Into::into)
                 .flatten()
             {
+                Err(error)
+                    if self.dialer.is_some()
+                        && has_io_error(&error, ErrorKind::PermissionDenied) =>
+                {
+                    return Err(error);
+                }
                 Err(error) => error.context(format!("cannot connect to {url}")),
                 Ok(sender) => match exchange(sender, attempt).await {
                     Err(error) if status_of(&error) == Some(503) => error,
+                    // A port-forward reports a closed port only after it has opened.
+                    Err(error) if has_io_error(&error, ErrorKind::ConnectionRefused) => {
+                        error.context(format!("cannot connect to {url}"))
+                    }
                     Err(error)
                         if is_repeatable && matches!(status_of(&error), None | Some(504)) =>
                     {
@@ -211,7 +273,7 @@ impl Endpoints {
                     result => return result,
                 },
             };
-            if first_failure.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT {
+            if !timer.allows_retry(&error) {
                 return Err(if_unknown
                     .filter(|_| is_unknown)
                     .map_or(error, anyhow::Error::msg));
@@ -227,10 +289,7 @@ impl Endpoints {
     }
 }
 
-async fn handshake(
-    stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-    ping_timeout: Duration,
-) -> Result<SendRequest<RequestBody>> {
+async fn handshake(stream: impl Stream + 'static, ping_timeout: Duration) -> Result<Sender> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
@@ -239,14 +298,11 @@ async fn handshake(
         .keep_alive_while_idle(true);
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
-    Ok(sender)
+    Ok(Arc::new(sender))
 }
 
-async fn exchange(
-    mut sender: SendRequest<RequestBody>,
-    request: Request<RequestBody>,
-) -> Result<Response<Incoming>> {
-    let mut response = sender.send_request(request).await?;
+async fn exchange(sender: Sender, request: Request<RequestBody>) -> Result<Response<Incoming>> {
+    let mut response = SendRequest::clone(&sender).send_request(request).await?;
     let status = response.status();
     if status.is_success() {
         // Pings stop with the last sender.

@@ -13,6 +13,7 @@ use tar::{EntryType, Header};
 use walkdir::WalkDir;
 
 use crate::chunks::{CHUNK_BYTES, Hasher};
+use crate::exclude::Exclude;
 
 /// 2000-01-01. A folder's own time would change the archive of unchanged files.
 const FOLDER_MTIME: u64 = 946_684_800;
@@ -100,11 +101,12 @@ pub(crate) fn walk(
 }
 
 /// Writes a tar of local files and folders, each with its name in the archive. The archive depends
-/// only on names, contents, permissions and the modification times of files. Blocks.
-pub fn pack(sources: &[(PathBuf, PathBuf)], to: impl Write) -> Result<Blob> {
+/// only on names, contents, permissions and the modification times of files. `excludes` apply to
+/// the contents of folders. Blocks.
+pub fn pack(sources: &[(PathBuf, PathBuf)], excludes: &[Exclude], to: impl Write) -> Result<Blob> {
     let mut entries = Entries::new();
     for (path, name) in sources {
-        add_source(&mut entries, path, name)
+        add_source(&mut entries, path, name, excludes)
             .with_context(|| format!("cannot send {}", path.display()))?;
     }
     let mut hasher = Hasher::new(BufWriter::with_capacity(CHUNK_BYTES, to));
@@ -113,7 +115,7 @@ pub fn pack(sources: &[(PathBuf, PathBuf)], to: impl Write) -> Result<Blob> {
     Ok(hasher.finish())
 }
 
-fn add_source(entries: &mut Entries, path: &Path, name: &Path) -> Result<()> {
+fn add_source(entries: &mut Entries, path: &Path, name: &Path, excludes: &[Exclude]) -> Result<()> {
     ensure!(
         is_below(name),
         "{} is not within the job's folder",
@@ -124,8 +126,14 @@ fn add_source(entries: &mut Entries, path: &Path, name: &Path) -> Result<()> {
         metadata.is_dir() || metadata.is_file(),
         "it is not a file or a folder"
     );
+    let name_of = |below: &Path| -> PathBuf {
+        let parts = name.components().chain(below.components());
+        parts.filter(|part| *part != Component::CurDir).collect()
+    };
     let mut found = if metadata.is_dir() {
-        walk(path, |_| true)?
+        walk(path, |below| {
+            !excludes.iter().any(|it| it.matches(&name_of(below)))
+        })?
     } else {
         Vec::new()
     };
@@ -137,9 +145,13 @@ fn add_source(entries: &mut Entries, path: &Path, name: &Path) -> Result<()> {
         }),
     ));
     for (below, entry) in found {
-        let entry = entry.with_context(|| below.display().to_string())?;
-        let parts = name.components().chain(below.components());
-        let name: PathBuf = parts.filter(|part| *part != Component::CurDir).collect();
+        let name = name_of(&below);
+        let entry = entry.map_err(|error| {
+            anyhow!(
+                "{}: {error:#}; skip it or its folder with --exclude GLOB",
+                name.display()
+            )
+        })?;
         let identity = |it: &Entry| {
             it.metadata
                 .is_file()

@@ -45,7 +45,7 @@ fn an_archive_keeps_names_contents_permissions_and_times() {
         }
         symlink("../run.sh", dir.path().join("data/link")).unwrap();
         (
-            pack(&[(dir.path().into(), ".".into())], &mut tar).unwrap(),
+            pack(&[(dir.path().into(), ".".into())], &[], &mut tar).unwrap(),
             tar,
         )
     });
@@ -77,6 +77,7 @@ fn two_inputs_cannot_have_one_name() {
     let pack = |files: [&str; 2]| {
         pack(
             &files.map(|file| (dir.path().join(file), "x".into())),
+            &[],
             Vec::new(),
         )
     };
@@ -103,7 +104,7 @@ fn packing_follows_no_link_out_of_the_folder() {
     assert_eq!(declared(&job, "folder/private").unmatched.len(), 1);
     assert!(declared(&job, "result").problems.is_empty());
     assert!(select(&job.join("folder"), None, &Baseline::default()).is_err());
-    assert!(pack(&[(job, "job".into())], Vec::new()).is_err());
+    assert!(pack(&[(job, "job".into())], &[], Vec::new()).is_err());
 }
 
 #[test]
@@ -199,4 +200,32 @@ async fn a_job_without_files_or_output_makes_no_request() {
         ..StageOut::default()
     };
     stage_out(&client, files).await.unwrap();
+}
+
+#[test]
+fn excluded_names_are_neither_packed_nor_followed() {
+    let dir = folder(&[
+        ".venv/bin/pip",
+        "a.pyc",
+        "out/a",
+        "src/a.py",
+        "src/a.pyc",
+        "src/out",
+    ]);
+    let outside = folder(&["python"]);
+    symlink(
+        outside.path().join("python"),
+        dir.path().join(".venv/bin/python"),
+    )
+    .unwrap();
+    let (sources, mut tar) = ([(dir.path().into(), ".".into())], Vec::new());
+    let error = pack(&sources, &[], Vec::new()).unwrap_err();
+    assert!(format!("{error:#}").contains("--exclude"), "{error:#}");
+
+    let excludes = [".venv/", "*.pyc", "./out"].map(|text| text.parse().unwrap());
+    pack(&sources, &excludes, &mut tar).unwrap();
+    let mut archive = tar::Archive::new(&tar[..]);
+    let entries = archive.entries().unwrap();
+    let names = entries.map(|entry| entry.unwrap().path().unwrap().display().to_string());
+    assert_eq!(Vec::from_iter(names), ["src", "src/a.py", "src/out"]);
 }

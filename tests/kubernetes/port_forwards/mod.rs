@@ -1,0 +1,38 @@
+//! `kv`, `kafka` and `jobs` with `-k`: TLS, credentials, refusals, large transfers and killed pods.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use crate::cluster::{Cluster, RunningCluster, lock_machine};
+use crate::install::{install_crds, install_operator_chart};
+
+const SCENARIOS: [(&str, &str); 3] = [
+    ("kv", include_str!("kv.sh")),
+    ("kafka", include_str!("kafka.sh")),
+    ("jobs", include_str!("jobs.sh")),
+];
+
+#[test]
+#[ignore = "it kills nine pods in turn: make soak PART=port-forwards"]
+fn clients_outlive_their_port_forwards() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = RunningCluster::up()?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
+    run_scenarios(&cluster.create_namespace("port-forwards")?)
+}
+
+fn run_scenarios(cluster: &Cluster) -> Result<()> {
+    for (name, script) in SCENARIOS {
+        let dir = tempfile::tempdir()?;
+        let status = Command::new("bash")
+            .args(["-c", &[include_str!("common.sh"), script].concat()])
+            .envs(cluster.environment())
+            .env("NAMESPACE", &cluster.namespace)
+            .current_dir(&dir)
+            .status()?;
+        ensure!(status.success(), "{name}.sh failed");
+    }
+    Ok(())
+}
