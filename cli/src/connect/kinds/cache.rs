@@ -1,0 +1,96 @@
+//! The client ports and credentials of a Cache.
+
+use anyhow::{Context, Result};
+use quorate_resource_client::Access;
+
+use crate::connect::args::ConnectArgs;
+use crate::connect::credentials::Credentials;
+use crate::connect::profile::{Profile, Protocol, Service};
+
+pub(super) const PROFILE: Profile = Profile {
+    kind: "Cache",
+    services: &[
+        Service::new("client", Protocol::RedisCluster),
+        Service::new("http", Protocol::Http(None)),
+    ],
+    flags: &["--user"],
+    credentials: |access, args| Box::pin(credentials(access, args)),
+    example_path: "/hot-keys",
+    has_grpc: false,
+    cli_variables: None,
+};
+
+async fn credentials(access: &Access, args: &ConnectArgs) -> Result<Option<Credentials>> {
+    let user = args.user.as_deref();
+    if user.is_none_or(|user| user == "default")
+        && let Some(credentials) = Credentials::shared_password(access).await?
+    {
+        return Ok(Some(credentials));
+    }
+    let Some(name) = access.resource()["spec"]["acl"]["secretName"].as_str() else {
+        return Ok(None);
+    };
+    let secret = access.secret(name).await?;
+    let file = secret
+        .get("users.acl")
+        .with_context(|| format!("the Secret {name} has no key users.acl"))?;
+    acl_user(&String::from_utf8_lossy(file), user)
+        .map(Some)
+        .with_context(|| {
+            let user = user.map_or("user".into(), |user| format!("user {user}"));
+            format!("the Secret {name} has no enabled {user} with an unhashed password")
+        })
+}
+
+/// The wanted user of an ACL file. Without one, `default` or else the first usable user.
+fn acl_user(file: &str, wanted: Option<&str>) -> Option<Credentials> {
+    let users = file.lines().filter_map(parse_user);
+    let (user, password) = users
+        .filter(|(user, _)| wanted.is_none_or(|wanted| wanted == *user))
+        .min_by_key(|(user, _)| *user != "default")?;
+    Some(Credentials {
+        user: Some(user.into()),
+        secret: password.into(),
+    })
+}
+
+/// The name and the newest password of an enabled user.
+fn parse_user(line: &str) -> Option<(&str, &str)> {
+    let mut words = line.split_ascii_whitespace();
+    words.next().filter(|word| *word == "user")?;
+    let (name, mut is_enabled, mut passwords) = (words.next()?, false, Vec::new());
+    for rule in words {
+        match rule.to_ascii_lowercase().as_bytes() {
+            b"on" => is_enabled = true,
+            b"off" => is_enabled = false,
+            b"reset" => (is_enabled, passwords) = (false, Vec::new()),
+            b"resetpass" => passwords.clear(),
+            // Any password is accepted, but AUTH needs one to select the user.
+            b"nopass" => passwords = vec!["nopass"],
+            [b'>', ..] => passwords.push(&rule[1..]),
+            [b'<', ..] => passwords.retain(|password| *password != &rule[1..]),
+            _ => {}
+        }
+    }
+    is_enabled.then_some((name, passwords.pop()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selects_a_user_that_can_log_in() {
+        let file = "user old off >a\nuser hashed on #00\nuser shop on >B >c <c ~*\nuser ops on >d";
+        let password = |file, user| acl_user(file, user).map(|it| it.secret);
+        assert_eq!(password(file, None).unwrap(), "B");
+        assert_eq!(password(file, Some("ops")).unwrap(), "d");
+        assert_eq!(
+            password("user a on >a\nuser default on >e", None).unwrap(),
+            "e"
+        );
+        for user in ["old", "hashed", "missing"] {
+            assert_eq!(password(file, Some(user)), None);
+        }
+    }
+}

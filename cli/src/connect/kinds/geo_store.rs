@@ -1,0 +1,17 @@
+//! The client ports and credentials of a GeoStore.
+
+use crate::connect::credentials::Credentials;
+use crate::connect::profile::{Profile, Protocol, Service};
+
+pub(super) const PROFILE: Profile = Profile {
+    kind: "GeoStore",
+    services: &[
+        Service::new("client", Protocol::Http(None)),
+        Service::new("redis", Protocol::Redis),
+    ],
+    flags: &[],
+    credentials: |access, _| Box::pin(Credentials::shared_password(access)),
+    example_path: "/v1/keys",
+    has_grpc: true,
+    cli_variables: None,
+};

@@ -1,0 +1,14 @@
+//! The client ports and credentials of a RaftCluster.
+
+use crate::connect::credentials::Credentials;
+use crate::connect::profile::{Profile, Protocol, Service};
+
+pub(super) const PROFILE: Profile = Profile {
+    kind: "RaftCluster",
+    services: &[Service::new("client", Protocol::Http(None))],
+    flags: &[],
+    credentials: |access, _| Box::pin(Credentials::shared_password(access)),
+    example_path: "/kv",
+    has_grpc: false,
+    cli_variables: Some(("QUORATE_KV_URL", "QUORATE_KV_PASSWORD")),
+};

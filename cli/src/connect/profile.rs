@@ -1,0 +1,96 @@
+//! What `connect` needs to know about a kind.
+
+use anyhow::{Result, bail, ensure};
+use futures::future::LocalBoxFuture;
+use quorate_resource_client::Access;
+
+use super::args::ConnectArgs;
+use super::credentials::Credentials;
+
+/// The address of every listener.
+pub(super) const LOOPBACK: &str = "127.0.0.1";
+
+/// Maps a member's advertised host to the local port that leads to it.
+pub(super) type PortMap<'a> = &'a (dyn Fn(&str) -> Result<u16> + Sync);
+
+type ReadCredentials =
+    for<'a> fn(&'a Access, &'a ConnectArgs) -> LocalBoxFuture<'a, Result<Option<Credentials>>>;
+
+/// A kind's client ports and credentials.
+pub(super) struct Profile {
+    pub kind: &'static str,
+    /// The main protocol comes first.
+    pub services: &'static [Service],
+    /// The accepted values of [`ConnectArgs::identity_flag`].
+    pub flags: &'static [&'static str],
+    pub credentials: ReadCredentials,
+    /// The path in the printed curl command.
+    pub example_path: &'static str,
+    /// Whether the HTTP port also serves gRPC.
+    pub has_grpc: bool,
+    /// The variables from which the kind's own subcommand reads its URL and its secret.
+    pub cli_variables: Option<(&'static str, &'static str)>,
+}
+
+impl Profile {
+    /// Refuses flags that would have no effect on this kind.
+    pub fn validate(&self, args: &ConnectArgs) -> Result<()> {
+        let kind = self.kind;
+        if let Some(flag) = args
+            .identity_flag()
+            .filter(|flag| !self.flags.contains(flag))
+        {
+            bail!("{flag} does not apply to a {kind}");
+        }
+        let names: Vec<_> = self.services.iter().map(|it| it.protocol.name()).collect();
+        ensure!(
+            args.port.len() <= names.len(),
+            "--port takes one port for each protocol, and a {kind} has only {}",
+            names.join(" and ")
+        );
+        Ok(())
+    }
+}
+
+/// A named container port and its protocol.
+#[derive(Clone, Copy)]
+pub(super) struct Service {
+    pub port: &'static str,
+    pub protocol: Protocol,
+}
+
+impl Service {
+    pub const fn new(port: &'static str, protocol: Protocol) -> Self {
+        Self { port, protocol }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Protocol {
+    /// RESP without addresses in its replies.
+    Redis,
+    /// RESP with Redis Cluster's redirects, if the members form a cluster.
+    RedisCluster,
+    Kafka,
+    /// HTTP/1.1 and HTTP/2.
+    Http(Option<BodyLinks>),
+}
+
+impl Protocol {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Redis | Self::RedisCluster => "Redis",
+            Self::Kafka => "Kafka",
+            Self::Http(_) => "HTTP",
+        }
+    }
+}
+
+/// The URLs of other members in HTTP response bodies.
+#[derive(Clone, Copy)]
+pub(super) struct BodyLinks {
+    /// Responses under these paths are buffered and searched.
+    pub path_prefixes: &'static [&'static str],
+    /// Returns the URLs as slices of the body, in order.
+    pub find: fn(&str) -> Vec<&str>,
+}
