@@ -7,20 +7,19 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use quorate_backup::{BackupStore, S3Credentials};
 use quorate_kind_clients::table::{age, lines};
-use quorate_local::{BACKUP, Control};
+use quorate_local::BACKUP;
+use quorate_resource_client::ResourceClient;
 use quorate_wire::{S3Bucket, is_suspect_backup};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
-use crate::cluster_resource::{ClusterResource, HostArgs};
+use crate::cluster_resource::ClusterResource;
 use crate::output::print;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
     command: BackupCommand,
-    #[command(flatten)]
-    host: HostArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -88,10 +87,10 @@ impl Source {
 }
 
 pub(crate) async fn backup(
-    control: Result<Control>,
-    BackupArgs { command, host }: BackupArgs,
+    client: Result<ResourceClient>,
+    BackupArgs { command }: BackupArgs,
 ) -> Result<()> {
-    let open = |target| ClusterResource::new(control, &host, target);
+    let open = |target| ClusterResource::new(client?, target);
     match &command {
         BackupCommand::Create { resource } => print(&format!(
             "{}\n",

@@ -1,11 +1,10 @@
 //! The commands that change resources: `quorate apply`, `scale` and `delete`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::ensure;
-use quorate_local::{
-    Control, ControlError, Difference, ResourceType, Writers, dry_run, resource_types,
-};
+use quorate_local::{Applied, Difference, ResourceType, Writers};
+use quorate_resource_client::{ClientError, Query, ResourceClient, validate_new};
 use serde_json::Value;
 
 use crate::args::{ApplyArgs, DeleteArgs, DryRun, ScaleArgs};
@@ -17,8 +16,8 @@ use crate::selection::queries;
 /// How long a deletion may take before a notice is printed.
 const SLOW_DELETE_NOTICE: Duration = Duration::from_secs(3);
 
-/// `control` may be `None` only for a client dry run.
-pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow::Result<()> {
+/// `client` may be `None` only for a client dry run.
+pub(crate) async fn apply(client: Option<&ResourceClient>, args: &ApplyArgs) -> anyhow::Result<()> {
     let suffix = match args.dry_run {
         DryRun::None => "",
         DryRun::Client => " (dry run)",
@@ -27,12 +26,12 @@ pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow
     let (documents, mut tally) = manifest::read(&args.files)?.warn().tallied(0);
     for document in &documents {
         let label = label(document);
-        let outcome = match (control, args.dry_run) {
-            (Some(control), DryRun::None) => control.apply(document).await,
-            _ => match dry_run(control, document).await {
-                Err(ControlError::NotRunning(_)) if args.dry_run == DryRun::Client => {
-                    dry_run(None, document).await
-                }
+        let as_new = || validate_new(document).map(|()| (Applied::Created, Difference::default()));
+        let outcome = match (client, args.dry_run) {
+            (None, _) => as_new(),
+            (Some(client), DryRun::None) => client.apply(document).await,
+            (Some(client), mode) => match client.apply_dry_run(document).await {
+                Err(ClientError::NotRunning(_)) if mode == DryRun::Client => as_new(),
                 outcome => outcome,
             },
         };
@@ -44,7 +43,7 @@ pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow
                 ));
                 print_difference(&difference);
             }
-            Err(error @ ControlError::NotRunning(_)) => return Err(error.into()),
+            Err(error) if error.is_host_failure() => return Err(error.into()),
             Err(error) => tally.record_error(format!("{label}: {error}")),
         }
     }
@@ -61,30 +60,31 @@ pub(crate) fn print_difference(difference: &Difference) {
     }
 }
 
-pub(crate) async fn scale(control: &Control, args: &ScaleArgs) -> anyhow::Result<()> {
+pub(crate) async fn scale(client: &ResourceClient, args: &ScaleArgs) -> anyhow::Result<()> {
     let (resource, name) = named_target(&args.kind, args.name.as_deref())?;
-    let difference = control
-        .scale(resource, &args.namespace, name, args.replicas)
+    let difference = client
+        .scale(resource, client.namespace(), name, args.replicas)
         .await?;
     print_line(format!("{}/{name} scaled", resource.singular));
     print_difference(&difference);
     // A kind may have a `spec.replicas` that is not its size.
     let field = resource.replicas_path().unwrap_or_default().join(".");
-    let object = control.get(resource, Some(&args.namespace), Some(name));
+    let object = client.get(resource, Some(client.namespace()), Some(name));
     if field != "spec.replicas" && !object.await?["spec"]["replicas"].is_null() {
         eprintln!(
-            "Note: --replicas sets {field} of a {}. To change spec.replicas, use `quorate apply`.",
-            resource.kind
+            "Note: --replicas sets {field} of a {}. To change spec.replicas, use `{} apply`.",
+            resource.kind,
+            crate::invocation::command()
         );
     }
     Ok(())
 }
 
-pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Result<()> {
+pub(crate) async fn delete(client: &ResourceClient, args: &DeleteArgs) -> anyhow::Result<()> {
     let manifest = manifest::read(&args.files)?;
     let mut targets = Vec::new();
     if let Some(kind) = &args.kind {
-        let namespace = args.namespace.as_str();
+        let namespace = client.namespace();
         let mut queries = queries(kind, &args.names, Some(namespace), args.selector.as_ref())?;
         if kind == "all" {
             // Services and StatefulSets are deleted with their owners.
@@ -101,7 +101,10 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
                 "specify a name: {} NAME, or -l SELECTOR",
                 resource.singular
             );
-            let objects = query.list(control).await?;
+            let objects = match query.list(client).await {
+                Err(ClientError::NotInstalled(_)) if kind == "all" || kind == "quorate" => continue,
+                objects => objects?,
+            };
             let names = objects
                 .iter()
                 .filter_map(|object| object["metadata"]["name"].as_str());
@@ -114,9 +117,12 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
     let (documents, mut tally) = manifest.tallied(targets.len());
     for document in &documents {
         let metadata = &document["metadata"];
-        let namespace = metadata["namespace"].as_str().unwrap_or(&args.namespace);
+        let namespace = metadata["namespace"].as_str().unwrap_or(client.namespace());
         let name = metadata["name"].as_str().unwrap_or_default();
-        match resource_types().writable_type(document) {
+        match client
+            .with_default_namespace(document)
+            .and_then(|it| client.writable_type(&it))
+        {
             Ok(resource) => targets.push((resource, namespace, name.to_owned())),
             Err(error) => tally.record_error(format!("{}: {error}", label(document))),
         }
@@ -125,20 +131,21 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
     // that pod may be a later target.
     let mut requests = Vec::new();
     for (resource, namespace, name) in &targets {
-        requests.push(request_deletion(control, resource, namespace, name).await);
+        match request_deletion(client, resource, namespace, name).await {
+            Err(error) if error.is_host_failure() => return Err(error.into()),
+            requested => requests.push(requested),
+        }
     }
     for ((resource, namespace, name), requested) in targets.into_iter().zip(requests) {
         let outcome = match requested {
-            Ok(object) if !args.no_wait => {
-                wait_deleted(control, resource, namespace, &object).await
-            }
+            Ok(object) if !args.no_wait => wait_deleted(client, resource, namespace, &object).await,
             other => other.map(drop),
         };
         match outcome {
             Ok(()) => print_line(format!("{}/{name} deleted", resource.singular)),
             // It was deleted since it was listed, for example with its owner.
-            Err(ControlError::Refused { code: 404, .. }) if args.selector.is_some() => {}
-            Err(error @ ControlError::NotRunning(_)) => return Err(error.into()),
+            Err(ClientError::Refused { code: 404, .. }) if args.selector.is_some() => {}
+            Err(error) if error.is_host_failure() => return Err(error.into()),
             Err(error) => tally.record_error(format!("{}/{name}: {error}", resource.singular)),
         }
     }
@@ -147,38 +154,44 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
 
 /// Starts the deletion, and returns the object as it was before.
 async fn request_deletion(
-    control: &Control,
+    client: &ResourceClient,
     resource: &ResourceType,
     namespace: &str,
     name: &str,
-) -> Result<Value, ControlError> {
-    let before = control.get(resource, Some(namespace), Some(name)).await?;
-    control.delete(resource, namespace, name).await?;
+) -> Result<Value, ClientError> {
+    let before = client.get(resource, Some(namespace), Some(name)).await?;
+    client.delete(resource, namespace, name).await?;
     Ok(before)
 }
 
 /// Waits until the object with this UID no longer exists.
 async fn wait_deleted(
-    control: &Control,
+    client: &ResourceClient,
     resource: &ResourceType,
     namespace: &str,
     object: &Value,
-) -> Result<(), ControlError> {
-    let name = object["metadata"]["name"].as_str();
-    let (started, mut notified) = (Instant::now(), false);
-    loop {
-        if !notified && started.elapsed() > SLOW_DELETE_NOTICE {
-            notified = true;
-            eprintln!(
-                "waiting for deletion: a claim and its data are deleted only after the pod that uses it (Ctrl-C stops waiting, not the deletion)"
-            );
-        }
-        match control.get(resource, Some(namespace), name).await {
-            Ok(now) if now["metadata"]["uid"] == object["metadata"]["uid"] => {
-                tokio::time::sleep(Duration::from_millis(100)).await
+) -> Result<(), ClientError> {
+    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    let is_same = |now: &Value| now["metadata"]["uid"] == object["metadata"]["uid"];
+    let mut watch = client.watch(Query::new(resource, Some(namespace)).name(name));
+    let mut deleted = std::pin::pin!(async {
+        loop {
+            watch.next().await?;
+            if !watch.objects().any(is_same) {
+                return Ok(());
             }
-            Ok(_) | Err(ControlError::Refused { code: 404, .. }) => return Ok(()),
-            Err(error) => return Err(error),
         }
+    });
+    if let Ok(result) = tokio::time::timeout(SLOW_DELETE_NOTICE, &mut deleted).await {
+        return result;
     }
+    let cause = match resource.plural.as_str() {
+        "persistentvolumeclaims" => {
+            "a claim and its data are deleted only after the pod that uses it"
+        }
+        "pods" => "the pod is shutting down",
+        _ => "its finalizers have not finished",
+    };
+    eprintln!("waiting for deletion: {cause} (Ctrl-C stops waiting, not the deletion)");
+    deleted.await
 }

@@ -1,66 +1,50 @@
 //! `quorate describe`: prints an object with its conditions, pods and events.
 
 use quorate_kind_clients::table::lines;
-use quorate_local::{Control, resource_types};
+use quorate_local::resource_types;
+use quorate_resource_client::{LAST_APPLIED, ResourceClient};
 use serde_json::{Value, json};
 
 use crate::args::ObjectArgs;
 use crate::output::{print, rows, yaml};
 use crate::selection::named_target;
 
-pub(crate) async fn describe(control: &Control, args: ObjectArgs) -> anyhow::Result<()> {
+pub(crate) async fn describe(client: &ResourceClient, args: ObjectArgs) -> anyhow::Result<()> {
     let (resource, name) = named_target(&args.kind, args.name.as_deref())?;
-    let object = control
-        .get(resource, Some(&args.namespace), Some(name))
+    let mut object = client
+        .get(resource, Some(client.namespace()), Some(name))
         .await?;
-    let list = async |kind: &str| -> anyhow::Result<Vec<Value>> {
-        let Some(sort) = resource_types().named(kind) else {
-            return Ok(Vec::new());
-        };
-        let response = control.get(sort, Some(&args.namespace), None).await?;
-        Ok(response["items"].as_array().cloned().unwrap_or_default())
-    };
-    let uid = &object["metadata"]["uid"];
-    let owns = |owner: &Value, item: &Value| {
-        item["metadata"]["ownerReferences"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .any(|reference| &reference["uid"] == owner)
-    };
-    let sets: Vec<Value> = list("statefulsets")
-        .await?
-        .into_iter()
-        .filter(|set| owns(uid, set))
-        .collect();
-    let owners: Vec<&Value> = sets
-        .iter()
-        .map(|set| &set["metadata"]["uid"])
-        .chain([uid])
-        .collect();
-    let pods: Vec<Value> = list("pods")
-        .await?
-        .into_iter()
-        .filter(|pod| owners.iter().any(|owner| owns(owner, pod)))
-        .collect();
-    let mut events: Vec<Value> = list("events")
-        .await?
-        .into_iter()
-        .filter(|event| &event["involvedObject"]["uid"] == uid)
-        .collect();
-    // All timestamps have the same format, so they sort as strings.
-    events.sort_by(|one, other| {
-        let (one, other) = (&one["lastTimestamp"], &other["lastTimestamp"]);
-        one.as_str().cmp(&other.as_str())
-    });
-
+    let (pods, events) = tokio::join!(client.pods_of(&object), client.events_of(&object));
+    if client.kube().is_some() {
+        hide_secrets(&mut object);
+    }
     let mut text = head(&object)?;
     for (title, kind, items) in [("Pods", "pods", pods), ("Events", "events", events)] {
+        let items = match items {
+            Err(error) if error.is_forbidden() => {
+                text += &section(title, &error.to_string());
+                continue;
+            }
+            items => items?,
+        };
         if let Some(sort) = resource_types().named(kind).filter(|_| !items.is_empty()) {
             text += &section(title, &lines(&rows(sort, &items, true, false)));
         }
     }
     print(&text)
+}
+
+/// Hides a Secret's values and the last applied manifest, as kubectl does.
+fn hide_secrets(object: &mut Value) {
+    if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
+        annotations.remove(LAST_APPLIED);
+    }
+    if object["kind"] == "Secret"
+        && let Some(data) = object["data"].as_object_mut()
+    {
+        data.values_mut()
+            .for_each(|value| *value = json!("(hidden)"));
+    }
 }
 
 fn head(object: &Value) -> anyhow::Result<String> {

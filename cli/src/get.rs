@@ -2,35 +2,50 @@
 
 use anyhow::{bail, ensure};
 use quorate_kind_clients::table::lines;
-use quorate_local::{Control, ResourceType, resource_types};
+use quorate_local::{ResourceType, resource_types};
+use quorate_resource_client::{ClientError, ResourceClient};
 use serde_json::{Value, json};
 
 use crate::args::GetArgs;
 use crate::output::{print, remove_managed_fields, rows};
-use crate::selection::{Query, qualified_name, queries};
+use crate::selection::{Selection, qualified_name, queries};
 use crate::serialize::serialize;
 use crate::watch::watch;
 
-pub(crate) async fn get(control: &Control, args: GetArgs) -> anyhow::Result<()> {
-    let namespace = (!args.all_namespaces).then_some(args.namespace.as_str());
+pub(crate) async fn get(client: &ResourceClient, args: GetArgs) -> anyhow::Result<()> {
+    let namespace = (!args.all_namespaces).then_some(client.namespace());
     let queries = queries(&args.kind, &args.names, namespace, args.selector.as_ref())?;
     if args.watch {
         let [query] = queries.as_slice() else {
             bail!("--watch takes one kind or one object");
         };
-        return watch(control, query, &args).await;
+        return watch(client, query, &args).await;
     }
-    let (mut objects, mut missing) = (Vec::new(), Vec::new());
+    let (mut objects, mut errors) = (Vec::new(), Vec::new());
     for query in &queries {
-        let found = query.list(control).await?;
+        let found = match query.list(client).await {
+            Ok(found) => found,
+            Err(error) if error.is_host_failure() => return Err(error.into()),
+            // An older operator has fewer kinds than a category.
+            Err(error @ ClientError::NotInstalled(_))
+                if ["all", "quorate"].contains(&args.kind.as_str()) =>
+            {
+                client.warn(&error.to_string());
+                continue;
+            }
+            Err(error) => {
+                errors.push(error.to_string());
+                continue;
+            }
+        };
         if found.is_empty() && query.name.is_some() {
-            missing.push(query.not_found());
+            errors.push(query.not_found());
         }
         objects.extend(found);
     }
     objects.iter_mut().for_each(remove_managed_fields);
     match &args.output {
-        _ if missing.len() == queries.len() => {}
+        _ if errors.len() == queries.len() => {}
         Some(output) if !args.is_table() => {
             print(&serialize(output, &document(&queries, objects))?)?
         }
@@ -41,11 +56,11 @@ pub(crate) async fn get(control: &Control, args: GetArgs) -> anyhow::Result<()> 
         ),
         _ => print(&tables(&objects, &args, only_kind(&queries).is_none()))?,
     }
-    ensure!(missing.is_empty(), missing.join("; "));
+    ensure!(errors.is_empty(), errors.join("; "));
     Ok(())
 }
 
-fn only_kind(queries: &[Query<'_>]) -> Option<&'static ResourceType> {
+fn only_kind(queries: &[Selection<'_>]) -> Option<&'static ResourceType> {
     let first = queries.first()?.resource;
     let is_only = queries
         .iter()
@@ -54,10 +69,10 @@ fn only_kind(queries: &[Query<'_>]) -> Option<&'static ResourceType> {
 }
 
 /// The object if exactly one was named, else a list.
-fn document(queries: &[Query<'_>], mut items: Vec<Value>) -> Value {
+fn document(queries: &[Selection<'_>], mut items: Vec<Value>) -> Value {
     let (api_version, kind) = match queries {
         [query] if query.name.is_some() => return items.pop().unwrap_or_default(),
-        [Query { resource, .. }] => (resource.api_version.as_str(), resource.kind.as_str()),
+        [Selection { resource, .. }] => (resource.api_version.as_str(), resource.kind.as_str()),
         _ => ("v1", ""),
     };
     json!({ "apiVersion": api_version, "kind": format!("{kind}List"), "metadata": {}, "items": items })

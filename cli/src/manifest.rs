@@ -174,7 +174,7 @@ impl Reader {
         self.found += 1;
         if document["apiVersion"] == "v1" && document["kind"] == "Namespace" {
             return crate::warn(&format!(
-                "{label} is skipped: `quorate up` neither creates nor deletes namespaces, and every namespace can be used"
+                "{label} is skipped: `quorate up` needs no namespaces, and on Kubernetes kubectl creates and deletes them"
             ));
         }
         let warnings = self.schemas.warnings(&document).into_iter();

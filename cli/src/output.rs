@@ -6,6 +6,7 @@ use anyhow::Context;
 use jiff::Timestamp;
 use quorate_kind_clients::table::age;
 use quorate_local::ResourceType;
+use quorate_resource_client::event_time;
 use serde_json::Value;
 
 use crate::jsonpath;
@@ -55,13 +56,34 @@ pub(crate) fn rows(
                 column.name == "Status" && !item["metadata"]["deletionTimestamp"].is_null();
             match (ending, column.age) {
                 (true, _) => "Terminating".to_owned(),
+                (_, true) if resource.kind == "Event" => age(
+                    &event_time(item).map_or(value, |time| time.to_string()),
+                    now,
+                ),
                 (_, true) => age(&value, now),
+                _ if resource.kind == "Pod" && column.name == "Status" && value.is_empty() => {
+                    pod_status(item)
+                }
                 _ => value,
             }
         });
         table.push(fixed.chain(shown).collect());
     }
     table
+}
+
+/// Why a container does not run, else the phase. A kubelet rarely sets `status.reason`.
+fn pod_status(pod: &Value) -> String {
+    let containers = pod["status"]["containerStatuses"].as_array();
+    let reason = containers.into_iter().flatten().find_map(|container| {
+        ["waiting", "terminated"]
+            .iter()
+            .find_map(|state| container["state"][state]["reason"].as_str())
+    });
+    reason
+        .or(pod["status"]["phase"].as_str())
+        .unwrap_or_default()
+        .to_owned()
 }
 
 pub(crate) fn yaml(value: &Value) -> anyhow::Result<String> {

@@ -4,71 +4,80 @@ mod restart;
 mod status;
 mod undo;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use quorate_local::{Control, ROLLOUT, ResourceType, RolloutVerb};
+use quorate_local::{ROLLOUT, ResourceType, RolloutVerb};
+use quorate_resource_client::{Query, ResourceClient};
 use serde_json::Value;
 
-use self::status::status_line;
+pub(crate) use self::status::status_line;
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
+use crate::invocation;
+use crate::manifest::label;
 use crate::output::print_line;
 use crate::selection::named_target;
 
 /// Longer than one reconcile takes.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn rollout(control: &Control, args: RolloutArgs) -> anyhow::Result<()> {
+pub(crate) async fn rollout(client: &ResourceClient, args: RolloutArgs) -> anyhow::Result<()> {
     let (command, object) = match args.command {
-        RolloutCommand::Status(args) => return status::status(control, &args).await,
+        RolloutCommand::Status(args) => return status::status(client, &args).await,
         RolloutCommand::Promote(object) => (RolloutVerb::Promote, object),
         RolloutCommand::Abort(object) => (RolloutVerb::Abort, object),
         RolloutCommand::Retry(object) => (RolloutVerb::Retry, object),
-        RolloutCommand::Restart(object) => return restart::restart(control, &object).await,
-        RolloutCommand::Undo(object) => return undo::undo(control, &object).await,
+        RolloutCommand::Restart(object) => return restart::restart(client, &object).await,
+        RolloutCommand::Undo(object) => return undo::undo(client, &object).await,
     };
-    let status = send_command(control, &object, command).await?;
+    let status = send_command(client, &object, command).await?;
     print_line(status_line(&status));
     Ok(())
 }
 
 /// The kind, name and current state of a resource whose members the operator may restart.
 async fn unpaused<'a>(
-    control: &Control,
+    client: &ResourceClient,
     args: &'a ObjectArgs,
 ) -> anyhow::Result<(&'static ResourceType, &'a str, Value)> {
     let (resource, name) = named_target(&args.kind, args.name.as_deref())?;
     ensure!(
         resource.custom.is_some(),
-        "{} have no rollouts of their own; name one of the resources that `quorate get quorate` lists",
-        resource.plural
+        "{} have no rollouts of their own; name one of the resources that `{} get quorate` lists",
+        resource.plural,
+        invocation::command()
     );
-    let object = control
-        .get(resource, Some(&args.namespace), Some(name))
+    let object = client
+        .get(resource, Some(client.namespace()), Some(name))
         .await?;
-    ensure!(
-        object["spec"]["paused"] != true,
-        "{}/{name} is paused; set spec.paused to false first",
-        resource.singular
-    );
+    ensure_unpaused(&object)?;
     Ok((resource, name, object))
 }
 
-async fn fetch(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {
+fn ensure_unpaused(object: &Value) -> anyhow::Result<()> {
+    ensure!(
+        object["spec"]["paused"] != true,
+        "{} is paused; set spec.paused to false first",
+        label(object)
+    );
+    Ok(())
+}
+
+async fn fetch(client: &ResourceClient, object: &ObjectArgs) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
-    let namespace = Some(object.namespace.as_str());
-    Ok(control.get(resource, namespace, Some(name)).await?)
+    let namespace = Some(client.namespace());
+    Ok(client.get(resource, namespace, Some(name)).await?)
 }
 
 /// Sends a command for the current rollout step, and waits until the operator has acted on it.
 async fn send_command(
-    control: &Control,
+    client: &ResourceClient,
     object: &ObjectArgs,
     command: RolloutVerb,
 ) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let progress = |status: &Value| status["rollout"]["progress"].clone();
-    let status = fetch(control, object).await?["status"].take();
+    let status = fetch(client, object).await?["status"].take();
     let before = progress(&status);
     let since = before["since"].as_str();
     let since = since.context("no canary rollout (spec.rollout) is in progress")?;
@@ -85,20 +94,23 @@ async fn send_command(
         status_line(&status)
     );
     let text = format!("{} {since}", command.name());
-    let namespace = &object.namespace;
-    control
+    let namespace = client.namespace();
+    client
         .annotate(resource, namespace, name, (ROLLOUT, &text))
         .await?;
-    let started = Instant::now();
-    loop {
-        let now = fetch(control, object).await?["status"].take();
-        if progress(&now) != before {
-            return Ok(now);
+    let mut watch = client.watch(Query::new(resource, Some(namespace)).name(name));
+    let acted = tokio::time::timeout(COMMAND_TIMEOUT, async {
+        loop {
+            let now = watch.next_object().await?["status"].take();
+            if progress(&now) != before {
+                return Ok(now);
+            }
         }
-        ensure!(
-            started.elapsed() < COMMAND_TIMEOUT,
-            "the operator has not acted on the command yet: see `quorate describe`"
-        );
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    });
+    acted.await.ok().with_context(|| {
+        format!(
+            "the operator has not acted on the command yet: see `{} describe`",
+            invocation::command()
+        )
+    })?
 }

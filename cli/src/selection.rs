@@ -1,19 +1,16 @@
 //! Resolves the objects that a `quorate` command line selects: `KIND[,KIND] [NAME...]` or `KIND/NAME...`, and a label selector.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, bail, ensure};
-use quorate_local::{Control, ControlError, ResourceType, resource_types};
+use quorate_local::{ResourceType, resource_types};
+use quorate_resource_client::{ClientError, LabelSelector, Query, ResourceClient};
 use serde_json::Value;
-
-use crate::label_selector::LabelSelector;
 
 /// The built-in kinds that `all` includes, as on Kubernetes.
 const ALL_BUILT_IN: [&str; 3] = ["pods", "services", "statefulsets"];
 
 /// One object, or the objects of one kind.
-#[derive(Debug)]
-pub(crate) struct Query<'a> {
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Selection<'a> {
     pub resource: &'static ResourceType,
     /// `None` is every namespace.
     pub namespace: Option<&'a str>,
@@ -21,27 +18,21 @@ pub(crate) struct Query<'a> {
     pub selector: Option<&'a LabelSelector>,
 }
 
-impl Query<'_> {
+impl Selection<'_> {
     /// The matching objects. A named object that does not exist yields none.
-    pub async fn list(&self, control: &Control) -> Result<Vec<Value>, ControlError> {
-        if let (Some(namespace), Some(name)) = (self.namespace, self.name) {
-            let found = control.find(self.resource, namespace, name).await?;
-            return Ok(Vec::from_iter(found));
-        }
-        let mut list = control.get(self.resource, self.namespace, None).await?;
-        let items = list["items"].as_array_mut().map(std::mem::take);
-        let mut items = items.unwrap_or_default();
-        items.retain(|item| self.selector.is_none_or(|selector| selector.matches(item)));
-        Ok(items)
+    pub async fn list(&self, client: &ResourceClient) -> Result<Vec<Value>, ClientError> {
+        client.list(&self.query()).await
     }
 
-    /// The error message for a query without a match.
+    pub fn query(&self) -> Query {
+        let labels = self.selector.map(ToString::to_string).unwrap_or_default();
+        let query = Query::new(self.resource, self.namespace).labels(labels);
+        self.name.into_iter().fold(query, Query::name)
+    }
+
+    /// The error message if nothing matches.
     pub fn not_found(&self) -> String {
-        let plural = &self.resource.plural;
-        match (self.namespace, self.name) {
-            (Some(namespace), Some(name)) => format!("{plural} {namespace}/{name} not found"),
-            _ => format!("no matching {plural} found"),
-        }
+        self.query().not_found()
     }
 }
 
@@ -51,7 +42,7 @@ pub(crate) fn queries<'a>(
     rest: &'a [String],
     namespace: Option<&'a str>,
     selector: Option<&'a LabelSelector>,
-) -> Result<Vec<Query<'a>>> {
+) -> Result<Vec<Selection<'a>>> {
     let rest = rest.iter().map(String::as_str);
     let mut targets = Vec::new();
     if first.contains('/') {
@@ -76,7 +67,7 @@ pub(crate) fn queries<'a>(
             "a name cannot be looked up in all namespaces; use -n instead of -A"
         );
     }
-    let queries = targets.into_iter().map(|(resource, name)| Query {
+    let queries = targets.into_iter().map(|(resource, name)| Selection {
         resource,
         namespace,
         name,
@@ -127,9 +118,6 @@ pub(crate) fn kind_named(name: &str) -> Option<&'static ResourceType> {
     let found = resource_types().named(kind)?;
     (found.api_version.split_once('/')?.0 == group).then_some(found)
 }
-
-/// How often `get --watch` and `wait` repeat their queries.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// `KIND NAME` or `KIND/NAME`.
 pub(crate) fn target<'a>(

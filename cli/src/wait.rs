@@ -1,19 +1,21 @@
 //! `quorate wait`: blocks until objects meet a condition.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
+use futures::future::select_all;
 use jiff::SignedDuration;
-use quorate_local::{Control, resource_types};
+use quorate_resource_client::{LabelSelector, ResourceClient, Watch};
 use serde_json::Value;
+use tokio::time::timeout;
 
 use crate::jsonpath::{JsonPath, plain};
-use crate::label_selector::LabelSelector;
 use crate::manifest;
 use crate::output::print;
-use crate::selection::{POLL_INTERVAL, Query, qualified_name, queries};
+use crate::selection::{Selection, qualified_name, queries};
 use crate::template::split_braces;
 
 /// What a negative timeout means to kubectl.
@@ -41,9 +43,6 @@ pub(crate) struct WaitArgs {
     /// Selects all objects of the kind.
     #[arg(long, conflicts_with_all = ["files", "names", "selector"])]
     all: bool,
-    /// The namespace.
-    #[arg(short, long, default_value = "default")]
-    namespace: String,
     /// Selects objects in all namespaces.
     #[arg(short = 'A', long, conflicts_with = "files")]
     all_namespaces: bool,
@@ -64,20 +63,19 @@ enum WaitTarget {
     },
 }
 
-pub(crate) async fn wait(control: &Control, args: &WaitArgs) -> Result<()> {
+pub(crate) async fn wait(client: &ResourceClient, args: &WaitArgs) -> Result<()> {
     let (documents, tally) = manifest::read(&args.files)?.tallied(0);
     tally.finish("read")?;
-    let queries = args.queries(&documents)?;
-    let started = Instant::now();
-    let expired = || started.elapsed() >= args.timeout;
+    let queries = args.queries(client, &documents)?;
+    let mut watches = Watches::start(client, &queries, args.timeout).await?;
     let mut pending = loop {
         let (mut objects, mut missing) = (Vec::new(), None);
         for query in &queries {
-            let found = query.list(control).await?;
+            let found = watches.selected(query);
             if found.is_empty() && query.name.is_some() {
                 missing = Some(query.not_found());
             }
-            objects.extend(found.into_iter().map(|object| (query.resource, object)));
+            objects.extend(found.into_iter().map(|object| (query, object.clone())));
         }
         let none = || {
             objects
@@ -86,22 +84,23 @@ pub(crate) async fn wait(control: &Control, args: &WaitArgs) -> Result<()> {
         };
         match (missing.or_else(none), &args.goal) {
             (None, _) | (_, WaitTarget::Delete) => break objects,
-            (Some(_), WaitTarget::Create) if !expired() => tokio::time::sleep(POLL_INTERVAL).await,
-            (Some(cause), WaitTarget::Create) => bail!("timed out: {cause}"),
+            (Some(cause), WaitTarget::Create) => {
+                ensure!(watches.changed().await?, "timed out: {cause}")
+            }
             (Some(cause), _) => bail!("{cause}; use --for=create to wait until it exists"),
         }
     };
     loop {
         let mut reasons = Vec::new();
-        for (resource, original) in std::mem::take(&mut pending) {
+        for (query, original) in std::mem::take(&mut pending) {
             let field = |name: &str| original["metadata"][name].as_str().unwrap_or_default();
-            let current = control.find(resource, field("namespace"), field("name"));
-            let name = qualified_name(resource, &original);
-            match args.goal.unmet(&original, current.await?.as_ref())? {
+            let current = watches.of(query).get(field("namespace"), field("name"));
+            let name = qualified_name(query.resource, &original);
+            match args.goal.unmet(&original, current)? {
                 None => print(&format!("{name} condition met\n"))?,
                 Some(reason) => {
                     reasons.push(format!("{name}: {reason}"));
-                    pending.push((resource, original));
+                    pending.push((query, original));
                 }
             }
         }
@@ -109,29 +108,99 @@ pub(crate) async fn wait(control: &Control, args: &WaitArgs) -> Result<()> {
             return Ok(());
         }
         ensure!(
-            !expired(),
+            watches.changed().await?,
             "timed out waiting for {}",
             reasons.join("\n  and ")
         );
-        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// One watch per kind and namespace, so that a long manifest needs few connections.
+struct Watches<'a> {
+    watches: BTreeMap<(&'a str, Option<&'a str>), Watch>,
+    started: Instant,
+    timeout: Duration,
+}
+
+impl<'a> Watches<'a> {
+    async fn start(
+        client: &ResourceClient,
+        queries: &[Selection<'a>],
+        timeout: Duration,
+    ) -> Result<Self> {
+        let started = Instant::now();
+        let mut groups = BTreeMap::<_, Selection<'a>>::new();
+        for query in queries {
+            let group = groups.entry((query.resource.plural.as_str(), query.namespace));
+            group
+                .and_modify(|group| group.name = None)
+                .or_insert(*query);
+        }
+        let mut watches = BTreeMap::new();
+        for (key, mut group) in groups {
+            // An object that loses a label has not been deleted, so it stays watched.
+            group.selector = None;
+            let mut watch = client.watch(group.query());
+            watch.next().await?;
+            watches.insert(key, watch);
+        }
+        Ok(Self {
+            watches,
+            started,
+            timeout,
+        })
+    }
+
+    fn of(&self, query: &Selection<'a>) -> &Watch {
+        &self.watches[&(query.resource.plural.as_str(), query.namespace)]
+    }
+
+    fn selected(&self, query: &Selection<'a>) -> Vec<&Value> {
+        let watch = self.of(query);
+        match query.namespace.zip(query.name) {
+            Some((namespace, name)) => Vec::from_iter(watch.get(namespace, name)),
+            None => watch
+                .objects()
+                .filter(|object| query.selector.is_none_or(|it| it.matches(object)))
+                .collect(),
+        }
+    }
+
+    /// Waits for a change. Returns false at the timeout.
+    async fn changed(&mut self) -> Result<bool> {
+        let left = self.timeout.saturating_sub(self.started.elapsed());
+        if left.is_zero() || self.watches.is_empty() {
+            return Ok(false);
+        }
+        let changes = select_all(
+            self.watches
+                .values_mut()
+                .map(|watch| Box::pin(watch.next())),
+        );
+        let events = timeout(left, changes).await.ok().map(|(events, ..)| events);
+        Ok(events.transpose()?.is_some())
     }
 }
 
 impl WaitArgs {
-    fn queries<'a>(&'a self, documents: &'a [Value]) -> Result<Vec<Query<'a>>> {
+    fn queries<'a>(
+        &'a self,
+        client: &'a ResourceClient,
+        documents: &'a [Value],
+    ) -> Result<Vec<Selection<'a>>> {
         let Some(kind) = &self.kind else {
             let queries = documents.iter().map(|document| {
                 let metadata = &document["metadata"];
-                Ok(Query {
-                    resource: resource_types().writable_type(document)?,
-                    namespace: metadata["namespace"].as_str().or(Some(&self.namespace)),
+                Ok(Selection {
+                    resource: client.writable_type(&client.with_default_namespace(document)?)?,
+                    namespace: metadata["namespace"].as_str().or(Some(client.namespace())),
                     name: metadata["name"].as_str(),
                     selector: None,
                 })
             });
             return queries.collect();
         };
-        let namespace = (!self.all_namespaces).then_some(self.namespace.as_str());
+        let namespace = (!self.all_namespaces).then_some(client.namespace());
         let queries = queries(kind, &self.names, namespace, self.selector.as_ref())?;
         let is_named = queries.iter().any(|query| query.name.is_some());
         ensure!(

@@ -1,28 +1,36 @@
-//! `quorate get --watch`. It polls, so changes within one interval are reported as one.
+//! `quorate get --watch`: prints objects as they change.
 
-use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write, stdout};
 
 use anyhow::{Context, Result, ensure};
 use quorate_kind_clients::table::Widths;
-use quorate_local::Control;
+use quorate_resource_client::{ResourceClient, WatchEvent};
 use serde_json::Value;
 
 use crate::args::{Format, GetArgs, Output};
 use crate::output::{remove_managed_fields, rows};
-use crate::selection::{POLL_INTERVAL, Query};
+use crate::selection::Selection;
 use crate::serialize::serialize;
 
 /// Prints the objects, then each one again when it is created, changed or deleted.
-pub(crate) async fn watch(control: &Control, query: &Query<'_>, args: &GetArgs) -> Result<()> {
-    let mut objects = query.list(control).await?;
+pub(crate) async fn watch(
+    client: &ResourceClient,
+    query: &Selection<'_>,
+    args: &GetArgs,
+) -> Result<()> {
+    let mut watch = client.watch(query.query());
+    let mut events = watch.next().await?;
     ensure!(
-        query.name.is_none() || !objects.is_empty(),
+        query.name.is_none() || !events.is_empty(),
         query.not_found()
     );
-    let (mut known, mut widths) = (BTreeMap::new(), Widths::default());
+    let mut widths = Widths::default();
     loop {
-        let changed = changes(&mut known, objects);
+        let objects = events
+            .into_iter()
+            .map(|(WatchEvent::Applied(it) | WatchEvent::Deleted(it))| it);
+        let mut changed: Vec<Value> = objects.collect();
+        changed.iter_mut().for_each(remove_managed_fields);
         if !changed.is_empty() {
             let text = render(query, args, &changed, &mut widths)?;
             let written = stdout().write_all(text.as_bytes());
@@ -31,28 +39,12 @@ pub(crate) async fn watch(control: &Control, query: &Query<'_>, args: &GetArgs) 
                 written => written.context("cannot write to standard output")?,
             }
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        objects = query.list(control).await?;
+        events = watch.next().await?;
     }
-}
-
-/// The last state of the objects that are gone, then those that are new or changed. `known` is keyed by UID.
-fn changes(known: &mut BTreeMap<String, Value>, objects: Vec<Value>) -> Vec<Value> {
-    let mut before = std::mem::take(known);
-    let mut changed = Vec::new();
-    for mut object in objects {
-        remove_managed_fields(&mut object);
-        let uid = object["metadata"]["uid"].to_string();
-        if before.remove(&uid).as_ref() != Some(&object) {
-            changed.push(object.clone());
-        }
-        known.insert(uid, object);
-    }
-    before.into_values().chain(changed).collect()
 }
 
 fn render(
-    query: &Query<'_>,
+    query: &Selection<'_>,
     args: &GetArgs,
     objects: &[Value],
     widths: &mut Widths,

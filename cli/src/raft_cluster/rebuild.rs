@@ -4,10 +4,11 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 use jiff::Timestamp;
 use quorate_kind_clients::table::lines;
-use quorate_local::{Control, REBUILD_FROM};
+use quorate_local::REBUILD_FROM;
+use quorate_resource_client::ResourceClient;
 use serde_json::Value;
 
-use crate::cluster_resource::{ClusterResource, HostArgs};
+use crate::cluster_resource::ClusterResource;
 use crate::jsonpath::text;
 use crate::output::{print, print_line};
 
@@ -24,12 +25,10 @@ pub(crate) struct RebuildArgs {
     /// Confirms that writes which the survivor lacks are lost, and that the other members' volumes are deleted.
     #[arg(long)]
     accept_data_loss: bool,
-    #[command(flatten)]
-    host: HostArgs,
 }
 
-pub(crate) async fn rebuild(control: Result<Control>, args: RebuildArgs) -> Result<()> {
-    let resource = ClusterResource::new(control, &args.host, &args.resource)?;
+pub(crate) async fn rebuild(client: Result<ResourceClient>, args: RebuildArgs) -> Result<()> {
+    let resource = ClusterResource::new(client?, &args.resource)?;
     ensure!(
         resource.resource_type.kind == "RaftCluster",
         "only a RaftCluster can be rebuilt"

@@ -2,7 +2,7 @@
 //! rolling upgrade.
 
 use jiff::Timestamp;
-use quorate_local::Control;
+use quorate_resource_client::ResourceClient;
 use serde_json::json;
 
 use super::unpaused;
@@ -11,12 +11,12 @@ use crate::output::print;
 
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-pub(super) async fn restart(control: &Control, args: &ObjectArgs) -> anyhow::Result<()> {
-    let (resource, name, _) = unpaused(control, args).await?;
+pub(super) async fn restart(client: &ResourceClient, args: &ObjectArgs) -> anyhow::Result<()> {
+    let (resource, name, _) = unpaused(client, args).await?;
     let annotations = json!({ RESTARTED_AT: Timestamp::now().to_string() });
     let patch = json!({ "podOverrides": { "metadata": { "annotations": annotations } } });
-    control
-        .patch_spec(resource, &args.namespace, name, &patch)
+    client
+        .patch_spec(resource, client.namespace(), name, &patch)
         .await?;
     print(&format!("{}/{name} restarted\n", resource.singular))
 }

@@ -1,15 +1,14 @@
 //! `quorate rollout status`: prints the state of a rollout, and with `--watch` follows it to its end.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
-use quorate_local::Control;
+use anyhow::{Result, bail};
+use quorate_resource_client::{Query, ResourceClient};
 use serde_json::Value;
 
-use super::{fetch, unpaused};
+use super::{ensure_unpaused, fetch, unpaused};
 use crate::args::RolloutStatusArgs;
 use crate::output::print;
-use crate::selection::POLL_INTERVAL;
 
 /// What a watch does next.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,15 +19,16 @@ enum State {
     Failed,
 }
 
-pub(super) async fn status(control: &Control, args: &RolloutStatusArgs) -> Result<()> {
+pub(super) async fn status(client: &ResourceClient, args: &RolloutStatusArgs) -> Result<()> {
     if !args.watch.unwrap_or(args.timeout.is_some()) {
-        let object = fetch(control, &args.object).await?;
+        let object = fetch(client, &args.object).await?;
         return print(&format!("{}\n", status_line(&object["status"])));
     }
     let timeout = args.timeout.filter(|timeout| !timeout.is_zero());
     let (started, mut printed) = (Instant::now(), String::new());
+    let (resource, name, mut object) = unpaused(client, &args.object).await?;
+    let mut watch = client.watch(Query::new(resource, Some(client.namespace())).name(name));
     loop {
-        let (_, _, object) = unpaused(control, &args.object).await?;
         let (state, line) = assess(&object);
         if state == State::Failed {
             bail!("{line}");
@@ -40,11 +40,14 @@ pub(super) async fn status(control: &Control, args: &RolloutStatusArgs) -> Resul
         if state == State::Done {
             return Ok(());
         }
-        ensure!(
-            timeout.is_none_or(|timeout| started.elapsed() < timeout),
-            "timed out waiting for the rollout: {printed}"
-        );
-        tokio::time::sleep(POLL_INTERVAL).await;
+        let left = timeout.map_or(Duration::MAX, |timeout| {
+            timeout.saturating_sub(started.elapsed())
+        });
+        let Ok(next) = tokio::time::timeout(left, watch.next_object()).await else {
+            bail!("timed out waiting for the rollout: {printed}");
+        };
+        object = next?;
+        ensure_unpaused(&object)?;
     }
 }
 
@@ -74,7 +77,7 @@ fn assess(object: &Value) -> (State, String) {
 }
 
 /// The rollout status in one line.
-pub(super) fn status_line(status: &Value) -> String {
+pub(crate) fn status_line(status: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let rollout = &status["rollout"];
     if rollout.is_null() {

@@ -2,20 +2,20 @@
 //! change.
 
 use anyhow::Context;
-use quorate_local::Control;
+use quorate_resource_client::ResourceClient;
 
 use super::unpaused;
 use crate::args::ObjectArgs;
 use crate::change::print_difference;
 use crate::output::print_line;
 
-pub(super) async fn undo(control: &Control, args: &ObjectArgs) -> anyhow::Result<()> {
-    let (resource, name, object) = unpaused(control, args).await?;
+pub(super) async fn undo(client: &ResourceClient, args: &ObjectArgs) -> anyhow::Result<()> {
+    let (resource, name, object) = unpaused(client, args).await?;
     let label = format!("{}/{name}", resource.singular);
     let patch = resource.undo_patch(&object)?.with_context(|| {
         format!("{label} has no earlier revision that was Ready; apply the manifest that you want instead")
     })?;
-    let patched = control.patch_spec(resource, &args.namespace, name, &patch);
+    let patched = client.patch_spec(resource, client.namespace(), name, &patch);
     let difference = patched
         .await
         .with_context(|| format!("cannot roll {label} back"))?;
@@ -26,6 +26,7 @@ pub(super) async fn undo(control: &Control, args: &ObjectArgs) -> anyhow::Result
         )),
         false => print_line(format!("{label} rolled back")),
     }
+    client.warn_if_managed(&object, &difference);
     print_difference(&difference);
     Ok(())
 }

@@ -101,7 +101,7 @@ pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError
 ///
 /// # Errors
 /// When it is not valid.
-pub(crate) fn desired_object(
+pub fn desired_object(
     types: &ResourceTypes,
     document: &Value,
     old: Option<&Value>,
@@ -112,7 +112,7 @@ pub(crate) fn desired_object(
 }
 
 /// A user's document without its status, and with `stringData` encoded.
-fn normalized(resource: &ResourceType, document: &Value) -> Result<Value, StoreError> {
+pub fn normalized(resource: &ResourceType, document: &Value) -> Result<Value, StoreError> {
     let mut document = document.clone();
     if let Some(fields) = document.as_object_mut() {
         fields.remove("status");

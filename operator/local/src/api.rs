@@ -1,11 +1,12 @@
 //! The API server of `quorate up`: a subset of the Kubernetes API on a Unix socket, with the same paths, bodies and errors.
 //!
-//! It serves `GET` (get, list, pod logs), `PATCH` (apply, merge patch, scale) and `DELETE`. It adds one subresource: a `PATCH` of
+//! It serves `GET` (get, list, watch, pod logs), `PATCH` (apply, merge patch, scale) and `DELETE`. It adds one subresource: a `PATCH` of
 //! `forecast` is a dry run, which returns what the operator would do with the manifest. `quorate plan` prints that result.
 //!
 //! There is no authorization. Access is restricted by the socket's directory, which has mode 0700.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -16,24 +17,22 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::net::UnixListener;
-use tokio::sync::mpsc;
-use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
 
 use crate::admission::{Applied, apply, patch, scale};
-use crate::logs;
+use crate::logs::{LogOptions, stream_log};
 use crate::node::Node;
 use crate::resources::{ResourceType, Writers};
 use crate::store::{ObjectKey, StoreError};
+use crate::watch::watch;
 
 /// Above the object size limit, so that an oversized object gets a specific error.
 const MAX_BODY_BYTES: usize = 8 << 20;
 
 /// The content type of a JSON merge patch.
-pub(crate) const MERGE: &str = "application/merge-patch+json";
+const MERGE: &str = "application/merge-patch+json";
 
 /// Where `quorate up` reports its version, as an API server does.
-pub(crate) const VERSION_PATH: &str = "/version";
+const VERSION_PATH: &str = "/version";
 
 /// Serves the control socket until it is dropped.
 pub(crate) async fn serve(listener: UnixListener, node: Arc<Node>) {
@@ -76,6 +75,10 @@ struct Parameters {
     #[serde(default)]
     follow: bool,
     tail_lines: Option<usize>,
+    #[serde(default)]
+    watch: bool,
+    resource_version: Option<u64>,
+    timeout_seconds: Option<u64>,
 }
 
 async fn handle(
@@ -113,6 +116,22 @@ async fn handle(
             &ObjectKey::new("pods", &namespace, &name),
             &parameters,
         ),
+        (Method::GET, target) if parameters.watch && target.name.is_none() => {
+            let version = parameters.resource_version.ok_or_else(|| {
+                StoreError::Invalid("a watch needs the resourceVersion of a list".to_owned())
+            })?;
+            let timeout = parameters
+                .timeout_seconds
+                .map_or(Duration::MAX, Duration::from_secs);
+            let selects = move |key: &ObjectKey| {
+                key.plural == target.plural
+                    && target
+                        .namespace
+                        .as_ref()
+                        .is_none_or(|name| *name == key.namespace)
+            };
+            Ok(watch(node, version, timeout, selects).into_response())
+        }
         (Method::GET, target) => read(&node, resource, &target),
         (Method::PATCH, target) if target.subresource.as_deref() == Some("forecast") => {
             handle_dry_run(&node, &body).await
@@ -162,10 +181,10 @@ fn key(target: &Target) -> Result<ObjectKey, StoreError> {
 
 fn read(node: &Node, resource: &ResourceType, target: &Target) -> Result<Response, StoreError> {
     if target.name.is_none() {
-        let items = node
+        let (items, version) = node
             .store
-            .list(&resource.plural, target.namespace.as_deref());
-        let metadata = json!({ "resourceVersion": node.store.version().to_string() });
+            .list_with_version(&resource.plural, target.namespace.as_deref());
+        let metadata = json!({ "resourceVersion": version.to_string() });
         let list = json!({ "apiVersion": resource.api_version, "kind": format!("{}List", resource.kind), "metadata": metadata, "items": items });
         return Ok(axum::Json(list).into_response());
     }
@@ -281,15 +300,13 @@ fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Result<Response
     if !files.log().exists() {
         return Err(StoreError::NotFound(key.clone()));
     }
-    let (to, from) = mpsc::channel(4);
-    let (file, tail, follow) = (
-        files.log().to_owned(),
-        parameters.tail_lines,
-        parameters.follow,
-    );
-    tokio::spawn(async move { logs::send(file, tail, follow, to).await });
-    let chunks = ReceiverStream::new(from)
-        .map(|chunk| Ok::<_, std::convert::Infallible>(Bytes::from(chunk)));
+    let options = LogOptions {
+        tail: parameters.tail_lines,
+        follow: parameters.follow,
+        ..LogOptions::default()
+    };
+    let chunks = stream_log(&node.dir, &key.namespace, &key.name, &options)
+        .map_err(|error| StoreError::Invalid(error.to_string()))?;
     let headers = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
     Ok((headers, Body::from_stream(chunks)).into_response())
 }

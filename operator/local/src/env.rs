@@ -2,7 +2,8 @@
 
 use quorate_plan::Env;
 
-pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
+/// The DNS suffix of Services.
+pub const CLUSTER_DOMAIN: &str = "cluster.local";
 /// There is no registry. The name includes the version, so a new `quorate` rolls its members as a
 /// new operator does.
 pub(crate) const DEFAULT_IMAGE: &str = concat!("quorate:", env!("CARGO_PKG_VERSION"));

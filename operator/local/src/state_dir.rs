@@ -10,6 +10,7 @@
 //! pods/NAMESPACE/NAME/         lock, process.json, launch.json and mounted files of a pod
 //! volumes/NAMESPACE/CLAIM/     a claim's data
 //! logs/NAMESPACE/POD.log
+//! logs/NAMESPACE/POD.starts
 //! observe/                     what `up --observe` keeps
 //! ```
 

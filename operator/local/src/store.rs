@@ -15,6 +15,7 @@ use crate::folder_identity::identity;
 use crate::resources::ResourceTypes;
 use crate::state_dir::{Durability, StateDirError, io_error, make_dir, replace_json, sync_dir};
 
+use history::History;
 pub(crate) use load::entries;
 use object::{CLAIMS, is_transient};
 pub use object::{ObjectKey, StoreError};
@@ -35,6 +36,7 @@ pub struct Store {
 struct State {
     objects: BTreeMap<ObjectKey, Value>,
     version: u64,
+    history: History,
     /// Objects whose file is damaged. Their uid survives in their dependents' owner references.
     lost: BTreeSet<ObjectKey>,
     write_error: Option<String>,
@@ -56,6 +58,7 @@ impl Store {
             state: Mutex::new(State {
                 objects: loaded.objects,
                 version: loaded.version,
+                history: History::starting_at(loaded.version),
                 lost: loaded.lost,
                 write_error: None,
             }),
@@ -82,6 +85,16 @@ impl Store {
         self.changed.subscribe()
     }
 
+    /// The watch events after `version`, and the current version; `None` if `version` has expired.
+    pub(crate) fn events_after(
+        &self,
+        version: u64,
+        selects: impl Fn(&ObjectKey) -> bool,
+    ) -> Option<(String, u64)> {
+        let state = self.lock();
+        Some((state.history.after(version, selects)?, state.version))
+    }
+
     /// One object.
     pub fn get(&self, key: &ObjectKey) -> Option<Value> {
         self.lock().objects.get(key).cloned()
@@ -105,6 +118,15 @@ impl Store {
 
     /// All objects of a type, ordered by namespace and name.
     pub fn list(&self, plural: &str, namespace: Option<&str>) -> Vec<Value> {
+        self.list_with_version(plural, namespace).0
+    }
+
+    /// [`Store::list`], and the resourceVersion at which it was taken.
+    pub(crate) fn list_with_version(
+        &self,
+        plural: &str,
+        namespace: Option<&str>,
+    ) -> (Vec<Value>, u64) {
         let state = self.lock();
         let of_type = state
             .objects
@@ -112,7 +134,8 @@ impl Store {
             .take_while(|(key, _)| key.plural == plural);
         let wanted =
             of_type.filter(|(key, _)| namespace.is_none_or(|namespace| key.namespace == namespace));
-        wanted.map(|(_, object)| object.clone()).collect()
+        let objects = wanted.map(|(_, object)| object.clone()).collect();
+        (objects, state.version)
     }
 
     /// [`Store::list`] in their own type.
@@ -233,7 +256,7 @@ impl Store {
     /// Removes an object immediately.
     pub fn remove(&self, key: &ObjectKey, uid: Option<&str>) -> Result<(), StoreError> {
         let mut state = self.lock();
-        state.checked(key, uid, None)?;
+        let mut object = state.checked(key, uid, None)?.clone();
         self.check_not_moved()?;
         let file = self.file(key);
         match fs::remove_file(&file) {
@@ -246,7 +269,10 @@ impl Store {
             sync_dir(folder).map_err(io_error("cannot sync", folder))?;
         }
         state.objects.remove(key);
-        state.version = next_version(state.version);
+        let version = next_version(state.version);
+        state.version = version;
+        object["metadata"]["resourceVersion"] = json!(version.to_string());
+        state.history.push(version, key.clone(), "DELETED", &object);
         self.changed.send_modify(|count| *count += 1);
         Ok(())
     }
@@ -319,7 +345,9 @@ impl Store {
             // The quarantined file is now obsolete.
             let _ = fs::remove_file(load::quarantine_path(&self.file(&key)));
         }
-        state.objects.insert(key, object.clone());
+        let old = state.objects.insert(key.clone(), object.clone());
+        let event_type = if old.is_some() { "MODIFIED" } else { "ADDED" };
+        state.history.push(version, key, event_type, &object);
         self.changed.send_modify(|count| *count += 1);
         Ok(object)
     }
@@ -409,6 +437,7 @@ fn new_uid() -> Result<String, StateDirError> {
         .to_owned())
 }
 
+mod history;
 mod load;
 mod object;
 #[cfg(test)]

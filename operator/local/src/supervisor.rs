@@ -17,7 +17,7 @@ use crate::folder_identity::{is_same_dir, process_env_var};
 use crate::health::{Health, Prober};
 use crate::images::ImageError;
 use crate::launch::{EXIT_LOCKED, LaunchLocation, PodFiles, ProcessRecord, spawn};
-use crate::logs::termination_message;
+use crate::logs::{record_start, termination_message};
 use crate::members::poll_member;
 use crate::node::{Node, RunMode};
 use crate::pod_status::{ContainerState, PodReport};
@@ -240,7 +240,7 @@ impl Supervisor {
             message,
         })?;
         self.files.clear_record();
-        self.log_start_offset = std::fs::metadata(self.files.log()).map_or(0, |log| log.len());
+        self.log_start_offset = record_start(self.files.log());
         let child = spawn(&self.node.launcher, &self.files, &process_spec.launch)
             .map_err(|error| failed("CannotStart", &error))?;
         let process = Process::from_child(child).map_err(|error| failed("CannotStart", &error))?;

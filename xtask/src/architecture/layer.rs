@@ -4,8 +4,8 @@ use std::fmt;
 
 use Layer::{
     Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, Files, History, Lab,
-    Local, Manager, NetClient, Plan, Planted, Sans, Server, Shell, Sim, StatefulSetModel,
-    Telemetry, Tooling, Wire, Xtask,
+    Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans, Server, Shell, Sim,
+    StatefulSetModel, Telemetry, Tooling, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -35,6 +35,8 @@ pub enum Layer {
     Client,
     /// `operator/local`
     Local,
+    /// `operator/resource-client`
+    ResourceClient,
     /// `operator/manager`
     Manager,
     /// `libs/planted`: planted (deliberately injected) bugs, for any crate that the simulator runs.
@@ -100,6 +102,7 @@ impl Layer {
             ["operator", "dry-run"] => DryRun,
             ["operator", "client"] => Client,
             ["operator", "local"] => Local,
+            ["operator", "resource-client"] => ResourceClient,
             ["operator", "manager"] => Manager,
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
@@ -133,6 +136,7 @@ impl Layer {
             DryRun => matches!(used, StatefulSetModel) || reaches(&Engine, used),
             Manager => reaches(&Client, used) || reaches(&Engine, used),
             Local => reaches(&Client, used) || reaches(&DryRun, used),
+            ResourceClient => reaches(&Local, used),
             Sans(_) | Core(_) => matches!(used, Sans(_) | Wire),
             Shell(_) => matches!(used, Shell(_) | Sans(_) | Backup) || reaches(&Telemetry, used),
             Files(kind) => *used == Certificates || reaches(&Core(kind.clone()), used),
@@ -146,14 +150,14 @@ impl Layer {
             Lab(_) => {
                 matches!(used, Lab(_) | Manager | NetClient)
                     || reaches(&Sim, used)
-                    || reaches(&Local, used)
+                    || reaches(&ResourceClient, used)
             }
             Tooling(_) => matches!(used, Tooling(_)) || Lab(String::new()).may_use(used),
             Cli => {
                 used.is_entry_points_only()
                     || matches!(used, Lab(_) | Files(_) | Backup | NetClient)
                     || reaches(&Sim, used)
-                    || reaches(&Local, used)
+                    || reaches(&ResourceClient, used)
             }
         }
     }
@@ -204,6 +208,7 @@ impl fmt::Display for Layer {
             DryRun => f.write_str("operator/dry-run"),
             Client => f.write_str("operator/client"),
             Local => f.write_str("operator/local"),
+            ResourceClient => f.write_str("operator/resource-client"),
             Manager => f.write_str("operator/manager"),
             Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),

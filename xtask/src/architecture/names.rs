@@ -16,7 +16,8 @@ const SHARED: [&str; 6] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 8] = [
+const REGISTRIES: [&str; 9] = [
+    "cli/src/connect/kinds/mod.rs",
     "lab/bench/src/lib.rs",
     "lab/demos/src/lib.rs",
     "lab/sim/src/main.rs",

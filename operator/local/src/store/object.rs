@@ -32,7 +32,7 @@ impl ObjectKey {
     }
 
     /// The key of an object of this type, from its metadata.
-    pub(crate) fn of(plural: &str, object: &Value) -> Result<Self, StoreError> {
+    pub fn of(plural: &str, object: &Value) -> Result<Self, StoreError> {
         let metadata = &object["metadata"];
         let name = metadata["name"].as_str().unwrap_or_default();
         let namespace = metadata["namespace"].as_str().unwrap_or("default");

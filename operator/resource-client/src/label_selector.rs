@@ -1,6 +1,7 @@
-//! The CLI's `-l` label selectors, in kubectl's syntax: `a=b`, `a!=b`, `a in (b,c)`, `a notin (b,c)`, `a` and `!a`, joined by
-//! commas.
+//! Label selectors in kubectl's syntax: `a=b`, `a!=b`, `a in (b,c)`, `a notin (b,c)`, `a` and `!a`,
+//! joined by commas.
 
+use std::fmt;
 use std::str::FromStr;
 
 use serde::Deserialize;
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 /// Requirements that must all hold.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LabelSelector(Vec<Requirement>);
+pub struct LabelSelector(Vec<Requirement>);
 
 #[derive(Clone, Debug)]
 struct Requirement {
@@ -22,7 +23,7 @@ struct Requirement {
 /// A requirement as manifests write it, like an entry of `matchExpressions`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Expression {
+pub struct Expression {
     key: String,
     operator: Operator,
     #[serde(default)]
@@ -50,6 +51,7 @@ impl From<&[Expression]> for LabelSelector {
 }
 
 impl LabelSelector {
+    /// Whether the labels of the object meet every requirement.
     pub fn matches(&self, object: &Value) -> bool {
         self.0.iter().all(|requirement| {
             let label = object["metadata"]["labels"][&requirement.key].as_str();
@@ -59,6 +61,26 @@ impl LabelSelector {
             });
             found != requirement.negated
         })
+    }
+}
+
+impl fmt::Display for LabelSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let terms = self.0.iter().map(
+            |Requirement {
+                 key,
+                 values,
+                 negated,
+             }| {
+                match (values, negated) {
+                    (None, false) => key.clone(),
+                    (None, true) => format!("!{key}"),
+                    (Some(values), false) => format!("{key} in ({})", values.join(",")),
+                    (Some(values), true) => format!("{key} notin ({})", values.join(",")),
+                }
+            },
+        );
+        f.write_str(&terms.collect::<Vec<_>>().join(","))
     }
 }
 
@@ -125,7 +147,10 @@ mod tests {
     #[test]
     fn selectors_match_as_in_kubernetes() {
         let object = json!({ "metadata": { "labels": { "a": "1", "x.io/b": "2", "e": "" } } });
-        let matches = |text: &str| text.parse::<LabelSelector>().unwrap().matches(&object);
+        let matches = |text: &str| {
+            let printed = text.parse::<LabelSelector>().unwrap().to_string();
+            printed.parse::<LabelSelector>().unwrap().matches(&object)
+        };
         for text in [
             "a=1",
             "a == 1",
