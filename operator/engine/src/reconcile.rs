@@ -193,6 +193,20 @@ fn set_failure_conditions(
             current.clone_from(failure_condition);
         }
     }
+    // Without this, kstatus would take `Ready` to mean that the denied change was applied.
+    let type_ = ConditionType::Reconciling;
+    set_condition(
+        &mut conditions,
+        type_,
+        true,
+        reason,
+        &message,
+        generation,
+        Time(now),
+    );
+    status
+        .conditions
+        .extend(condition(&conditions, type_).cloned());
 }
 
 /// Writes the status if that is due. Returns whether the stored status was current already.

@@ -28,7 +28,9 @@ pub fn conditional_defaults(crd: &CustomResourceDefinition) -> Vec<ConditionalDe
     let schemas = versions.filter_map(|it| it.schema.as_ref()?.open_api_v3_schema.as_ref());
     let mut found = Vec::new();
     for (name, schema) in schemas.flat_map(|schema| schema.properties.iter().flatten()) {
-        visit(name, schema, &mut found);
+        if name == "spec" {
+            visit(name, schema, &mut found);
+        }
     }
     found
 }

@@ -30,6 +30,7 @@ use crate::common::claim_owner::adopted_cluster_id;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
 use crate::history;
+use crate::kstatus::with_default_status;
 use crate::maintenance::{self, Maintenance};
 use crate::pool::rollout_plan::RolloutPlan;
 use crate::pool::{
@@ -518,7 +519,8 @@ where
     }
 
     fn crd(&self) -> CustomResourceDefinition {
-        self.crd.get_or_init(K::Resource::crd).clone()
+        let generate = || with_default_status(K::Resource::crd());
+        self.crd.get_or_init(generate).clone()
     }
 
     fn serving_pools(&self) -> usize {

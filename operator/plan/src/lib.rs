@@ -12,6 +12,7 @@ pub mod fake;
 mod group;
 mod history;
 mod kind;
+mod kstatus;
 mod maintenance;
 mod object;
 mod objects;

@@ -444,7 +444,32 @@ fn an_invalid_resource_reports_why() {
         let degraded = condition(&status, "Degraded");
         assert_eq!(degraded["reason"], "InvalidSpec");
         assert_eq!(degraded["message"], "spec.members: must be others");
+        assert_eq!(condition(&status, "Stalled")["status"], "True");
+        let corrected = first_status(kind, status);
+        assert!(!corrected.to_string().contains("Stalled"), "{corrected}");
     }
+}
+
+#[test]
+fn the_default_status_describes_no_generation_and_counts_as_none() {
+    for kind in all() {
+        let version = json!(kind.crd().spec.versions[0]);
+        let default = &version["schema"]["openAPIV3Schema"]["properties"]["status"]["default"];
+        assert_eq!(default["observedGeneration"], -1);
+        assert_eq!(
+            first_status(kind, default.clone()),
+            first_status(kind, Value::Null)
+        );
+    }
+}
+
+/// The status that replaces `stored` while the resource has no objects.
+fn first_status(kind: &dyn AnyKind, stored: Value) -> Value {
+    let mut resource = resource(kind, "demo", json!({}));
+    resource["status"] = stored;
+    let desired = kind.validate(&resource, &env(kind)).unwrap();
+    let decision = desired.decide(&Observed::default(), Timestamp::UNIX_EPOCH);
+    decision.status.json()
 }
 
 fn condition(status: &Value, type_: &str) -> Value {

@@ -32,7 +32,8 @@ pub use rollout::{
 pub use service::{Service, ServiceType};
 pub use slo::{ClassSlo, Share, Slo};
 pub use status::{
-    ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status, condition, set_condition,
+    ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status, UNOBSERVED_GENERATION,
+    condition, remove_condition, set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer};

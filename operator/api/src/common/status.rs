@@ -8,7 +8,10 @@ use strum::AsRefStr;
 
 use super::rollout::{Release, Rollout};
 
-/// The conditions of every kind; `Ready` is the last to be written.
+/// `status.observedGeneration` until the operator first writes the status. It is the CRD's default.
+pub const UNOBSERVED_GENERATION: i64 = -1;
+
+/// The conditions of every kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, AsRefStr)]
 pub enum ConditionType {
     /// The resource is as specified, and serves.
@@ -17,6 +20,10 @@ pub enum ConditionType {
     Progressing,
     /// Something needs repair, by the operator or the user.
     Degraded,
+    /// The spec is invalid or was rolled back, which kstatus reads as `Failed`. Absent unless true.
+    Stalled,
+    /// The operator retries a denied write, which kstatus reads as `InProgress`. Absent unless true.
+    Reconciling,
 }
 
 /// The condition of a type, if it was ever set.
@@ -52,15 +59,20 @@ pub fn set_condition(
     }
 }
 
+/// Removes a condition, if it is set.
+pub fn remove_condition(conditions: &mut Vec<Condition>, type_: ConditionType) {
+    conditions.retain(|condition| condition.type_ != type_.as_ref());
+}
+
 /// Status fields common to all kinds. Each reconcile rebuilds them from observations, except the stable and previous revisions
 /// and `rollout`, which persist across operator restarts.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// The generation that this status describes.
+    /// The generation that this status describes. On Kubernetes it is -1 until the operator has seen the resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// `Ready`, `Progressing` and `Degraded`.
+    /// `Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

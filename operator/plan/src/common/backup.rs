@@ -83,9 +83,10 @@ impl BackupPlan {
             plan.source = Some(mount);
             let field = "spec.restoreFrom.name";
             match status.and_then(|status| status.restored_from.as_ref()) {
-                _ if !is_backup_name(name) => {
-                    errors.add(field, "must be a name from `quorate backup list`")
-                }
+                _ if !is_backup_name(name) => errors.add(
+                    field,
+                    "must be a name from the output of the `backup list` command",
+                ),
                 None => {
                     plan.config.restore = Some(RestoreSource {
                         location,

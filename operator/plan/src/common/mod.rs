@@ -1,5 +1,6 @@
 //! Spec validation and Kubernetes object builders that the operator shares between its CRDs.
 
+pub(crate) mod advice;
 pub(crate) mod auth;
 pub(crate) mod backup;
 mod bounds;

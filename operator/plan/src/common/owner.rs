@@ -99,6 +99,11 @@ impl Owner {
         &self.name
     }
 
+    /// `kind/name`, as commands take it.
+    pub(crate) fn qualified_name(&self) -> String {
+        format!("{}/{}", self.kind.to_ascii_lowercase(), self.name)
+    }
+
     /// The namespace of the resource and its objects.
     pub fn namespace(&self) -> &str {
         &self.namespace

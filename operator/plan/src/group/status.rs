@@ -67,8 +67,10 @@ fn without_leader(group: &Group<'_>) -> String {
          volumes of enough members, or delete the resource and its claims and start again",
         names.join(", ")
     );
-    if !left.is_empty() {
-        let (left, salvage) = (left.join(", "), group.spec.salvage_hint);
+    if let Some(survivor) = left.first() {
+        let hint = group.spec.salvage_hint.replace("$POD", survivor);
+        let hint = hint.replace("$RESOURCE", &view.pool.owner.qualified_name());
+        let (left, salvage) = (left.join(", "), view.advice(&hint));
         text = format!("{text}. Before that, save what {left} still holds: {salvage}");
     }
     text

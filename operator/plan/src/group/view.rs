@@ -24,6 +24,7 @@ pub struct GroupSpec {
     /// Who votes.
     pub voters: Voters,
     /// The end of a sentence that tells the user how to read data from a member without a leader.
+    /// `$RESOURCE` stands for `kind/name`, and `$POD` for a member that still has its data.
     pub salvage_hint: &'static str,
     /// Other data on the members' disks, which may be the only copy. If set, only the user replaces a disk.
     pub other_data: Option<&'static str>,

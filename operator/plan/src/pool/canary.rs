@@ -371,11 +371,10 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
 
     /// Pauses the rollout, and tells the user why and which commands apply.
     fn await_approval(&self, old: &Progress, why: String) -> Step {
-        let (kind, name) = (self.view.pool.owner.kind(), self.view.pool.owner.name());
-        let kind = kind.to_ascii_lowercase();
-        let text = format!(
-            "{why}. `quorate rollout promote {kind}/{name}` continues, `retry` analyses again, `abort` rolls back"
-        );
+        let resource = self.view.pool.owner.qualified_name();
+        let text = self.view.advice(&format!(
+            "{why}. `quorate rollout promote {resource}` continues, `retry` analyses again, `abort` rolls back"
+        ));
         let transition = self.transition(old, RolloutPhase::Paused, text.clone());
         Step::with_progress(transition)
             .and(Step::event(Reason::ROLLOUT_PAUSED, text.clone()))

@@ -9,8 +9,18 @@ use super::member_set::MemberSet;
 use super::observed_members::Member;
 use super::step::{Reason, Step};
 use super::view::View;
-use crate::Action;
 use crate::common::claim_owner::{CLUSTER_ID, annotation};
+use crate::{Action, Platform};
+
+/// Annotations that keep Argo CD from deleting a retained claim. With label tracking, it takes an
+/// object without an owner for part of the Application that `app.kubernetes.io/instance` names.
+pub(crate) const PRUNE_PROTECTION: [(&str, &str); 2] = [
+    (
+        "argocd.argoproj.io/sync-options",
+        "Prune=false,Delete=false",
+    ),
+    ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
+];
 
 /// The value of an annotation on a member's claim.
 pub fn get<'a>(member: &Member<'a>, mark: &str) -> Option<&'a str> {
@@ -29,6 +39,14 @@ pub fn patch_claim(
         entry.or_insert_with(|| id.to_owned());
     }
     let owned = storage.retention.when_deleted == RetentionPolicy::Delete;
+    if !owned && view.env.platform != Platform::Local {
+        for (key, value) in PRUNE_PROTECTION {
+            // A value that the user set stays. Ours is repeated, or a server-side apply would drop it.
+            if annotation(claim, key).is_none_or(|current| current == value) {
+                annotations.insert(key.to_owned(), value.to_owned());
+            }
+        }
+    }
     let old = claim.metadata.annotations.as_ref();
     let exists = |(key, value): (&String, &String)| old.and_then(|old| old.get(key)) == Some(value);
     let uid = view.pool.owner.uid();

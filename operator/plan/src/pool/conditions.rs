@@ -1,8 +1,10 @@
-//! The status that the operator writes for every resource: the Ready, Progressing and Degraded conditions, and rollout progress.
+//! The status that the operator writes for every resource: its conditions and rollout progress.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_api::{ConditionType, Progress, Rollout, Status, condition, set_condition};
+use quorate_api::{
+    ConditionType, Progress, Rollout, Status, condition, remove_condition, set_condition,
+};
 use quorate_wire::{
     BAD_CERTIFICATES, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES, MemberState,
     RESTORE_FAILED,
@@ -130,10 +132,12 @@ pub fn set_invalid_conditions(
         .map(ToString::to_string)
         .collect::<Vec<_>>()
         .join("; ");
+    remove_condition(&mut status.conditions, ConditionType::Reconciling);
     for (type_, holds) in [
         (ConditionType::Progressing, false),
         (ConditionType::Degraded, true),
         (ConditionType::Ready, false),
+        (ConditionType::Stalled, true),
     ] {
         set_condition(
             &mut status.conditions,
@@ -203,6 +207,16 @@ fn set_conditions(
         }
         Some(why) => set(ConditionType::Ready, false, why),
     }
+    // Deployment tools give up on `Stalled`, so it excludes causes that may pass, such as a full node.
+    match member_sets
+        .first()
+        .and_then(|first| rolled_back(first.view()))
+    {
+        Some(why) => set(ConditionType::Stalled, true, why),
+        None => remove_condition(&mut status.conditions, ConditionType::Stalled),
+    }
+    // The reconcile loop sets it again if a write is still denied.
+    remove_condition(&mut status.conditions, ConditionType::Reconciling);
 }
 
 /// The cause for the `Degraded` condition: something that needs a repair or the user.
@@ -249,13 +263,12 @@ fn rolled_back(view: &View<'_>) -> Option<ReasonMessage> {
         .as_ref()
         .filter(|_| view.is_rolled_back())?;
     let why = rollout.progress.as_ref().map(|progress| &progress.message);
-    let (image, name) = (&rollout.target.image, view.pool.owner.name());
-    let kind = view.pool.owner.kind().to_ascii_lowercase();
+    let (image, resource) = (&rollout.target.image, view.pool.owner.qualified_name());
     let text = format!(
-        "the revision with {image} was rolled back: {}. The spec still requests it: change the spec, or retry with `quorate rollout retry {kind}/{name}`",
+        "the revision with {image} was rolled back: {}. The spec still requests it: change the spec, or retry with `quorate rollout retry {resource}`",
         why.map_or("", String::as_str)
     );
-    Some((Reason::ROLLED_BACK, text))
+    Some((Reason::ROLLED_BACK, view.advice(&text)))
 }
 
 fn damaged(view: &View<'_>) -> Option<ReasonMessage> {
@@ -362,7 +375,7 @@ fn problem(view: &View<'_>, code: &str, reason: Reason) -> Option<ReasonMessage>
             .flat_map(|status| &status.problems);
         let found = problems.find(|problem| problem.code == code)?;
         let pod = view.pod_name(member.ordinal);
-        Some((reason, format!("{pod}: {}", found.message)))
+        Some((reason, format!("{pod}: {}", view.advice(&found.message))))
     })
 }
 

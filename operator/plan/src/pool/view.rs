@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec, StatefulSetStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use quorate_api::{ConditionType, Spread, Status, condition};
+use quorate_api::{ConditionType, Spread, Status, UNOBSERVED_GENERATION, condition};
 use quorate_wire::CertificateProblem;
 
 use super::build;
@@ -15,6 +15,7 @@ use super::observed_members::{Member, ObservedMembers, is_ready, requested};
 use super::rollout_plan::RolloutPlan;
 use super::spec::Pool;
 use super::step::Reason;
+use crate::common::advice;
 use crate::common::pods::has_anti_affinity;
 use crate::planted::planted;
 use crate::{
@@ -31,7 +32,7 @@ pub struct View<'a> {
     pub env: &'a Env,
     /// When it was observed.
     pub now: Timestamp,
-    /// The resource's stored status.
+    /// The status that the operator last wrote.
     pub old_status: Option<&'a Status>,
     /// The operator's writes that the observation does not reflect yet.
     pub unobserved_writes: &'a [String],
@@ -84,7 +85,8 @@ impl<'a> View<'a> {
             pool,
             env,
             now,
-            old_status: old,
+            // A resource that was restored without its status has the CRD's default, but is not new.
+            old_status: old.filter(|old| old.observed_generation != Some(UNOBSERVED_GENERATION)),
             unobserved_writes: &observed.unobserved_writes,
             denial: observed.denials.get(&pool.set).map(String::as_str),
             // An issued Secret is created together with the first pods.
@@ -111,6 +113,11 @@ impl<'a> View<'a> {
         };
         view.has_new_template = set.is_some_and(|set| !has_desired_template(set, &view));
         view
+    }
+
+    /// The message with its `quorate` commands adapted to this host and namespace.
+    pub(crate) fn advice(&self, message: &str) -> String {
+        advice::for_host(message, self.env.platform, self.pool.owner.namespace())
     }
 
     /// How many members are wanted.

@@ -23,7 +23,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     voters: Voters::All,
     salvage_hint: "GET /kv?consistency=stale lists it without a leader, at the addresses in status.endpoints, and \
               docs/reference/http-api.md#recovering-data-after-quorum-loss shows how to copy it \
-              to another cluster. Or keep this cluster with `quorate rebuild`",
+              to another cluster. Or keep this cluster with `quorate rebuild $RESOURCE --from $POD`",
     other_data: None,
 };
 

@@ -157,6 +157,9 @@ fn a_failing_canary_is_rolled_back_early() {
         bad.condition("Degraded"),
         ("True".into(), "RolledBack".into())
     );
+    assert_eq!(bad.condition("Stalled"), bad.condition("Degraded"));
+    let retry = "`kubectl quorate rollout retry raftcluster/demo -n default`";
+    assert!(bad.message("Stalled").contains(retry));
     // An unrelated spec change does not retry the revision.
     bad.resource["metadata"]["generation"] = json!(2);
     bad.resource["spec"]["slo"] = json!({ "windowDays": 7 });
@@ -172,6 +175,7 @@ fn a_failing_canary_is_rolled_back_early() {
     bad.resource["spec"]["image"] = json!("member:2");
     bad.resource["metadata"]["generation"] = json!(3);
     assert_eq!(bad.image(), "member:2");
+    assert!(!bad.write_status().to_string().contains("Stalled"));
 }
 
 /// Sets each member's memory use, with a limit of 256 MiB.
@@ -231,6 +235,9 @@ fn the_feature_level_is_raised_once_the_revision_is_stable() {
         know(&mut stays, levels);
         assert_eq!(stays.step().contains("RaiseLevel"), raised, "{levels:?}");
     }
+    // A restored resource has the CRD's default status, which does not make it a new one.
+    stays.resource["status"] = json!({ "observedGeneration": -1 });
+    assert!(!stays.step().contains("RaiseLevel"));
     let mut tried = upgraded(ANALYSED);
     know(&mut tried, [2; 3]);
     assert!(!tried.step().contains("RaiseLevel"));
@@ -255,7 +262,8 @@ fn an_inconclusive_analysis_awaits_approval() {
         unclear.advance_to("Paused");
         let text = unclear.message("Progressing");
         assert!(
-            text.contains(why) && text.contains("rollout promote"),
+            text.contains(why)
+                && text.contains("`kubectl quorate rollout promote raftcluster/demo -n default`"),
             "{text}"
         );
         assert_eq!(unclear.step(), "replicas 3 partition 2");

@@ -218,6 +218,7 @@ impl Scenario {
         let claim = json!({ "metadata": {
             "name": name, "uid": format!("claim-{ordinal}"),
             "labels": { "quorate.dev/owner-uid": owner },
+            "annotations": std::collections::BTreeMap::from(crate::pool::claims::PRUNE_PROTECTION),
         } });
         let claim = serde_json::from_value(claim).unwrap();
         self.observed.claims.insert(name, claim);

@@ -23,6 +23,22 @@ fn grown() -> Scenario {
 }
 
 #[test]
+fn retained_claims_are_protected_from_pruning_unless_the_user_chose_otherwise() {
+    let key = "argocd.argoproj.io/sync-options";
+    let mut situation = Scenario::formed_of(3, json!({}));
+    for claim in situation.observed.claims.values_mut() {
+        claim.metadata.annotations.as_mut().unwrap().remove(key);
+    }
+    situation.annotate(0, key, "Prune=confirm");
+    situation.apply_marks();
+    let options =
+        |name: &str| json!(situation.observed.claims[name].metadata.annotations)[key].take();
+    assert_eq!(options("data-demo-rcl-0"), "Prune=confirm");
+    assert_eq!(options("data-demo-rcl-1"), "Prune=false,Delete=false");
+    assert_eq!(situation.step(), STEADY);
+}
+
+#[test]
 fn claims_grow_whatever_else_is_under_way() {
     let grow =
         "grow data-demo-rcl-0 to 20Gi, grow data-demo-rcl-1 to 20Gi, grow data-demo-rcl-2 to 20Gi";
