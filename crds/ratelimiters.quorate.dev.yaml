@@ -1123,6 +1123,8 @@ spec:
             - message: "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)"
               rule: self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a RateLimiter.
             nullable: true
             properties:
@@ -1148,7 +1150,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: "`Ready`, `Progressing` and `Degraded`."
+                description: "`Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1300,7 +1302,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that this status describes.
+                description: >-
+                  The generation that this status describes. On Kubernetes it is -1 until the
+                  operator has seen the resource.
                 format: int64
                 nullable: true
                 type: integer

@@ -357,6 +357,8 @@ spec:
           value: quorate.local/quorate:dev
         - name: QUORATE_NAMESPACE
           value: ""
+        - name: QUORATE_NAMESPACES
+          value: ""
         - name: QUORATE_PROMETHEUS
           value: ""
         - name: QUORATE_PROMETHEUS_TENANT

@@ -9,6 +9,12 @@ replicas: 2
 # The namespace to watch; the operator then has permissions only there. Empty watches all namespaces.
 namespace: ""
 
+# The namespaces to watch, instead of `namespace`. They must exist. The chart creates Roles in each, and no ClusterRole.
+namespaces: []
+
+# With `namespaces`, Helm itself needs no cluster-wide rights. Deleting a resource with its volumes then needs no confirmation, and a release for all namespaces is not detected.
+namespacedInstall: false
+
 # The cluster's DNS domain. Members find each other by names under it, so set it before you create resources.
 clusterDomain: cluster.local
 

@@ -1121,6 +1121,8 @@ spec:
             - message: "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier"
               rule: "!has(self.tier) || self.eviction != 'NoEviction'"
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a Cache.
             nullable: true
             properties:
@@ -1146,7 +1148,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: "`Ready`, `Progressing` and `Degraded`."
+                description: "`Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1302,7 +1304,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that this status describes.
+                description: >-
+                  The generation that this status describes. On Kubernetes it is -1 until the
+                  operator has seen the resource.
                 format: int64
                 nullable: true
                 type: integer

@@ -1047,6 +1047,8 @@ spec:
             - message: "listeners.external needs either auth or allowUnauthenticated: true, and not both"
               rule: "!has(self.listeners) || has(self.auth) != self.listeners.external.allowUnauthenticated"
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a CommitLog.
             nullable: true
             properties:
@@ -1115,7 +1117,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: "`Ready`, `Progressing` and `Degraded`."
+                description: "`Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1260,7 +1262,9 @@ spec:
                 description: Whether any member has a listener that should use TLS but has no certificates.
                 type: boolean
               observedGeneration:
-                description: The generation that this status describes.
+                description: >-
+                  The generation that this status describes. On Kubernetes it is -1 until the
+                  operator has seen the resource.
                 format: int64
                 nullable: true
                 type: integer

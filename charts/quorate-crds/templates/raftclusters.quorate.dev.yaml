@@ -1234,6 +1234,8 @@ spec:
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a RaftCluster.
             nullable: true
             properties:
@@ -1385,7 +1387,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: "`Ready`, `Progressing` and `Degraded`."
+                description: "`Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1563,7 +1565,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that this status describes.
+                description: >-
+                  The generation that this status describes. On Kubernetes it is -1 until the
+                  operator has seen the resource.
                 format: int64
                 nullable: true
                 type: integer

@@ -3,6 +3,8 @@
 {{- if not (hasKey .Values "image") }}{{ $_ := set .Values "image" "quorate.local/quorate:dev" }}{{ end }}
 {{- if not (hasKey .Values "replicas") }}{{ $_ := set .Values "replicas" 2 }}{{ end }}
 {{- if not (hasKey .Values "namespace") }}{{ $_ := set .Values "namespace" "" }}{{ end }}
+{{- if not (hasKey .Values "namespaces") }}{{ $_ := set .Values "namespaces" (mustFromJson `[]`) }}{{ end }}
+{{- if not (hasKey .Values "namespacedInstall") }}{{ $_ := set .Values "namespacedInstall" false }}{{ end }}
 {{- if not (hasKey .Values "clusterDomain") }}{{ $_ := set .Values "clusterDomain" "cluster.local" }}{{ end }}
 {{- if not (hasKey .Values "prometheus") }}{{ $_ := set .Values "prometheus" "" }}{{ end }}
 {{- if not (hasKey .Values "prometheusCaSecret") }}{{ $_ := set .Values "prometheusCaSecret" "" }}{{ end }}
@@ -27,4 +29,4 @@
 {{- if not (hasKey .Values "podMonitor") }}{{ $_ := set .Values "podMonitor" (mustFromJson `{"enabled":false,"labels":{}}`) }}{{ end }}
 {{- if not (hasKey .Values "dashboards") }}{{ $_ := set .Values "dashboards" false }}{{ end }}
 {{- end }}
-{{- define "quorate.ownEnv" }}["QUORATE_IDENTITY","QUORATE_OPERATOR_NAMESPACE","QUORATE_LEASE_NAMESPACE","QUORATE_DEFAULT_IMAGE","QUORATE_NAMESPACE","QUORATE_PROMETHEUS","QUORATE_PROMETHEUS_TENANT","QUORATE_PROMETHEUS_FAILURE_POLICY","QUORATE_RULE_LABELS","QUORATE_RUNBOOK_URL","QUORATE_CLUSTER_DOMAIN","QUORATE_ARGO_INSTANCE_ID","QUORATE_LEASE_DURATION_SECONDS","QUORATE_LEASE_SECONDS","QUORATE_LOG","QUORATE_LOG_FORMAT"]{{ end }}
+{{- define "quorate.ownEnv" }}["QUORATE_IDENTITY","QUORATE_OPERATOR_NAMESPACE","QUORATE_LEASE_NAMESPACE","QUORATE_DEFAULT_IMAGE","QUORATE_NAMESPACE","QUORATE_NAMESPACES","QUORATE_PROMETHEUS","QUORATE_PROMETHEUS_TENANT","QUORATE_PROMETHEUS_FAILURE_POLICY","QUORATE_RULE_LABELS","QUORATE_RUNBOOK_URL","QUORATE_CLUSTER_DOMAIN","QUORATE_ARGO_INSTANCE_ID","QUORATE_LEASE_DURATION_SECONDS","QUORATE_LEASE_SECONDS","QUORATE_LOG","QUORATE_LOG_FORMAT"]{{ end }}

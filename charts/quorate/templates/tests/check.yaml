@@ -33,6 +33,8 @@ spec:
       value: {{ quote .Values.image }}
     - name: QUORATE_NAMESPACE
       value: {{ quote .Values.namespace }}
+    - name: QUORATE_NAMESPACES
+      value: {{ $ | include `quorate.namespaceList` }}
     - name: QUORATE_PROMETHEUS
       value: {{ quote .Values.prometheus }}
     - name: QUORATE_PROMETHEUS_TENANT
