@@ -28,17 +28,20 @@ impl Runner {
     /// Runs the rows in order, in one temporary folder. `resource` is their `$R`, as KIND/NAME.
     pub fn run<'a>(&self, resource: &str, rows: impl IntoIterator<Item = &'a Row>) -> Result<()> {
         let folder = tempfile::tempdir()?;
-        for row in rows {
-            let (Row::Prints(script, expected) | Row::Fails(script, expected)) = row;
-            let started = Instant::now();
-            let output = Command::new("timeout")
+        let bash = |script: &str| {
+            Command::new("timeout")
                 .args([ROW_TIMEOUT, "bash", "-c"])
                 .arg([include_str!("prelude.sh"), script].concat())
                 .envs(self.environment.iter().cloned())
                 .envs([("CLI", self.cli.as_str()), ("R", resource)])
                 .current_dir(&folder)
                 .stdin(Stdio::null())
-                .output()?;
+                .output()
+        };
+        for row in rows {
+            let (Row::Prints(script, expected) | Row::Fails(script, expected)) = row;
+            let started = Instant::now();
+            let output = bash(script)?;
             let [out, err] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
             let passed = match row {
                 Row::Prints(..) => output.status.success() && contains(&out, expected),
@@ -47,7 +50,8 @@ impl Runner {
             let status = output.status;
             ensure!(
                 passed,
-                "{resource}: `{script}` should print {expected:?} ({status}):\n{out}{err}"
+                "{resource}: `{script}` should print {expected:?} ({status}):\n{out}{err}\n{}",
+                String::from_utf8_lossy(&bash("quorate describe $R")?.stdout)
             );
             let first_line = script.lines().next().unwrap_or_default();
             let seconds = started.elapsed().as_secs_f64();

@@ -135,7 +135,7 @@ const STORE: &[Row] = &[
         "pod_kill | quorate chaos run -",
         "store-rcl-0 killed*Ready again",
     ),
-    Prints("quorate kv --of store get key", "value"),
+    Prints("ready; quorate kv --of store get key", "value"),
     Prints("quorate delete $R", "deleted"),
 ];
 

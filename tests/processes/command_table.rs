@@ -45,7 +45,10 @@ fn every_command_works_locally() -> Result<()> {
     };
     let manifest = write_documents(folder.path(), &documents)?;
     let up = [
-        Prints("quorate up -d -f - <$R", "is ready after*quorate down"),
+        Prints(
+            "quorate up -d --timeout 3m -f - <$R",
+            "is ready after*quorate down",
+        ),
         Prints("quorate get quorate -n team -o name | wc -l", "6"),
     ];
     let down = [
