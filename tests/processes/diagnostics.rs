@@ -40,7 +40,7 @@ fn a_secured_resource_is_described_without_secrets_even_if_its_members_hang() ->
         "stringData": { "password": "LEAK|one" },
     }))?;
     host.create(json!({
-        "mode": "Cluster", "shards": 1, "replicas": 2, "tls": {}, "auth": { "secretName": "login" },
+        "mode": "Cluster", "shards": 1, "replicas": 2, "tls": { "issuer": "Operator" }, "auth": { "secretName": "login" },
         "origins": [{ "prefix": "p:", "url": "http://origin.invalid/LEAK2/", "ttlSeconds": 60 }],
     }))?;
     host.up
@@ -67,6 +67,7 @@ fn a_secured_resource_is_described_without_secrets_even_if_its_members_hang() ->
             "planted REDACTED",
             "| rollout | revision",
             "Primary of 0",
+            "was elected leader",
             "(pod/demo-che-",
             "--observe",
         ],

@@ -11,13 +11,19 @@ use crate::status::snapshot::Snapshot;
 
 const MAX_LOG_BYTES: usize = 32 << 20;
 
-/// Each log with its path in the archive.
+pub(super) struct Log {
+    pub pod: String,
+    /// Its path in the archive.
+    pub path: String,
+    pub text: String,
+}
+
 pub(super) async fn read(
     reader: &Reader<'_>,
     snapshot: &Snapshot,
     since: Timestamp,
     tail: usize,
-) -> Vec<(String, String)> {
+) -> Vec<Log> {
     if tail == 0 {
         return Vec::new();
     }
@@ -68,7 +74,7 @@ async fn read_log(
     pod: &Value,
     options: LogOptions,
     only_about: Option<&Value>,
-) -> Option<(String, String)> {
+) -> Option<Log> {
     let suffix = if options.previous { ".previous" } else { "" };
     let path = format!("logs/{}{suffix}.log", name(pod));
     let mut bytes = Vec::new();
@@ -102,7 +108,11 @@ async fn read_log(
     }
     let lines = log.split_inclusive('\n');
     let lines = lines.filter(|line| only_about.is_none_or(|resource| mentions(line, resource)));
-    Some((path, lines.collect()))
+    Some(Log {
+        pod: name(pod).into(),
+        path,
+        text: lines.collect(),
+    })
 }
 
 /// The operator's other lines may be about other teams' resources.

@@ -2,6 +2,7 @@
 
 mod archive;
 mod history;
+mod log_events;
 mod logs;
 mod objects;
 mod postmortem;
@@ -54,7 +55,7 @@ pub(crate) async fn report(client: &ResourceClient, args: ReportArgs) -> Result<
     );
     let redactor = secrets::redactor(&reader, &snapshot, &objects).await;
     let failures = reader.failures();
-    let timeline = Timeline::new(start, resource, &objects, &history);
+    let timeline = Timeline::new(start, resource, &objects, &logs, &history);
     let postmortem = Postmortem {
         snapshot: &snapshot,
         timeline: &timeline,
@@ -85,8 +86,8 @@ pub(crate) async fn report(client: &ResourceClient, args: ReportArgs) -> Result<
             archive.add_text(&format!("members/{}.prom", member.name), metrics);
         }
     }
-    for (path, log) in logs {
-        archive.add_text(&path, &log);
+    for log in &logs {
+        archive.add_text(&log.path, &log.text);
     }
     let kind = text(&resource["kind"]).to_lowercase();
     let label = format!("{kind}-{}-{}", namespace(resource), name(resource));

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use quorate_kind_clients::table::{age, printable};
 
 use super::history::History;
+use super::log_events::MAX_PER_LOG;
 use super::redactor::Redactor;
 use super::timeline::Timeline;
 use crate::status::fields::{name, namespace, text};
@@ -71,7 +72,11 @@ impl Display for Postmortem<'_> {
         for failure in self.failures {
             writeln!(f, "- {}", self.inline(&failure.to_string()))?;
         }
-        writeln!(f, "- {RETENTION}")
+        writeln!(f, "- {RETENTION}")?;
+        writeln!(
+            f,
+            "- The timeline has at most {MAX_PER_LOG} lines of each log; see the archive."
+        )
     }
 }
 

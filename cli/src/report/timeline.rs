@@ -1,4 +1,4 @@
-//! Merges events, rollouts, restarts, alerts and budget burn into one list, oldest first.
+//! Merges events, rollouts, restarts, logs, alerts and budget burn into one list, oldest first.
 
 use jiff::Timestamp;
 use quorate_resource_client::event_time;
@@ -6,6 +6,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::history::History;
+use super::log_events::notable;
+use super::logs::Log;
 use super::objects::Objects;
 use crate::rollout::status_line;
 use crate::status::fields::{items, name, text};
@@ -31,7 +33,13 @@ fn created(object: &Value) -> Option<Timestamp> {
 }
 
 impl Timeline {
-    pub fn new(start: Timestamp, resource: &Value, objects: &Objects, history: &History) -> Self {
+    pub fn new(
+        start: Timestamp,
+        resource: &Value,
+        objects: &Objects,
+        logs: &[Log],
+        history: &History,
+    ) -> Self {
         let mut timeline = Self {
             start,
             entries: Vec::new(),
@@ -46,6 +54,11 @@ impl Timeline {
         list("controllerrevisions").for_each(|revision| timeline.add_revision(revision));
         list("pods").for_each(|pod| timeline.add_pod(pod));
         list("events").for_each(|event| timeline.add_event(event));
+        for log in logs {
+            for (time, message) in notable(&log.text) {
+                timeline.add(Some(time), "log", format!("{}: {message}", log.pod));
+            }
+        }
         timeline.add_status(&resource["status"]);
         timeline.add_history(history);
         timeline.entries.sort_by_key(|entry| entry.time.as_second());
@@ -208,6 +221,7 @@ mod tests {
             at(3).parse().unwrap(),
             &json!({}),
             &objects,
+            &[],
             &History::default(),
         );
         assert_eq!(

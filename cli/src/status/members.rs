@@ -46,7 +46,10 @@ fn merge(status: &Value, pods: Option<Vec<Value>>) -> Vec<MemberRow> {
     for pod in pods {
         let index = recorded.iter().position(|row| row.name == name(&pod));
         let mut row = index.map_or_else(MemberRow::default, |index| recorded.remove(index));
+        // The operator notices a hung member long before the readiness probe does.
+        let is_recorded_unready = index.is_some() && !row.ready;
         row.set_pod(pod);
+        row.ready &= !is_recorded_unready;
         rows.push(row);
     }
     rows.extend(recorded.into_iter().map(|row| MemberRow {

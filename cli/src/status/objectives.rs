@@ -84,6 +84,12 @@ pub(crate) fn label<'a>(series: &'a TimeSeries, name: &str) -> &'a str {
 }
 
 pub(crate) fn percent(ratio: f64) -> String {
-    let digits = format!("{:.3}", ratio * 100.0);
+    // Enough to tell 99.999% from 100%, and 0.001% from nothing.
+    let decimals = if (0.0..0.01).contains(&ratio) || (0.95..1.0).contains(&ratio) {
+        3
+    } else {
+        1
+    };
+    let digits = format!("{:.decimals$}", ratio * 100.0);
     format!("{}%", digits.trim_end_matches('0').trim_end_matches('.'))
 }
