@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use quorate_resource_client::{Access, Member, Query, ResourceClient, Watch};
+use quorate_resource_client::{Access, ClientError, Member, Query, ResourceClient, Watch};
 
 pub(crate) use args::ConnectArgs;
 use child::Signals;
@@ -58,7 +58,12 @@ pub(crate) async fn connect(client: &ResourceClient, args: ConnectArgs) -> Resul
         None
     } else {
         let read = (profile.credentials)(&access, &args).await;
-        read.map_err(|error| anyhow!("{error:#} (with --no-credentials, clients bring their own)"))?
+        read.map_err(|error| {
+            if error.downcast_ref().is_some_and(ClientError::is_forbidden) {
+                return anyhow!("{error:#} (with --no-credentials, clients bring their own)");
+            }
+            error
+        })?
     };
     ensure!(
         args.user.is_none() || credentials.is_some(),
@@ -81,7 +86,7 @@ pub(crate) async fn connect(client: &ResourceClient, args: ConnectArgs) -> Resul
     if let Some((program, arguments)) = args.command.split_first() {
         let code = tokio::select! {
             code = child::run(config.command(program, arguments), &mut signals) => code?,
-            () = async { loop { update_members(&mut pods, &upstream).await } } => unreachable!(),
+            () = async { loop { update_members(&mut pods, &access, &upstream).await } } => unreachable!(),
         };
         drop(config);
         std::process::exit(code);
@@ -103,7 +108,7 @@ pub(crate) async fn connect(client: &ResourceClient, args: ConnectArgs) -> Resul
         }
         tokio::select! {
             _ = signals.next() => return Ok(()),
-            () = update_members(&mut pods, &upstream) => {}
+            () = update_members(&mut pods, &access, &upstream) => {}
         }
     }
 }
@@ -125,12 +130,14 @@ fn members_of(pods: &Watch) -> Vec<Member> {
 }
 
 /// Applies the next change of the pods. While the watch fails, the last members stay in use.
-async fn update_members(pods: &mut Watch, upstream: &Upstream) {
+async fn update_members(pods: &mut Watch, access: &Access, upstream: &Upstream) {
     match pods.next().await {
         Ok(_) => upstream.set_members(members_of(pods)),
         Err(error) => {
             upstream.warn(&error.into());
             tokio::time::sleep(WATCH_RETRY_INTERVAL).await;
+            // An error ends a watch.
+            *pods = access.client().watch(Query::pods_of(access.resource()));
         }
     }
 }

@@ -85,14 +85,16 @@ fn start() -> Result<LocalHost> {
 #[test]
 fn real_clients_reach_every_kind() -> Result<()> {
     let host = start()?;
-    grpc_and_guards(&Proxy::start(&host, "RateLimiter")?)?;
-    commands(&host)?;
-    kafka(&Proxy::start(&host, "CommitLog")?)?;
-    redis_cluster(&Proxy::start(&host, "Cache")?)?;
-    for kind in kinds() {
-        printed_commands(Proxy::start(&host, &kind.names().kind)?)?;
-    }
-    Ok(())
+    std::thread::scope(|scope| {
+        let log = scope.spawn(|| kafka(&Proxy::start(&host, "CommitLog")?));
+        grpc_and_guards(&Proxy::start(&host, "RateLimiter")?)?;
+        commands(&host)?;
+        redis_cluster(&Proxy::start(&host, "Cache")?)?;
+        for kind in kinds() {
+            printed_commands(Proxy::start(&host, &kind.names().kind)?)?;
+        }
+        log.join().expect("the Kafka clients' thread panicked")
+    })
 }
 
 #[test]

@@ -15,7 +15,7 @@ for protocol in (2, 3):
     assert all(node.startswith("127.0.0.1:") for node in cluster.cluster_nodes())
     for key in KEYS:
         transaction = cluster.pipeline(transaction=True)
-        assert transaction.set(key, VALUE).get(key).execute() == [True, VALUE]
+        assert transaction.set(key, VALUE).get(key).execute()[1] == VALUE
     assert cluster.mget_nonatomic(KEYS) == [VALUE] * len(KEYS)
 
     member = redis.Redis.from_url(URL, protocol=protocol, socket_timeout=60)

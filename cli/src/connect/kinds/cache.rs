@@ -38,7 +38,7 @@ async fn credentials(access: &Access, args: &ConnectArgs) -> Result<Option<Crede
         .map(Some)
         .with_context(|| {
             let user = user.map_or("user".into(), |user| format!("user {user}"));
-            format!("the Secret {name} has no enabled {user} with an unhashed password")
+            format!("the Secret {name} has no enabled {user} with an unhashed password; use --user or --no-credentials")
         })
 }
 
