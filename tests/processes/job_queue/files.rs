@@ -105,6 +105,30 @@ fn files_are_replicated_and_limited_and_tokens_are_scoped() -> Result<()> {
     a_full_store_fails_only_declared_outputs(&queue, 1_500_000)
 }
 
+#[test]
+#[ignore = "scales a group: make soak PART=processes"]
+fn scaling_in_keeps_a_file_that_the_remaining_scheduler_lacked() -> Result<()> {
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
+    let queue = Queue::start(folder.path(), &json!({}), &[])?;
+    let members = queue.up.members()?.len();
+    assert_eq!(
+        status(&queue.client("tenant-default")?, "PUT", HELLO, "hello")?,
+        204
+    );
+    let copies = |ordinal: u32| files_in(blobs_dir(&queue, &format!("demo-job-{ordinal}")));
+    for ordinal in 0..3 {
+        queue.up.wait(
+            "it has a copy",
+            DEADLINE,
+            || Ok(copies(ordinal)?.len() == 1),
+        )?;
+    }
+    fs::remove_file(&copies(0)?[0])?;
+    queue.change(&json!({ "replicas": 1 }), members - 2)?;
+    assert_eq!(queue.client("tenant-default")?.text(HELLO)?, "hello");
+    Ok(())
+}
+
 fn bad_copies_are_bypassed_and_repaired(queue: &Queue, client: &Client) -> Result<()> {
     let copy = |ordinal: u32| -> Result<PathBuf> {
         files_in(blobs_dir(queue, &format!("demo-job-{ordinal}")))?

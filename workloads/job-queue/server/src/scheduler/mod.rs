@@ -137,7 +137,7 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         is_host_check_opt_in: true,
         ..ClientListener::new(client, max_connections, api.routes(), None)
     });
-    let bus_routes = http::peer_routes(files, tokens.clone()).merge(bus_api.routes());
+    let bus_routes = http::peer_routes(files.clone(), tokens.clone()).merge(bus_api.routes());
     let agent_routes = agents::routes(handle.clone(), tokens).merge(attempt_api.routes());
     for (name, listener, client_auth, routes) in [
         ("bus", bus, ClientAuth::Required, bus_routes),
@@ -159,6 +159,10 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         admin,
         group
             .admin_routes()
+            .layer(axum::middleware::from_fn_with_state(
+                files,
+                files::scale_in::guard_removal,
+            ))
             .merge(group.backup_routes(&backups))
             .merge(rollout::routes(handle.clone())),
     );

@@ -7,6 +7,7 @@
 //! | `bus_routes`, `peers` | the requests between schedulers |
 //! | `store` | uploads, downloads and replication |
 //! | `sweep` | deletes garbage, repairs copies and frees space |
+//! | `scale_in` | delays the removal of a scheduler until its files are copied |
 //! | `directory`, `s3` | where objects are kept |
 
 pub(super) mod bus_routes;
@@ -15,6 +16,7 @@ mod peers;
 mod responses;
 pub(super) mod routes;
 mod s3;
+pub(super) mod scale_in;
 mod store;
 mod sweep;
 

@@ -39,6 +39,8 @@ pub(in crate::scheduler) struct FileStore {
     /// Begins the names of the objects that this cluster writes. In a shared location it deletes
     /// no others, so a restored copy cannot harm its source.
     pub(super) prefix: String,
+    /// Starts the next sweep early.
+    pub(super) repair_now: tokio::sync::Notify,
 }
 
 impl FileStore {
@@ -97,6 +99,7 @@ impl FileStore {
             local,
             backend,
             prefix,
+            repair_now: tokio::sync::Notify::new(),
         }))
     }
 

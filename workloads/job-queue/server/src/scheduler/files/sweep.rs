@@ -51,18 +51,24 @@ impl FileStore {
                 }
             }
             self.report(&result);
-            tokio::time::sleep(if result.is_ok() {
+            let delay = if result.is_ok() {
                 SWEEP_INTERVAL
             } else {
                 RETRY_DELAY
-            })
-            .await;
+            };
+            _ = tokio::time::timeout(delay, self.repair_now.notified()).await;
         }
     }
 
-    async fn maintain_local(&self) -> Result<()> {
+    /// Sweeps this scheduler's copies, and returns the finished uploads that they lack.
+    pub(super) async fn missing_copies(&self) -> Result<BTreeMap<String, Option<u64>>> {
         let mut missing = self.sweep(&self.local).await?;
         missing.retain(|_, size| size.is_some());
+        Ok(missing)
+    }
+
+    async fn maintain_local(&self) -> Result<()> {
+        let mut missing = self.missing_copies().await?;
         let mut result = Ok(());
         for peer in self.peers.others() {
             if !missing.is_empty() {
