@@ -42,7 +42,7 @@ pub(crate) fn waiting_reason(
         }
     };
     let message = format!(
-        "it waits in queue {}/{} as job {}; `quorate jobs explain` says why",
+        "it waits in queue {}/{} as job {}; `kubectl quorate jobs explain` says why",
         group.tenant, group.queue, group.name
     );
     (reason, message)

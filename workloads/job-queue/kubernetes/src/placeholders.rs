@@ -20,7 +20,7 @@ const MAX_WRITES_PER_PASS: usize = 8;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Longer than the longest delay after which a refused job tries again.
 const YIELD_TIME: Duration = Duration::from_secs(90);
-const MESSAGE: &str = "no node has room for this job; `quorate jobs explain` says why";
+const MESSAGE: &str = "no node has room for this job; `kubectl quorate jobs explain` says why";
 
 #[derive(Default)]
 pub(crate) struct Placeholders {
