@@ -22,6 +22,7 @@ pub(crate) async fn get(client: &ResourceClient, args: GetArgs) -> anyhow::Resul
         return watch(client, query, &args).await;
     }
     let (mut objects, mut errors) = (Vec::new(), Vec::new());
+    let mut not_installed = Vec::new();
     for query in &queries {
         let found = match query.list(client).await {
             Ok(found) => found,
@@ -30,7 +31,7 @@ pub(crate) async fn get(client: &ResourceClient, args: GetArgs) -> anyhow::Resul
             Err(error @ ClientError::NotInstalled(_))
                 if ["all", "quorate"].contains(&args.kind.as_str()) =>
             {
-                client.warn(&error.to_string());
+                not_installed.push(error.to_string());
                 continue;
             }
             Err(error) => {
@@ -43,6 +44,11 @@ pub(crate) async fn get(client: &ResourceClient, args: GetArgs) -> anyhow::Resul
         }
         objects.extend(found);
     }
+    ensure!(
+        not_installed.len() < queries.len(),
+        "the cluster has none of Quorate's CRDs; install the operator's chart, or choose another --context"
+    );
+    not_installed.iter().for_each(|text| client.warn(text));
     objects.iter_mut().for_each(remove_managed_fields);
     match &args.output {
         _ if errors.len() == queries.len() => {}

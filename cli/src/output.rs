@@ -64,6 +64,10 @@ pub(crate) fn rows(
                 _ if resource.kind == "Pod" && column.name == "Status" && value.is_empty() => {
                     pod_status(item)
                 }
+                // The events.k8s.io API counts in `series`, from the first repeat on.
+                _ if resource.kind == "Event" && column.name == "Count" && value.is_empty() => {
+                    item["series"]["count"].as_u64().unwrap_or(1).to_string()
+                }
                 _ => value,
             }
         });

@@ -185,6 +185,7 @@ impl ResourceClient {
     fn transport_error(&self, error: &(dyn Error + 'static)) -> ClientError {
         match causes(error).find_map(|cause| cause.downcast_ref::<AuthError>()) {
             Some(error) => ClientError::credentials(error),
+            None if causes(error).any(is_timeout) => self.connection_error("timed out"),
             None => self.connection_error(causes(error).last().unwrap_or(error)),
         }
     }
@@ -199,6 +200,10 @@ impl ResourceClient {
             }
         })
     }
+}
+
+fn is_timeout(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref().map(std::io::Error::kind) == Some(ErrorKind::TimedOut)
 }
 
 /// The text of a warning: `299 - "text"`.
