@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The functions that rows of the command table use.
 set -euo pipefail
 

@@ -95,12 +95,16 @@ const COMMIT_LOG: &[Row] = &[
 
 const GEO_STORE: &[Row] = &[Prints("quorate connect $R -- redis-cli ping", "PONG")];
 
+/// The default tenant gets no job, because the workload of the Kubernetes test counts its jobs.
 const JOB_QUEUE: &[Row] = &[
-    Prints("quorate jobs submit -- sh -c 'echo $((6 * 7))nd'", "42nd"),
-    Prints("quorate jobs get --admin", "Succeeded"),
+    Prints(
+        "quorate jobs submit --tenant team --name table -- sh -c 'echo $((6 * 7))nd'",
+        "42nd",
+    ),
+    Prints("quorate jobs get --admin", "table"),
     Prints("quorate jobs top", "TENANT"),
     Fails("quorate jobs get --tenant nobody", "spec.tenants"),
-    Prints("connect_curl /api/v1/jobs", "Succeeded"),
+    Prints("connect_curl /api/v1/jobs", "items"),
 ];
 
 /// Sequences that create, change and delete their own resource.

@@ -52,28 +52,27 @@ pub fn check_running(cluster: &Cluster, kind: &str) -> Result<()> {
     runner(cluster).run(&format!("{kind}/demo"), table::of_running(kind))
 }
 
-/// Runs the rows that create their own resources.
+/// Runs the rows that create their own resources, in an empty namespace.
 pub fn check_lifecycles(cluster: &Cluster) -> Result<()> {
-    let cluster = cluster.create_namespace("commands")?;
     cluster.apply(&json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" },
         "spec": {
             "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
         },
     }))?;
-    let runner = &runner(&cluster);
+    let runner = &runner(cluster);
     let scenarios = table::LIFECYCLES.map(|(resource, rows)| -> Scenario<'_> {
         (resource, Box::new(move || runner.run(resource, rows)))
     });
     in_parallel(scenarios.into())
 }
 
-/// Uses the RaftCluster `demo` as a user who may only read it and its pods.
+/// Uses the RaftCluster `demo` as a user who may only read it, pods and ConfigMaps.
 pub fn check_restricted_user(cluster: &Cluster) -> Result<()> {
     let namespace = &cluster.namespace;
     let kubectl = |line: &str| cluster.kubectl(&Vec::from_iter(line.split(' ')));
     kubectl("create serviceaccount viewer")?;
-    kubectl("create role viewer --verb=get,list --resource=raftclusters,pods")?;
+    kubectl("create role viewer --verb=get,list --resource=raftclusters,pods,configmaps")?;
     kubectl(&format!(
         "create rolebinding viewer --role=viewer --serviceaccount={namespace}:viewer"
     ))?;
@@ -93,18 +92,4 @@ pub fn check_restricted_user(cluster: &Cluster) -> Result<()> {
         environment: [cluster.environment(), vec![("KUBECONFIG".into(), files)]].concat(),
     };
     runner.run("raftcluster/demo", RESTRICTED)
-}
-
-#[test]
-#[ignore = "TEMPORARY"]
-fn by_hand() -> Result<()> {
-    let cluster = Cluster::external()?.within(&std::env::var("NS")?);
-    for part in std::env::var("PARTS")?.split(' ') {
-        let _ = crate::stages::stage(part, || match part {
-            "life" => check_lifecycles(&cluster),
-            "user" => check_restricted_user(&cluster),
-            kind => check_running(&cluster, kind),
-        });
-    }
-    Ok(())
 }

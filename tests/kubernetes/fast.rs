@@ -115,7 +115,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     if !skipped("commands that change a resource: one needs Chaos Mesh") {
         small.push((
             "commands that change a resource",
-            Box::new(|| command_table::check_lifecycles(&cluster)),
+            Box::new(|| command_table::check_lifecycles(&cluster.create_namespace("commands")?)),
         ));
     }
     in_parallel(small)?;

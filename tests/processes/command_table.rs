@@ -13,6 +13,7 @@ use crate::test_lock::{lock_machine, quorate};
 fn every_command_works_locally() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let pool = json!({ "name": "worker", "minReplicas": 1, "capacity": { "cpu": "1" } });
+    let tenants = json!([{ "name": "default" }, { "name": "team", "namespace": "team" }]);
     let specs = [
         ("RaftCluster", json!({})),
         (
@@ -22,7 +23,10 @@ fn every_command_works_locally() -> Result<()> {
         ("RateLimiter", json!({})),
         ("CommitLog", json!({ "brokers": 3 })),
         ("GeoStore", json!({ "regions": [{ "name": "eu" }] })),
-        ("JobQueue", json!({ "replicas": 1, "workerPools": [pool] })),
+        (
+            "JobQueue",
+            json!({ "replicas": 1, "workerPools": [pool], "tenants": tenants }),
+        ),
     ];
     let documents = specs.each_ref().map(|(kind, spec)| {
         json!({
