@@ -20,6 +20,7 @@ mod command_table;
 mod commands;
 mod commit_log;
 mod commit_log_listener;
+mod diagnostics;
 mod drain;
 mod drift;
 mod experiments;

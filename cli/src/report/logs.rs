@@ -28,7 +28,7 @@ pub(super) async fn read(
         return Vec::new();
     }
     match &snapshot.operator_pods {
-        Err(error) => reader.record("the operator's logs", format!("{error:#}")),
+        Err(error) => reader.record_error("the operator's logs", error),
         Ok(pods) if pods.is_empty() && reader.client.kube().is_some() => {
             reader.record(
                 "the operator's logs",

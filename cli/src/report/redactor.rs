@@ -15,7 +15,13 @@ const MASK: &str = "REDACTED";
 const MIN_SECRET_BYTES: usize = 4;
 /// The same for a value that is only possibly secret, such as a segment of a URL's path.
 const MIN_SUSPECT_BYTES: usize = 12;
-const SAFE_ANNOTATIONS: [&str; 3] = ["quorate.dev/", "prometheus.io/", "pv.kubernetes.io/"];
+const SAFE_ANNOTATIONS: [&str; 4] = [
+    "quorate.dev/",
+    "prometheus.io/",
+    "pv.kubernetes.io/",
+    "volume.kubernetes.io/",
+];
+const HEALTH_PATHS: [&str; 4] = ["/livez", "/readyz", "/status", "/metrics"];
 const URL_RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
@@ -210,7 +216,10 @@ fn pattern_spans(line: &str) -> Vec<Range<usize>> {
         for url in URL.captures_iter(line) {
             spans.extend(url.get(1).map(|user| user.range()));
             // The path of a webhook is its credential.
-            spans.extend(url.get(3).map(|rest| rest.start() + 1..rest.end()));
+            let rest = url
+                .get(3)
+                .filter(|it| !HEALTH_PATHS.contains(&it.as_str().trim_end_matches(':')));
+            spans.extend(rest.map(|rest| rest.start() + 1..rest.end()));
         }
     }
     let lowercase = line.to_ascii_lowercase();

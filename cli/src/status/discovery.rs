@@ -132,23 +132,37 @@ pub(super) async fn find(
     let configured = operators.find_map(|pod| Some((pod, variable(pod, "QUORATE_PROMETHEUS")?)));
     let source = async {
         let source = if let Some(settings) = explicit {
-            PrometheusSource::resolve(client, settings, client.namespace()).await?
+            resolve(reader, settings).await?
         } else if let Some(dir) = client.state_dir() {
             let address = crate::observe::address(dir);
             let address =
                 address.context("none runs; use `quorate up --observe` or --prometheus URL")?;
             let settings = Prometheus::new(format!("http://{address}"));
-            PrometheusSource::resolve(client, settings, client.namespace()).await?
+            resolve(reader, settings).await?
         } else if let Some((pod, url)) = configured {
-            of_operator(client, pod, url).await?
+            reader.try_read(of_operator(client, pod, url)).await?
         } else {
             return by_labels(reader, resource)
                 .await
-                .context("none found, so pass --prometheus URL");
+                .context("discovery failed (see --prometheus)");
         };
         require_rules(reader, source, resource).await
     };
-    reader.read("Prometheus", source).await
+    source
+        .await
+        .map_err(|error| reader.record_error("Prometheus", &error))
+        .ok()
+}
+
+async fn resolve(reader: &Reader<'_>, settings: Prometheus) -> Result<PrometheusSource> {
+    let client = reader.client;
+    reader
+        .try_read(PrometheusSource::resolve(
+            client,
+            settings,
+            client.namespace(),
+        ))
+        .await
 }
 
 /// Without the resource's rules, the absence of alerts would mean nothing.
@@ -158,7 +172,7 @@ async fn require_rules(
     resource: &Value,
 ) -> Result<PrometheusSource> {
     let query = format!("quorate:slo_target:ratio{{{}}}", matchers(resource));
-    let targets = source.query(reader, &query, None).await?;
+    let targets = reader.try_read(source.query(reader, &query, None)).await?;
     ensure!(
         !targets.is_empty(),
         "{} has not evaluated this resource's rules",
@@ -198,9 +212,11 @@ async fn of_operator(client: &ResourceClient, pod: &Value, url: &str) -> Result<
 /// The first Service with a well-known label that has the resource's rules.
 async fn by_labels(reader: &Reader<'_>, resource: &Value) -> Result<PrometheusSource> {
     let client = reader.client;
-    let lists =
-        join_all(SERVICE_LABELS.map(|labels| search(client, "services", labels, "monitoring")))
-            .await;
+    let lists = join_all(
+        SERVICE_LABELS
+            .map(|labels| reader.try_read(search(client, "services", labels, "monitoring"))),
+    )
+    .await;
     let urls: Vec<_> = lists
         .iter()
         .flatten()
@@ -213,8 +229,7 @@ async fn by_labels(reader: &Reader<'_>, resource: &Value) -> Result<PrometheusSo
     }
     let attempts = urls.into_iter().map(|url| {
         Box::pin(async move {
-            let source =
-                PrometheusSource::resolve(client, Prometheus::new(url), client.namespace()).await?;
+            let source = resolve(reader, Prometheus::new(url)).await?;
             require_rules(reader, source, resource).await
         })
     });

@@ -133,6 +133,9 @@ impl MemberRow {
         // A member outside the metadata group stays `Empty` while it serves.
         if status.state != MemberState::Running && !status.ready {
             self.state = Some(format!("{:?}", status.state));
+        }
+        // An empty member advises a bootstrap, which is the operator's job.
+        if status.state != MemberState::Empty {
             self.problems.extend(status.reason.clone());
         }
         let problems = status.problems.iter();

@@ -65,8 +65,19 @@ impl<'a> Reader<'a> {
     ) -> Option<T> {
         let result = self.try_read(read).await;
         result
-            .map_err(|error| self.record(source, format!("{error:#}")))
+            .map_err(|error| self.record_error(source, &error))
             .ok()
+    }
+
+    pub fn record_error(&self, source: &str, error: &anyhow::Error) {
+        let mut cause = format!("{error:#}");
+        // The API server's own words name the object, so equal refusals would not be grouped.
+        if let Some(start) = cause.find("missing permission: ")
+            && let Some(length) = cause[start..].find(" (")
+        {
+            cause.truncate(start + length);
+        }
+        self.record(source, cause);
     }
 
     pub fn record(&self, source: &str, cause: impl Into<String>) {

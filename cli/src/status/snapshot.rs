@@ -24,7 +24,7 @@ pub(crate) struct SnapshotArgs {
     kind: String,
     /// The resource's name, unless given as KIND/NAME.
     name: Option<String>,
-    /// How long to wait for each source before continuing without it.
+    /// How long to wait for each read before continuing without it.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = positive_duration)]
     pub timeout: Duration,
     #[command(flatten)]
