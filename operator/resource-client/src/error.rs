@@ -101,6 +101,17 @@ impl ClientError {
             404 if namespace.is_some() && !message.starts_with("namespaces ") => {
                 format!("{message} {scope}")
             }
+            // The server quotes the whole patched object, with the values of a Secret.
+            _ if message.contains("patch: Invalid value: \"") => {
+                let end = ["}\": ", "]\": "]
+                    .iter()
+                    .filter_map(|end| Some(message.rfind(end)? + end.len()))
+                    .max();
+                format!(
+                    "the object is invalid: {}",
+                    end.map_or("it cannot be decoded", |end| &message[end..])
+                )
+            }
             _ => message.to_owned(),
         };
         Self::Refused { code, message }
@@ -131,4 +142,16 @@ pub(crate) fn causes<'a>(
     error: &'a (dyn Error + 'static),
 ) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rejected_patch_is_not_quoted() {
+        let message = r#" "" is invalid: patch: Invalid value: "{\"data\":{\"a\":\"secret\"}}": illegal base64"#;
+        let error = ClientError::refused(422, message, "patch", "secrets", Some("a"));
+        assert_eq!(error.to_string(), "the object is invalid: illegal base64");
+    }
 }

@@ -99,7 +99,10 @@ impl Follower {
                 .ok()
                 .and_then(|pod| pod.clone());
             let Some(pod) = pod else { return Ok(()) };
-            match self.read(&pod).await {
+            let result = self.read(&pod).await;
+            // Requests also fail while the process exits, so the pause comes before the warning.
+            sleep(self.client.retry_interval()).await;
+            match result {
                 Ok(()) => has_warned = false,
                 // The container has not started, or the pod is being replaced.
                 Err(ClientError::Refused {
@@ -113,7 +116,6 @@ impl Follower {
                 }
                 Err(error) => return Err(error),
             }
-            sleep(self.client.retry_interval()).await;
         }
     }
 

@@ -164,17 +164,21 @@ enum Connection {
 impl Reflector {
     async fn run(mut self) {
         loop {
-            if let Err(error) = self.list_and_watch().await {
-                if self.connection == Connection::New || !error.is_transient() {
+            let error = match self.list_and_watch().await {
+                Err(error) if self.connection == Connection::New || !error.is_transient() => {
                     let _ = self.updates.send(Err(error)).await;
                     return;
                 }
+                result => result.err(),
+            };
+            // Requests also fail while the process exits, so the pause comes before the warning.
+            sleep(self.client.retry_interval()).await;
+            if let Some(error) = error {
                 if self.connection == Connection::Established {
                     self.client.warn(&format!("{error} (retrying)"));
                 }
                 (self.connection, self.version) = (Connection::Lost, None);
             }
-            sleep(self.client.retry_interval()).await;
         }
     }
 
