@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 use quorate_testkit::redis_py_path;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
+use serde_json::json;
 
 use crate::local_host::{DEADLINE, LocalHost};
 use crate::test_lock::quorate;
@@ -83,18 +84,28 @@ fn start() -> Result<LocalHost> {
 }
 
 #[test]
+fn credentials_reach_only_the_users_own_clients() -> Result<()> {
+    let host = LocalHost::start("RateLimiter")?;
+    host.apply_document(json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "auth" },
+        "stringData": { "password": r#"hunter2'"\$@/"# },
+    }))?;
+    host.apply(json!({ "tls": { "issuer": "Operator" }, "auth": { "secretName": "auth" } }))?;
+    let proxy = Proxy::start(&host, host.kind)?;
+    grpc_and_guards(&proxy)?;
+    commands(&host)?;
+    printed_commands(proxy)
+}
+
+#[test]
+#[ignore = "runs 13 members: make soak PART=connect"]
 fn real_clients_reach_every_kind() -> Result<()> {
     let host = start()?;
-    std::thread::scope(|scope| {
-        let log = scope.spawn(|| kafka(&Proxy::start(&host, "CommitLog")?));
-        grpc_and_guards(&Proxy::start(&host, "RateLimiter")?)?;
-        commands(&host)?;
-        redis_cluster(&Proxy::start(&host, "Cache")?)?;
-        for kind in kinds() {
-            printed_commands(Proxy::start(&host, &kind.names().kind)?)?;
-        }
-        log.join().expect("the Kafka clients' thread panicked")
-    })
+    for kind in kinds() {
+        printed_commands(Proxy::start(&host, &kind.names().kind)?)?;
+    }
+    redis_cluster(&Proxy::start(&host, "Cache")?)?;
+    kafka(&Proxy::start(&host, "CommitLog")?)
 }
 
 #[test]
