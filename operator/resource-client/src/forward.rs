@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::error::causes;
 use crate::{ClientError, Member, ResourceClient};
 use tunnel::Tunnel;
 
@@ -113,9 +114,7 @@ async fn connect(member: &Member, port: u16) -> io::Result<MemberStream> {
 }
 
 async fn get(stream: MemberStream, path: &str) -> Result<Bytes, String> {
-    let cause = |error: hyper::Error| {
-        std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string)
-    };
+    let cause = |error: hyper::Error| causes(&error).last().unwrap_or(&error).to_string();
     let request = hyper::Request::get(path)
         .header("host", "localhost")
         .body(Empty::<Bytes>::new())
