@@ -13,7 +13,7 @@ use crate::test_lock::{lock_machine, quorate};
 fn every_command_works_locally() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let pool = json!({ "name": "worker", "minReplicas": 1, "capacity": { "cpu": "1" } });
-    let tenants = json!([{ "name": "default" }, { "name": "team", "namespace": "team" }]);
+    let tenants = json!([{ "name": "default" }, { "name": "team" }]);
     let specs = [
         ("RaftCluster", json!({})),
         (
