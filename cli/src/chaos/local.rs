@@ -46,6 +46,7 @@ pub(super) async fn run(
     };
     observer.during(hold).await?;
     drop(fault);
+    observer.end_fault();
     observer.await_recovery(READY_TIMEOUT).await?;
     let fired = alerts_within(dir, &target, observer.elapsed()).await;
     observer.report(fired.as_ref().ok_or("with `quorate up --observe`"))

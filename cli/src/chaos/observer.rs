@@ -90,9 +90,12 @@ impl Observer {
         }
     }
 
-    /// Marks the end of the fault, and waits until the resource is Ready again, at most for `limit`.
-    pub async fn await_recovery(&mut self, limit: Duration) -> anyhow::Result<()> {
+    pub fn end_fault(&mut self) {
         self.fault_end = self.elapsed();
+    }
+
+    /// Waits until the resource is Ready again, at most for `limit`.
+    pub async fn await_recovery(&mut self, limit: Duration) -> anyhow::Result<()> {
         loop {
             let limit = if self.tracker.is_complete() {
                 SETTLE_TIME

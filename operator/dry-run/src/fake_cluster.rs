@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use quorate_plan::fake::FakeMembers;
 use quorate_plan::slo::Slo;
-use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, Observed, Platform};
+use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, INCARNATION, Observed, Platform};
 use quorate_statefulset_model::{is_ready, is_synced, ordinal};
-use quorate_wire::CertificateProblem;
+use quorate_wire::{CertificateProblem, MemberStatus, Role};
 use serde_json::Value;
 
 use crate::api::{FakeApi, set_of};
@@ -67,6 +67,7 @@ impl FakeCluster {
         let mut members = FakeMembers::new(kind, desired.voters(), namespace, name, cluster_id)
             .with_first_set(kind.set_names_of(&resource).swap_remove(0));
         members.group.is_idle = true;
+        restore_disks(&mut members, &before.observed);
         let Observed {
             stateful_sets,
             pods,
@@ -278,5 +279,30 @@ impl FakeCluster {
         let seconds = self.now.duration_since(began).as_secs().unsigned_abs();
         let runs = self.members.is_running(pod);
         runs.then(|| self.slo.fake_metrics(seconds * REQUESTS, 0))
+    }
+}
+
+/// Restores the disks that the leader and the claims agree on. A member that is down would
+/// otherwise return with an empty disk, and the plan would replace it.
+fn restore_disks(members: &mut FakeMembers, observed: &Observed) {
+    let responses = observed.members.values();
+    for leader in responses.filter_map(|response| response.status.as_ref().ok()) {
+        let led = leader.groups.iter().filter(|it| it.role == Role::Leader);
+        for member in led.flat_map(|group| &group.configuration.members) {
+            if let Some(claim) = observed.claims.get(&format!("data-{}", member.name))
+                && let (Some(disk), Some(marks)) =
+                    (&claim.metadata.uid, &claim.metadata.annotations)
+                && marks.get(INCARNATION) == Some(&member.id)
+            {
+                let status = MemberStatus {
+                    incarnation: member.id.clone(),
+                    groups: Vec::new(),
+                    kind_status: None,
+                    ..leader.clone()
+                };
+                members.restore_from(&member.name, disk, &status);
+                members.stop(&member.name);
+            }
+        }
     }
 }

@@ -8,7 +8,7 @@ use quorate_plan::{
     Action, AnyKind, Env, Event, Object, Observed, StatusResponse, co_owner_reference, is_analysed,
     owner_reference,
 };
-use quorate_wire::{GroupRequest, MemberRequest};
+use quorate_wire::{GroupRequest, MemberRequest, MemberStatus};
 use serde_json::Value;
 
 use crate::fake_cluster::FakeCluster;
@@ -38,6 +38,7 @@ impl<'w> FakeHost<'w> {
                 status: cluster
                     .members
                     .status_with_files(name, cluster.api.objects.values())
+                    .map(|status| in_domain(status, &cluster.env.cluster_domain))
                     .ok_or_else(|| "it does not respond".to_owned()),
             };
             (name.clone(), response)
@@ -75,6 +76,16 @@ impl<'w> FakeHost<'w> {
         let done = members.handle_request(pod, &group_request);
         done.map_err(|refused| HostError::Refused(format!("{refused:?}")))
     }
+}
+
+/// Fake members report addresses in the default domain. In another domain, the operator would
+/// remove every learner as a stranger.
+fn in_domain(mut status: MemberStatus, domain: &str) -> MemberStatus {
+    let (groups, suffix) = (status.groups.iter_mut(), format!(".svc.{domain}:"));
+    for member in groups.flat_map(|group| &mut group.configuration.members) {
+        member.address = member.address.replace(".svc.cluster.local:", &suffix);
+    }
+    status
 }
 
 impl Host for FakeHost<'_> {

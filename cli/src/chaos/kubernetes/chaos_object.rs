@@ -11,7 +11,7 @@ use crate::chaos::expected::Expectations;
 use crate::chaos::experiment::{API_VERSION, PodSelection, kind_of, parse_duration, victims};
 
 /// How long Chaos Mesh may take to inject a fault.
-pub(super) const INJECTION_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const INJECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// With its suffix, the name must fit into a label value.
 const MAX_NAME_PREFIX: usize = 50;
 
@@ -227,7 +227,7 @@ mod tests {
             } else {
                 document["spec"]["duration"].take();
                 let short = ChaosObject::read(document.clone(), Some(5)).unwrap();
-                assert_eq!(short.document["spec"]["duration"], "35s");
+                assert_eq!(short.document["spec"]["duration"], "65s");
             }
             assert!(ChaosObject::read(document, None).is_err());
         }

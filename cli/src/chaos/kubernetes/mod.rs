@@ -9,17 +9,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use http::Method;
-use quorate_resource_client::{ClientError, Query, ResourceClient};
+use quorate_resource_client::{ClientError, Member, Query, ResourceClient};
+use serde_json::Value;
 use tokio::time::sleep;
 
-use super::observer::Observer;
+use super::observer::{Observer, READY_TIMEOUT};
 use super::target::Target;
 use crate::output::print_line;
 
 pub(super) use chaos_object::ChaosObject;
 use injection::{POLL_INTERVAL, follow_fault, follow_workflow};
 
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Exceeds the kubelet's longest restart backoff of five minutes.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 
@@ -70,7 +71,7 @@ pub(super) async fn run(
         "{target}: the fault is over; waiting up to {minutes} min for Ready"
     ));
     tokio::select! {
-        recovery = observer.await_recovery(RECOVERY_TIMEOUT) => recovery?,
+        recovery = recover(client, object, &mut observer) => recovery?,
         () = interrupted() => bail!("interrupted; no fault remains"),
     }
     observer.report(Err("in your Prometheus"))
@@ -89,16 +90,45 @@ async fn prepare(client: &ResourceClient, object: &ChaosObject) -> anyhow::Resul
     exists(client, object).await?;
     delete(client, object).await?;
 
-    let selections = || object.faults.iter().map(|fault| &fault.victims);
-    let namespaces: BTreeSet<_> = selections().flat_map(|it| it.namespaces()).collect();
-    let (mut pods, mut selected) = (Vec::new(), Vec::new());
-    for namespace in namespaces {
-        pods.extend(client.list(&Query::of("pods", Some(namespace))).await?);
-    }
-    for selection in selections() {
-        selected.extend(selection.matching(&pods)?);
+    let (pods, mut selected) = (list_pods(client, object).await?, Vec::new());
+    for fault in &object.faults {
+        selected.extend(fault.victims.matching(&pods)?);
     }
     Observer::start(client, &Target::of(&selected)?, &object.expected).await
+}
+
+async fn list_pods(client: &ResourceClient, object: &ChaosObject) -> anyhow::Result<Vec<Value>> {
+    let namespaces = object.faults.iter().flat_map(|it| it.victims.namespaces());
+    let mut pods = Vec::new();
+    for namespace in namespaces.collect::<BTreeSet<_>>() {
+        let query = Query::of("pods", Some(namespace));
+        pods.extend(client.list(&query).await?);
+    }
+    Ok(pods)
+}
+
+/// Waits for the pods first: a busy operator may still report the status from before the fault.
+async fn recover(
+    client: &ResourceClient,
+    object: &ChaosObject,
+    observer: &mut Observer,
+) -> anyhow::Result<()> {
+    observer.end_fault();
+    let started = Instant::now();
+    let pods_ready = async {
+        while started.elapsed() < READY_TIMEOUT {
+            sleep(POLL_INTERVAL).await;
+            let pods = list_pods(client, object).await?;
+            let are_ready = |pods: Vec<&Value>| pods.iter().all(|pod| Member::of(pod).is_ready);
+            let mut selections = object.faults.iter().map(|it| it.victims.matching(&pods));
+            if selections.all(|selected| selected.is_ok_and(are_ready)) {
+                break;
+            }
+        }
+        Ok(())
+    };
+    observer.during(pods_ready).await?;
+    observer.await_recovery(RECOVERY_TIMEOUT).await
 }
 
 /// A finalizer keeps the object of a fault until Chaos Mesh has undone the fault.

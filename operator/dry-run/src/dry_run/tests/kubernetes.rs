@@ -67,8 +67,8 @@ fn an_unchanged_manifest_changes_nothing_whatever_the_operators_settings() {
     for kind in all() {
         let mut live = stored(kind, resource(kind, &sizes(kind), 1));
         // With a generation that the operator has not seen, the baseline comes from its records.
-        for generation in [1, 2] {
-            live.resource["metadata"]["generation"] = json!(generation);
+        for generation in [1, 0] {
+            live.resource["status"]["observedGeneration"] = json!(generation);
             let result = plan(kind, &live, live.resource.clone());
             assert!(result.final_state.is_ready, "{result:#?}");
             assert_eq!((result.objects, result.actions), (vec![], vec![]));
@@ -122,4 +122,15 @@ fn only_the_operator_that_watches_the_namespace_supplies_settings() {
     let settings = OperatorSettings::of_deployment(&deployment, "b").unwrap();
     assert_eq!(settings.env(Platform::Kubernetes), operator_env());
     assert_eq!(OperatorSettings::of_deployment(&deployment, "c"), None);
+}
+
+#[test]
+fn a_member_whose_pod_is_recreated_keeps_its_disk() {
+    let kind = all().next().unwrap();
+    let mut live = stored(kind, resource(kind, &sizes(kind), 1));
+    live.state.observed.pods.pop_last();
+    live.state.observed.members.pop_last();
+    let actions = plan(kind, &live, live.resource.clone()).actions;
+    let kinds: Vec<_> = actions.iter().map(|action| &action.kind).collect();
+    assert_eq!(kinds, [&ActionKind::Start], "{actions:#?}");
 }
