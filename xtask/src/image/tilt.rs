@@ -86,10 +86,8 @@ fn read(path: &str) -> String {
 #[test]
 fn tilt_gives_kind_our_image_whenever_a_source_changes() {
     let manifests = evaluate(&[]).unwrap();
-    assert_eq!(
-        Vec::from_iter(manifests.keys()),
-        [OPERATOR, "raft-cluster", OTHERS]
-    );
+    let expected = BTreeSet::from([OPERATOR, kinds()[0].kind_names().app, OTHERS]);
+    assert!(manifests.keys().eq(expected), "{:?}", manifests.keys());
     let image = &manifests[OPERATOR]["ImageTargets"][0];
     let (name, _) = super::NAME.split_once(':').unwrap();
     assert_eq!(image["selector"], name);
@@ -174,7 +172,8 @@ fn tilt_refuses_an_unknown_kind() {
 
 #[test]
 fn tilt_monitors_the_chosen_kinds_with_our_rules_and_dashboards() {
-    let manifests = evaluate(&["--monitoring", "cache"]).unwrap();
+    let kind = kinds()[1].kind_names().app;
+    let manifests = evaluate(&["--monitoring", kind]).unwrap();
     let config_maps = objects(&manifests[OTHERS], "ConfigMap");
     let [prometheus, grafana] = ["prometheus", "grafana"]
         .map(|name| mounted_files(&pod_spec(&manifests[name]), &config_maps));
@@ -187,7 +186,8 @@ fn tilt_monitors_the_chosen_kinds_with_our_rules_and_dashboards() {
     let rules = prometheus
         .keys()
         .filter_map(|path| path.strip_prefix(folder));
-    assert_eq!(Vec::from_iter(rules), ["cache.yaml", "operator.yaml"]);
+    let names: BTreeSet<_> = rules.filter_map(|it| it.strip_suffix(".yaml")).collect();
+    assert_eq!(names, BTreeSet::from([kind, "operator"]));
 
     let providers = parse(&grafana["/etc/grafana/provisioning/dashboards/providers.yaml"]);
     let folder = text(&providers["providers"][0]["options"]["path"]);
