@@ -13,7 +13,13 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 25] = [
+const KINDS: [(&str, &str, &str, bool); 26] = [
+    (
+        "application",
+        "applications",
+        "apis/argoproj.io/v1alpha1",
+        true,
+    ),
     (
         "certificate",
         "certificates",

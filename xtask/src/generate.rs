@@ -226,7 +226,7 @@ mod tests {
         }
         let per_kind_files = 6 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let shared_files = 15;
+        let shared_files = 16;
         assert_eq!(
             files.len(),
             per_kind_files + shared_files,

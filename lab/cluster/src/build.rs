@@ -87,6 +87,13 @@ const MODULES: [Module; 7] = [
     },
 ];
 
+/// Only the soak needs Argo CD, so [`binary`] builds it and [`Binaries`] does not.
+const ARGO_CD: Module = Module {
+    name: "argo-cd",
+    conda: &[],
+    binaries: &[("argocd", ".")],
+};
+
 /// The folder with the sources of `required`, in the version that one of our modules pins.
 pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
     let ours = root.join("xtask/modules").join(ours).display().to_string();
@@ -99,6 +106,7 @@ pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
 pub fn binary(root: &Path, name: &str) -> Result<PathBuf> {
     let mut all = MODULES
         .iter()
+        .chain([&ARGO_CD])
         .flat_map(|module| module.binaries.iter().map(move |binary| (module, binary)));
     let (module, (_, package)) = all
         .find(|(_, binary)| binary.0 == name)
@@ -147,9 +155,10 @@ impl Binaries {
             }
             folders.push(folder);
         }
+        let argo_cd = ARGO_CD.folder(root, cluster_paths)?;
         for entry in std::fs::read_dir(cluster_paths.built())? {
             let path = entry?.path();
-            if !folders.contains(&path) {
+            if !folders.contains(&path) && path != argo_cd {
                 std::fs::remove_dir_all(path)?;
             }
         }

@@ -32,7 +32,7 @@ use control_plane::Options;
 use kubectl::Kubectl;
 use paths::ClusterPaths;
 
-pub use build::binary;
+pub use build::{binary, sources};
 pub use process::{kill_all, with_folder_in_env};
 
 /// What to do with the cluster.

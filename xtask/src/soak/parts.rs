@@ -273,12 +273,13 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "recovery",
-        about: "issued certificates, a restore and a rebuild after a quorum loss, on Kubernetes; backups during an S3 outage and under an invalid spec",
+        about: "issued certificates, a restore and a rebuild after a quorum loss, on Kubernetes; backups during an S3 outage and under an invalid spec; `status` and `report` with an in-cluster Prometheus",
         steps: &[
             BINARIES,
             Cargo(UNITS, &["--ignored", "an_upload_survives_a_minute_of_503"]),
             Cargo(PROCESSES, &["--ignored", "--nocapture", "invalid_spec::"]),
             Cargo(KUBERNETES, &["--ignored", "--nocapture", "recovery::"]),
+            Cargo(KUBERNETES, &["--ignored", "--nocapture", "diagnostics::"]),
         ],
     },
     Part {
@@ -353,6 +354,17 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "connect",
+        about: "the ports of `quorate connect` during restarts and scaling",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &["--include-ignored", "--nocapture", "connect::"],
+            ),
+        ],
+    },
+    Part {
         name: "install",
         about: "the tarball and `cargo install` each serve every kind without the checkout",
         steps: &[
@@ -408,6 +420,37 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "gitops",
+        about: "`helm install --wait`, the Argo CD health checks, and Argo CD syncing good and bad commits",
+        steps: &[
+            BINARIES,
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "gitops::",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "port-forwards",
+        about: "kv, kafka and jobs with -k: TLS, refusals, large transfers and killed pods",
+        steps: &[
+            BINARIES,
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "clients_outlive_their_port_forwards",
+                ],
+            ),
+        ],
+    },
+    Part {
         name: "clusters",
         about: "claim adoption, port forwarding, placement, restarts behind a Service, API server stalls and the operator's cost",
         steps: &[
@@ -420,6 +463,7 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "--test-threads=1",
                     "clusters_claims::",
+                    "clusters_namespaces::",
                     "clusters_operator::",
                     "clusters_pods::",
                 ],
