@@ -155,7 +155,10 @@ impl FakeCluster {
 
     /// Gives actions without an event the `Progressing` message as their reason.
     pub fn fill_reasons(&mut self) {
-        let why = self.progress().1.to_owned();
+        let why = match self.progress() {
+            ("AsSpecified", _) => "the members are told of the current spec".to_owned(),
+            (_, message) => message.to_owned(),
+        };
         for action in self
             .actions
             .iter_mut()
