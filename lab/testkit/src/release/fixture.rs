@@ -132,12 +132,17 @@ impl Fixture {
         compare(claims, &expected["objects"][claims], &objects(up)?[claims])
     }
 
-    /// Restores each of the release's backups into a new resource, and compares the contents. Returns their number.
+    /// Deletes the release's resources, restores each of its backups into a new resource, and
+    /// compares the contents. Returns the number of backups.
     ///
     /// # Errors
     /// Names the first difference.
     pub fn verify_backups(&self, up: &Up, scratch: &Path) -> Result<usize> {
         let (expected, mut verified) = (self.expected()?, 0);
+        // A restore must not need its source, and a busy machine cannot run both for every kind.
+        for (key, _) in expected["resources"].as_object().into_iter().flatten() {
+            up.run(&["delete", "--no-wait", &key.to_ascii_lowercase()])?;
+        }
         for case in cases::all() {
             let Some(backup) = expected["backups"].get(case.key()) else {
                 continue;
