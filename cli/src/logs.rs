@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use quorate_kind_clients::table::printable;
-use quorate_resource_client::{ClientError, LogOptions, Query, ResourceClient};
+use quorate_resource_client::{ClientError, LogOptions, Query, ResourceClient, container_name};
 
 use crate::selection::named_target;
 
@@ -17,6 +17,9 @@ pub(crate) struct LogsArgs {
     /// A pod, or KIND/NAME for all pods of a resource. Each line then begins with its pod.
     #[arg(value_name = "POD|KIND/NAME")]
     pod: String,
+    /// The container. The default is Quorate's own, also beside a sidecar.
+    #[arg(short, long, value_name = "NAME")]
+    container: Option<String>,
     /// Streams new log lines, also across restarts and from new pods.
     #[arg(short, long)]
     follow: bool,
@@ -49,6 +52,7 @@ async fn print_logs(client: &ResourceClient, args: &LogsArgs, printer: &mut Prin
         named_target("pod", Some(target))?
     };
     let options = LogOptions {
+        container: args.container.clone(),
         tail: args.tail,
         since: args
             .since
@@ -85,6 +89,12 @@ async fn print_logs(client: &ResourceClient, args: &LogsArgs, printer: &mut Prin
         }
         Query::pods_of(&object)
     };
+    if let Some(wanted) = &args.container {
+        // While a sidecar is rolled out, only some pods have it.
+        let pods = client.list(&query).await?;
+        let found = pods.iter().map(|pod| container_name(pod, Some(wanted)));
+        found.reduce(Result::or).transpose()?;
+    }
     Ok(client
         .follow_logs(query, &options, |line| printer.print(&line.pod, &line.text))
         .await?)

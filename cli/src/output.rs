@@ -6,7 +6,7 @@ use anyhow::Context;
 use jiff::Timestamp;
 use quorate_kind_clients::table::age;
 use quorate_local::ResourceType;
-use quorate_resource_client::event_time;
+use quorate_resource_client::{container_status, event_time, main_container};
 use serde_json::Value;
 
 use crate::jsonpath;
@@ -51,7 +51,18 @@ pub(crate) fn rows(
             .into_iter()
             .chain([text("name")]);
         let shown = columns.iter().map(|column| {
-            let value = jsonpath::text(item, &column.path);
+            let value = match (resource.kind.as_str(), column.name.as_str()) {
+                ("Pod", "Ready") => pod_readiness(item),
+                ("Pod", "Restarts") => jsonpath::text(
+                    container_status(item, main_container(item)),
+                    ".restartCount",
+                ),
+                ("Pod", "Image") => jsonpath::text(main_container(item), ".image"),
+                ("StatefulSet", "Image") => {
+                    jsonpath::text(main_container(&item["spec"]["template"]), ".image")
+                }
+                _ => jsonpath::text(item, &column.path),
+            };
             let ending =
                 column.name == "Status" && !item["metadata"]["deletionTimestamp"].is_null();
             match (ending, column.age) {
@@ -74,6 +85,14 @@ pub(crate) fn rows(
         table.push(fixed.chain(shown).collect());
     }
     table
+}
+
+/// Whether all containers are ready; empty before they exist.
+fn pod_readiness(pod: &Value) -> String {
+    let containers = pod["status"]["containerStatuses"].as_array();
+    containers
+        .map(|all| all.iter().all(|it| it["ready"] == true).to_string())
+        .unwrap_or_default()
 }
 
 /// Why a container does not run, else the phase. A kubelet rarely sets `status.reason`.

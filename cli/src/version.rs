@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
-use quorate_resource_client::{ClientError, Query, ResourceClient};
+use quorate_resource_client::{ClientError, Query, ResourceClient, main_container};
 use serde_json::{Value, json};
 
 use crate::jsonpath;
@@ -64,7 +64,7 @@ async fn operator_images(client: &ResourceClient) -> Result<BTreeSet<String>> {
             pods => {
                 return Ok(pods?
                     .iter()
-                    .map(|pod| jsonpath::text(pod, ".spec.containers[0].image"))
+                    .map(|pod| jsonpath::text(main_container(pod), ".image"))
                     .collect());
             }
         }

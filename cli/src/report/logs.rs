@@ -2,10 +2,11 @@
 
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
-use quorate_resource_client::LogOptions;
+use quorate_local::{ResourceType, resource_types};
+use quorate_resource_client::{LogOptions, container_status, containers, main_container};
 use serde_json::Value;
 
-use crate::status::fields::{items, name, namespace};
+use crate::status::fields::{name, namespace, text};
 use crate::status::reader::{MAX_CONCURRENT_READS, Reader};
 use crate::status::snapshot::Snapshot;
 
@@ -48,12 +49,9 @@ pub(super) async fn read(
         .map(|pod| (pod, Some(&snapshot.resource)));
     let mut reads = Vec::new();
     for (pod, only_about) in members.chain(operators) {
-        let containers = items(&pod["status"]["containerStatuses"]);
-        let has_restarted = containers
-            .iter()
-            .any(|it| it["restartCount"].as_u64() > Some(0));
-        for previous in [false].into_iter().chain(has_restarted.then_some(true)) {
+        for (container, previous) in runs(pod) {
             let options = LogOptions {
+                container: container.map(str::to_owned),
                 tail: Some(tail),
                 since: Some(since),
                 previous,
@@ -69,6 +67,17 @@ pub(super) async fn read(
     logs.into_iter().flatten().collect()
 }
 
+/// A pod's logs: the container unless it is the main one, and whether it is the previous run.
+fn runs(pod: &Value) -> impl Iterator<Item = (Option<&str>, bool)> {
+    containers(pod).flat_map(move |container| {
+        let sidecar = (container != main_container(pod)).then(|| text(&container["name"]));
+        let has_restarted = container_status(pod, container)["restartCount"].as_u64() > Some(0);
+        [(sidecar, false)]
+            .into_iter()
+            .chain(has_restarted.then_some((sidecar, true)))
+    })
+}
+
 async fn read_log(
     reader: &Reader<'_>,
     pod: &Value,
@@ -76,7 +85,11 @@ async fn read_log(
     only_about: Option<&Value>,
 ) -> Option<Log> {
     let suffix = if options.previous { ".previous" } else { "" };
-    let path = format!("logs/{}{suffix}.log", name(pod));
+    let source = match &options.container {
+        Some(container) => format!("{}_{container}", name(pod)),
+        None => name(pod).to_owned(),
+    };
+    let path = format!("logs/{source}{suffix}.log");
     let mut bytes = Vec::new();
     let sink = |chunk: &[u8]| {
         bytes.extend_from_slice(chunk);
@@ -109,7 +122,7 @@ async fn read_log(
     let lines = log.split_inclusive('\n');
     let lines = lines.filter(|line| only_about.is_none_or(|resource| mentions(line, resource)));
     Some(Log {
-        pod: name(pod).into(),
+        pod: source,
         path,
         text: lines.collect(),
     })
@@ -117,10 +130,56 @@ async fn read_log(
 
 /// The operator's other lines may be about other teams' resources.
 fn mentions(line: &str, resource: &Value) -> bool {
-    [name(resource), namespace(resource)]
-        .into_iter()
-        .all(|wanted| {
-            line.split(|c: char| !c.is_alphanumeric() && c != '-')
-                .any(|word| word == wanted)
+    let words: Vec<&str> = line
+        .split(|c: char| !c.is_alphanumeric() && c != '-')
+        .collect();
+    if !words.contains(&name(resource)) || !words.contains(&namespace(resource)) {
+        return false;
+    }
+    // Resources of different kinds may share a name. A line without any kind is kept.
+    let is_named = |it: &&ResourceType| {
+        it.custom.is_some_and(|kind| {
+            let prefix = format!("{}-{}", name(resource), kind.kind_names().tag);
+            words
+                .iter()
+                .any(|word| *word == it.kind || word.starts_with(&prefix))
         })
+    };
+    let kinds: Vec<_> = resource_types().iter().filter(is_named).collect();
+    kinds.is_empty() || kinds.iter().any(|it| resource["kind"] == it.kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn lines_about_a_namesake_of_another_kind_are_left_out() {
+        let resource = json!({ "kind": "Cache", "metadata": { "name": "app", "namespace": "a" } });
+        for (rest, is_kept) in [
+            ("kind=Cache", true),
+            ("", true),
+            ("kind=CommitLog", false),
+            ("app-clg-0", false),
+        ] {
+            assert_eq!(
+                mentions(&format!("namespace=a name=app {rest}"), &resource),
+                is_kept,
+                "{rest}"
+            );
+        }
+    }
+
+    #[test]
+    fn every_container_is_read() {
+        let both = json!([{ "name": "aside", "restartCount": 1 }, { "name": "member" }]);
+        let pod =
+            json!({ "spec": { "containers": both }, "status": { "containerStatuses": both } });
+        assert_eq!(
+            Vec::from_iter(runs(&pod)),
+            [(Some("aside"), false), (Some("aside"), true), (None, false)]
+        );
+    }
 }

@@ -1,7 +1,7 @@
 //! Merges events, rollouts, restarts, logs, alerts and budget burn into one list, oldest first.
 
 use jiff::Timestamp;
-use quorate_resource_client::event_time;
+use quorate_resource_client::{event_time, main_container};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -78,8 +78,7 @@ impl Timeline {
     /// Revisions outlive the events of their rollouts.
     fn add_revision(&mut self, revision: &Value) {
         let mut message = format!("revision {} was created", name(revision));
-        if let Some(image) =
-            revision["data"]["spec"]["template"]["spec"]["containers"][0]["image"].as_str()
+        if let Some(image) = main_container(&revision["data"]["spec"]["template"])["image"].as_str()
         {
             message += &format!(" with image {image}");
         }
@@ -94,10 +93,14 @@ impl Timeline {
             format!("{} was created at revision {revision}", name(pod)),
         );
         for container in items(&pod["status"]["containerStatuses"]) {
+            let mut subject = name(pod).to_owned();
+            if container["name"] != main_container(pod)["name"] {
+                subject += &format!("/{}", text(&container["name"]));
+            }
             for state in ["lastState", "state"] {
                 let exit = &container[state]["terminated"];
                 let (code, reason) = (&exit["exitCode"], text(&exit["reason"]));
-                let message = format!("{} exited with code {code} ({reason})", name(pod));
+                let message = format!("{subject} exited with code {code} ({reason})");
                 self.add(time(&exit["finishedAt"]), "pod", message);
             }
         }

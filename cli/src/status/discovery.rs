@@ -113,9 +113,7 @@ pub(super) async fn operator_pods(client: &ResourceClient) -> Result<Vec<Value>>
 }
 
 fn variable<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
-    let mut variables = items(&pod["spec"]["containers"])
-        .iter()
-        .flat_map(|it| items(&it["env"]));
+    let mut variables = items(&quorate_resource_client::main_container(pod)["env"]).iter();
     let value = variables.find(|variable| variable["name"] == name)?["value"].as_str();
     value.filter(|value| !value.is_empty())
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_resource_client::{container_status, containers, main_container};
 use quorate_wire::{GroupStatus, MemberState, MemberStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -75,12 +76,18 @@ impl MemberRow {
 
     pub fn set_pod(&mut self, pod: Value) {
         let status = &pod["status"];
-        // Container statuses are sorted by name, so an injected sidecar may come first.
-        let main = &pod["spec"]["containers"][0]["name"];
-        let container = items(&status["containerStatuses"])
-            .iter()
-            .find(|it| it["name"] == *main);
-        let container = container.unwrap_or(&Value::Null);
+        let main = main_container(&pod);
+        let container = container_status(&pod, main);
+        for sidecar in containers(&pod).filter(|it| it["name"] != main["name"]) {
+            let status = container_status(&pod, sidecar);
+            if status["ready"] == false {
+                let reason = status["state"]["waiting"]["reason"]
+                    .as_str()
+                    .unwrap_or("not ready");
+                self.problems
+                    .push(format!("container {}: {reason}", text(&sidecar["name"])));
+            }
+        }
         let condition = |kind: &str| {
             let found = items(&status["conditions"])
                 .iter()
@@ -115,7 +122,8 @@ impl MemberRow {
 
     pub fn set_status(&mut self, status: MemberStatus) {
         self.reachable = true;
-        self.ready = status.ready;
+        // Services send no traffic to a pod that is not Ready, whatever the member reports.
+        self.ready = status.ready && (self.ready || self.pod.is_none());
         self.version = Some(status.version.clone());
         self.role = status
             .groups
@@ -156,5 +164,31 @@ impl MemberRow {
     pub fn gauge(&self, metric: &str) -> Option<i64> {
         let mut lines = self.metrics.as_ref()?.lines();
         lines.find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse().ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_plan::testing::healthy_member;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_crashing_sidecar_is_named_and_the_member_is_not_ready() {
+        let both = json!([
+            { "name": "aside", "ready": false, "restartCount": 5, "state": { "waiting": { "reason": "CrashLoopBackOff" } } },
+            { "name": "member", "ready": true, "restartCount": 0 },
+        ]);
+        let mut row = MemberRow::default();
+        row.set_pod(
+            json!({ "spec": { "containers": both }, "status": { "containerStatuses": both } }),
+        );
+        row.set_status(MemberStatus {
+            ready: true,
+            ..healthy_member()
+        });
+        assert_eq!((row.ready, row.restarts), (false, Some(0)));
+        assert_eq!(row.problems, ["container aside: CrashLoopBackOff"]);
     }
 }

@@ -22,6 +22,8 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
 /// Selects a part of a pod's log.
 #[derive(Clone, Debug, Default)]
 pub struct LogOptions {
+    /// The default is the main container, which is the only one of a local pod.
+    pub container: Option<String>,
     /// At most this many of the last lines.
     pub tail: Option<usize>,
     /// Only lines from this time on.

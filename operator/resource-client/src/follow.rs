@@ -141,6 +141,7 @@ impl Follower {
         if self.options.tail == Some(0) {
             // Without a cursor, a reconnect would print the whole log.
             let last = LogOptions {
+                container: self.options.container.clone(),
                 tail: Some(1),
                 ..LogOptions::default()
             };

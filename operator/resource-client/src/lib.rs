@@ -7,6 +7,7 @@
 mod access;
 mod apply;
 mod client;
+mod container;
 mod error;
 mod follow;
 mod forward;
@@ -27,6 +28,7 @@ mod write;
 pub use access::Access;
 pub use apply::validate_new;
 pub use client::ResourceClient;
+pub use container::{container_name, container_status, containers, main_container};
 pub use error::ClientError;
 pub use follow::LogLine;
 pub use forward::{ByteStream, MemberStream};

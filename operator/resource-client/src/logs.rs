@@ -8,6 +8,7 @@ use quorate_local::{LogOptions, StateDir, stream_log};
 use serde_json::Value;
 
 use crate::client::ResourceClient;
+use crate::container::container_name;
 use crate::error::ClientError;
 use crate::query::{Query, encode, metadata};
 use crate::transport::Chunks;
@@ -28,6 +29,13 @@ impl ResourceClient {
         let mut chunks = match (self.state_dir(), self.list(&query).await?.pop()) {
             // The log of a deleted pod stays readable.
             (Some(dir), found) if found.is_some() || dir.log(namespace, pod).exists() => {
+                match &found {
+                    Some(pod) => _ = container_name(pod, options.container.as_deref())?,
+                    None if options.container.is_some() => {
+                        return Err(ClientError::not_found(query.not_found()));
+                    }
+                    None => {}
+                }
                 local_log(dir, namespace, pod, options)?
             }
             (None, Some(pod)) => self.container_log(&pod, options, false).await?,
@@ -46,21 +54,19 @@ impl ResourceClient {
         }
     }
 
-    /// Opens the log of a pod's default container on Kubernetes.
+    /// Opens the log of a container on Kubernetes.
     pub(crate) async fn container_log(
         &self,
         pod: &Value,
         options: &LogOptions,
         timestamps: bool,
     ) -> Result<Chunks, ClientError> {
-        let container =
-            pod["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
-        let container = container.or(pod["spec"]["containers"][0]["name"].as_str());
+        let container = container_name(pod, options.container.as_deref())?;
         let mut path = format!(
             "{}/log?container={}&follow={}&previous={}&timestamps={timestamps}",
             Query::of("pods", Some(metadata(pod, "namespace")))
                 .object_path(metadata(pod, "name"))?,
-            encode(container.unwrap_or_default()),
+            encode(container),
             options.follow,
             options.previous
         );
