@@ -649,6 +649,7 @@ impl Host for KubeHost {
             ..ObjectReference::default()
         };
         tracing::info!(
+            kind = about.kind.as_deref(),
             namespace = seen.key.namespace,
             name = seen.key.name,
             reason = event.reason,
