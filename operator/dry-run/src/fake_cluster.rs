@@ -156,7 +156,7 @@ impl FakeCluster {
     /// Gives actions without an event the `Progressing` message as their reason.
     pub fn fill_reasons(&mut self) {
         let why = match self.progress() {
-            ("AsSpecified", _) => "the members are told of the current spec".to_owned(),
+            ("AsSpecified", _) => "sending the current spec to the members".to_owned(),
             (_, message) => message.to_owned(),
         };
         for action in self
