@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::sockopt::set_tcp_user_timeout;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use crate::conn::{self, Conn};
+use crate::fault_hooks;
 use crate::resolve::{ResolveError, Resolver, split};
 use crate::tls::Tls;
 
@@ -111,7 +113,15 @@ async fn connect(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     if !from.is_unspecified() {
         socket.bind(SocketAddr::new(from, 0))?;
     }
-    socket.connect(to).await
+    let Some(proxy) = fault_hooks::proxy() else {
+        return socket.connect(to).await;
+    };
+    // The chaos lab's proxy reads the destination, and sends one byte once it has connected.
+    let mut stream = socket.connect(proxy).await?;
+    stream.write_all(format!("{to}\n").as_bytes()).await?;
+    let connected = stream.read_u8().await;
+    connected.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+    Ok(stream)
 }
 
 #[cfg(test)]

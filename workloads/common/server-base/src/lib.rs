@@ -7,6 +7,7 @@ pub mod auth;
 pub mod config;
 pub mod conn;
 pub mod dial;
+pub mod fault_hooks;
 pub mod fd_limit;
 mod h2_stall;
 pub mod health;

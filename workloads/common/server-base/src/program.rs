@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use crate::config::{Loaded, Program, Settings, load};
+use crate::fault_hooks;
 
 /// A flag, variable or file key is wrong (EX_USAGE).
 const USAGE: u8 = 64;
@@ -39,7 +40,7 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     };
     let threads = std::thread::available_parallelism()
         .map_or(min_threads, |cores| cores.get().max(min_threads));
-    let ended = block_on(threads, || run(settings));
+    let ended = fault_hooks::start().and_then(|()| block_on(threads, || run(settings)));
     quorate_telemetry::shutdown();
     match ended {
         Ok(()) => {

@@ -6,10 +6,11 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
 use quorate_rocks::CachedStore;
+use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_store::StateError;
 use quorate_store::StateStore as _;
@@ -199,10 +200,7 @@ impl Clock {
     pub fn now(&self) -> Now {
         Now {
             monotonic: self.0.elapsed(),
-            unix_ms: SystemTime::UNIX_EPOCH
-                .elapsed()
-                .unwrap_or_default()
-                .as_millis() as u64,
+            unix_ms: unix_time().as_millis() as u64,
         }
     }
 }

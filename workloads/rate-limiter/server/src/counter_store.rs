@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use quorate_rate_limiter_core::ring::{Malformed, Ring, RingChange};
 use quorate_rate_limiter_core::{
     CounterOp, Counters, Decision, DecisionMode, LeaseGrant, Micros, Usage,
 };
+use quorate_server_base::fault_hooks::unix_time;
 use rustix::time::{ClockId, clock_gettime};
 
 /// Bulk operations release the lock after this many counters, or a small multiple.
@@ -35,10 +36,9 @@ pub fn uptime() -> Duration {
 
 impl Clock {
     fn new() -> Self {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
         Self {
             origin: uptime(),
-            epoch: since.map_or(0, |since| since.as_micros() as Micros),
+            epoch: unix_time().as_micros() as Micros,
         }
     }
 

@@ -28,10 +28,11 @@ use std::net::TcpListener as StdListener;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
 use quorate_member_runtime::{Acceptor, Incoming};
+use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::tls::Tls;
 use quorate_wire::cache::CacheMemberStatus;
@@ -268,6 +269,5 @@ async fn tick(server: Rc<RefCell<Server>>, reports: watch::Sender<Report>, heart
 
 /// Milliseconds since the epoch.
 fn now() -> Millis {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as Millis)
+    unix_time().as_millis() as Millis
 }

@@ -24,9 +24,10 @@ use std::net::TcpListener as StdListener;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
+use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
@@ -270,9 +271,7 @@ async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbe
 /// Milliseconds since the Unix epoch: the wall clock at startup plus monotonic time. A clock step backwards would stall
 /// heartbeats, and one forwards would expire all sessions and delete records.
 pub fn now() -> Millis {
-    static STARTED: LazyLock<(SystemTime, Instant)> =
-        LazyLock::new(|| (SystemTime::now(), Instant::now()));
+    static STARTED: LazyLock<(Duration, Instant)> = LazyLock::new(|| (unix_time(), Instant::now()));
     let (time, instant) = *STARTED;
-    let since = (time + instant.elapsed()).duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as Millis)
+    (time + instant.elapsed()).as_millis() as Millis
 }

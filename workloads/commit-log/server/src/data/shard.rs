@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::rc::Rc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::Message;
@@ -12,6 +11,7 @@ use quorate_commit_log_core::{
     BadRequest, Broker, CleanJob, ClientId, Flush, Flushes, Frame, Identity, Millis, PartitionId,
     ReadJob, Scrub,
 };
+use quorate_server_base::fault_hooks::unix_time;
 use quorate_store::LogError;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
@@ -220,10 +220,8 @@ impl Shard {
     /// Runs the broker's timers. Returns the next deadline, at most `latest`.
     pub fn tick(&mut self, latest: Millis) -> Millis {
         self.broker.set_fetch_budget(self.budget.available());
-        if let Ok(wall) = SystemTime::now().duration_since(UNIX_EPOCH) {
-            self.broker
-                .set_clock_skew(wall.as_millis() as Millis - now());
-        }
+        self.broker
+            .set_clock_skew(unix_time().as_millis() as Millis - now());
         self.next_tick = self.broker.tick(now()).min(latest);
         let to_close = self.broker.clients_to_disconnect().into_iter();
         for outbox in to_close.filter_map(|client| self.clients.get(&client)) {

@@ -1,13 +1,12 @@
 //! Turns the JSON form of an operation into a command, for single requests and for the entries of a batch.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use bytes::Bytes;
 use quorate_geo_store_core::api::{
     Command, DEFAULT_PAGE_LIMIT, DataType, MAX_DEPTH, Operation, Step,
 };
 use quorate_geo_store_core::proto::bounds::MAX_FIELDS;
 use quorate_geo_store_core::token::Tokens;
+use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -155,9 +154,7 @@ fn expire(target: &Target, ttl_ms: Option<u64>) -> Result<Operation, ApiError> {
     if !target.path.is_empty() {
         return Err(bad_request("field", "Only a whole key can expire."));
     }
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let now = unix_time();
     let at_ms = ttl_ms.map(|ttl_ms| {
         let at_ms = i64::try_from(now.as_millis() + u128::from(ttl_ms)).ok();
         let at_ms = at_ms.filter(|&it| jiff::Timestamp::from_millisecond(it).is_ok());

@@ -1,12 +1,11 @@
 //! The translation of a Redis command into requests for the state machine, and helpers that several commands share.
 
-use std::time::SystemTime;
-
 use bytes::Bytes;
 use quorate_geo_store_core::api::{
     Command, DataType, Error, Item, MAX_NAME_BYTES, Operation, Outcome, Step,
 };
 use quorate_resp::Args;
+use quorate_server_base::fault_hooks::unix_time;
 
 use super::reply::{ErrorReply, Frame, NOT_AN_INTEGER, Response, UNEXPECTED, string};
 
@@ -116,10 +115,7 @@ pub fn integer(argument: &[u8]) -> Result<i64, ErrorReply> {
 
 /// The wall clock in Unix milliseconds.
 pub fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_millis() as i64
+    unix_time().as_millis() as i64
 }
 
 /// The outcomes of all steps of all commands, or the first error.

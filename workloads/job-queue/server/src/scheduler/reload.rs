@@ -1,10 +1,11 @@
 //! Keeps the policy, the tokens' status and the controller's wall clock current.
 
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use quorate_job_queue_core::controller::Event;
 use quorate_server_base::auth::Authenticator;
+use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::job_queue::Policy;
@@ -14,7 +15,7 @@ use super::handle::Handle;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn wall_clock() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+    unix_time().as_millis() as u64
 }
 
 pub(super) async fn next_policy(file: &mut WatchedFile) -> Result<Arc<Policy>, String> {
