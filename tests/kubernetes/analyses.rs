@@ -25,6 +25,14 @@ pub fn install_argo_rollouts() -> Result<()> {
     Ok(())
 }
 
+/// Like [`install_argo_rollouts`], for tests in which the operator watches analyses but starts none.
+pub fn install_argo_rollouts_crds() -> Result<()> {
+    if !skipped("Argo Rollouts") {
+        run(cluster_command(&["argo-rollouts", "--crds-only"]))?;
+    }
+    Ok(())
+}
+
 /// Rolls builds out to a resource, and checks that exactly `failed_analyses` AnalysisRuns failed.
 pub fn analyse_builds(
     demo: &RaftFixture,

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use quorate_devtools::say::say;
 
-use super::build::{Binaries, sources};
+use super::build::{Binaries, binary, sources};
 use super::kubectl::Kubectl;
 use super::paths::ClusterPaths;
 use super::process;
@@ -19,12 +19,15 @@ pub struct Options {
     /// The controller's instance ID. Give the operator the same one.
     #[arg(long, default_value = "")]
     instance_id: String,
+    /// Install only the CRDs. The controller takes minutes to build.
+    #[arg(long, conflicts_with = "instance_id")]
+    crds_only: bool,
 }
 
 /// Installs Argo Rollouts, and waits until it runs analyses.
 pub fn install(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
     let binaries = Binaries::found(root, paths)?
-        .context("the controller is not built: run `cargo xtask cluster build`")?;
+        .context("kubectl is not built: run `cargo xtask cluster build`")?;
     let definitions = format!("{}/manifests/crds", sources(root, NAME, MODULE)?);
     let kubectl = Kubectl::new(paths, &binaries)?;
     for kind in [
@@ -33,6 +36,9 @@ pub fn install(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<(
         "cluster-analysis-template",
     ] {
         kubectl.run(&["create", "-f", &format!("{definitions}/{kind}-crd.yaml")])?;
+    }
+    if options.crds_only {
+        return say("Argo Rollouts' CRDs are installed");
     }
     let arguments = [
         format!("--kubeconfig={}", kubectl.kubeconfig),
@@ -46,7 +52,7 @@ pub fn install(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<(
     process::start(
         paths,
         NAME,
-        &binaries.path("rollouts-controller")?,
+        &binary(root, "rollouts-controller")?,
         &arguments,
     )?;
     let log = paths.log(NAME);

@@ -26,7 +26,7 @@ struct Module {
     conda: &'static [&'static str],
 }
 
-const MODULES: [Module; 7] = [
+const MODULES: [Module; 6] = [
     Module {
         name: "pause",
         conda: &[],
@@ -77,6 +77,10 @@ const MODULES: [Module; 7] = [
             "github.com/chaos-mesh/chaos-mesh/cmd/chaos-controller-manager",
         )],
     },
+];
+
+/// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
+const SOAK_MODULES: [Module; 2] = [
     Module {
         name: "argo-rollouts",
         conda: &[],
@@ -85,14 +89,12 @@ const MODULES: [Module; 7] = [
             "github.com/argoproj/argo-rollouts/cmd/rollouts-controller",
         )],
     },
+    Module {
+        name: "argo-cd",
+        conda: &[],
+        binaries: &[("argocd", ".")],
+    },
 ];
-
-/// Only the soak needs Argo CD, so [`binary`] builds it and [`Binaries`] does not.
-const ARGO_CD: Module = Module {
-    name: "argo-cd",
-    conda: &[],
-    binaries: &[("argocd", ".")],
-};
 
 /// The folder with the sources of `required`, in the version that one of our modules pins.
 pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
@@ -106,7 +108,7 @@ pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
 pub fn binary(root: &Path, name: &str) -> Result<PathBuf> {
     let mut all = MODULES
         .iter()
-        .chain([&ARGO_CD])
+        .chain(&SOAK_MODULES)
         .flat_map(|module| module.binaries.iter().map(move |binary| (module, binary)));
     let (module, (_, package)) = all
         .find(|(_, binary)| binary.0 == name)
@@ -155,10 +157,13 @@ impl Binaries {
             }
             folders.push(folder);
         }
-        let argo_cd = ARGO_CD.folder(root, cluster_paths)?;
+        let soak_folders = SOAK_MODULES
+            .iter()
+            .map(|module| module.folder(root, cluster_paths))
+            .collect::<Result<Vec<_>>>()?;
         for entry in std::fs::read_dir(cluster_paths.built())? {
             let path = entry?.path();
-            if !folders.contains(&path) && path != argo_cd {
+            if !folders.contains(&path) && !soak_folders.contains(&path) {
                 std::fs::remove_dir_all(path)?;
             }
         }
