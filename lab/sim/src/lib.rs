@@ -3,14 +3,18 @@
 
 mod cache;
 mod commit_log;
+pub mod compare;
 mod counters;
 mod geo_store;
 mod harness;
 mod job_queue;
+#[cfg(feature = "operator")]
 pub mod operator;
+mod plan;
 mod queue;
 pub mod raft;
 mod rate_limiter;
+mod registry;
 mod runs;
 mod seeds;
 mod trace;
@@ -20,6 +24,8 @@ pub use commit_log::CommitLog;
 pub use counters::Counters;
 pub use geo_store::GeoStore;
 pub use job_queue::JobQueue;
+pub use plan::Simulated;
 pub use rate_limiter::RateLimiter;
+pub use registry::simulate;
 pub use runs::{Count, Outcome, Report, Simulation, run_seed, run_seeds};
 pub use seeds::{Bug, Failure, for_each_seed};

@@ -10,6 +10,11 @@ pub const fn ms(milliseconds: u64) -> Time {
     milliseconds * 1000
 }
 
+/// A duration as [`Time`].
+pub const fn micros(duration: std::time::Duration) -> Time {
+    duration.as_micros() as Time
+}
+
 /// Events ordered by time, and by insertion order at equal times.
 #[derive(Debug)]
 pub struct Queue<E> {
@@ -44,6 +49,20 @@ impl<E> Queue<E> {
     /// Schedules an event `delay` from now.
     pub fn after(&mut self, delay: Time, event: E) {
         self.at(self.now + delay, event);
+    }
+
+    /// When the next event is due.
+    pub fn next_time(&self) -> Option<Time> {
+        self.events.first_key_value().map(|((time, _), _)| *time)
+    }
+
+    /// Takes the next event if it is due by `time`. Otherwise moves the clock to `time`.
+    pub fn next_until(&mut self, time: Time) -> Option<E> {
+        if self.next_time().is_some_and(|due| due <= time) {
+            return self.next();
+        }
+        self.now = time;
+        None
     }
 
     /// Takes the next event and moves the clock to it.

@@ -130,15 +130,17 @@ pub(crate) fn catch_failure<T>(
     print: bool,
     run: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    keep_panics_quiet();
     let _running = warn_if_slow(seed);
+    catch_panic(print, run).unwrap_or_else(|what| Err(Failure { seed, what }))
+}
+
+/// Returns the message and location of a panic, and prints them only with `print`.
+pub(crate) fn catch_panic<T>(print: bool, run: impl FnOnce() -> T) -> Result<T, String> {
+    keep_panics_quiet();
     QUIET.set(!print);
     let outcome = catch_unwind(AssertUnwindSafe(run));
     QUIET.set(false);
-    outcome.unwrap_or_else(|panic| {
-        let what = PANIC.take().unwrap_or_else(|| text(panic.as_ref()));
-        Err(Failure { seed, what })
-    })
+    outcome.map_err(|panic| PANIC.take().unwrap_or_else(|| text(panic.as_ref())))
 }
 
 /// Names a seed that may be in an endless loop, unless the result is dropped in time.

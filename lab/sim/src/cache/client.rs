@@ -103,6 +103,7 @@ impl World {
         let mut done = Some(());
         if let Kind::Write { appends } = op.kind {
             let write = self.kind.oracle.next_write(now + ttl);
+            self.kind.oracle.requests.insert(write, op.number);
             done = store.write(op.key, write, appends, ttl, now);
         }
         let barrier = node.on_executed(&mut store.data(now));

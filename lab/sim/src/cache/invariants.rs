@@ -10,7 +10,7 @@ use super::commands::Dataset;
 use super::op::{Kind, Op};
 use super::process::Owner;
 use super::state::World;
-use super::store::{KEYS, MEMORY, Value, expires, slot_of};
+use super::store::{KEYS, Value, expires, slot_of};
 
 pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
     (0..KEYS).filter(|key| state.slots.contains(slot_of(*key)))
@@ -30,7 +30,7 @@ impl World {
         };
         let usage = process.store.engine.memory_usage();
         assert!(
-            usage.used() <= MEMORY + MEMORY / 10,
+            usage.used() <= kind.parameters.memory + kind.parameters.memory / 10,
             "memory: n-{at} uses {usage:?} as {:?}",
             process.node.role()
         );

@@ -99,6 +99,7 @@ impl Kind for Cache {
             map: Arc::default(),
             clients: (0..parameters.clients).map(|_| Client::default()).collect(),
             oracle: Oracle::default(),
+            read_results: Default::default(),
             isolates_after_grant: false,
             parameters,
         };
@@ -152,6 +153,7 @@ impl Kind for Cache {
             Event::Propose { at, id, request } => world.group_request(at, id, request),
             Event::Client { client } => world.start_request(client),
             Event::Request { client, op, at } => world.request(client, op, at),
+            Event::Reply { op, reply, .. } if world.is_scripted() => world.on_plan_reply(op, reply),
             Event::Reply { client, op, reply } => world.on_reply(client, op, reply),
             Event::ClientTimeout { client, number } => world.on_client_timeout(client, number),
             Event::Scale => world.scale(),

@@ -24,6 +24,7 @@ mod op;
 mod operator;
 mod oracle;
 mod parameters;
+mod plan;
 mod process;
 mod state;
 mod store;

@@ -1,7 +1,7 @@
 //! The test oracle of the Cache simulation: the values that were written, and those that a read may
 //! return.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::op::{Kind, Op};
 use super::store::{KEYS, Value, WALL_SKEW, expires};
@@ -12,6 +12,8 @@ use crate::queue::{Time, ms};
 pub struct Oracle {
     /// Per write: its expiry time, if its key expires.
     expiries: Vec<Time>,
+    /// Per write: the number of its request.
+    pub requests: BTreeMap<u64, u64>,
     /// Every value that any node has stored for a key.
     written: BTreeSet<(u8, Value)>,
     /// Per key: the latest acknowledged write that must not be lost.

@@ -22,6 +22,8 @@ pub struct Parameters {
     /// The settings of every node.
     pub settings: Settings,
     pub dataset: Dataset,
+    /// A node's memory budget.
+    pub memory: u64,
     /// The initial numbers of shards and replicas.
     pub layout: Layout,
     /// The number of layout changes.
@@ -122,6 +124,7 @@ impl Parameters {
         Parameters {
             settings,
             dataset,
+            memory: MEMORY,
             layout,
             scales,
             max_shards,

@@ -66,6 +66,7 @@ impl World {
             store: Store::new(
                 id.incarnation,
                 self.kind.parameters.dataset,
+                self.kind.parameters.memory,
                 host.clock.wall(0),
             ),
             node: Node::new(id, endpoint, settings.clone(), clock),

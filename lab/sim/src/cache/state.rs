@@ -27,6 +27,8 @@ pub struct Cache {
     pub(super) map: Arc<ClusterMap>,
     pub(super) clients: Vec<Client>,
     pub(super) oracle: Oracle,
+    /// The results of a plan's reads that await their replies, by call.
+    pub(super) read_results: BTreeMap<u64, serde_json::Value>,
     /// The next lease grant is the last message between its controller and its primary.
     pub(super) isolates_after_grant: bool,
 }

@@ -15,12 +15,12 @@ use crate::trace::fingerprint;
 /// The number of keys. It exceeds the send window, so that writes overlap a snapshot.
 pub const KEYS: u8 = 32;
 /// Keys from this number on have a TTL.
-const FIRST_EXPIRING_KEY: u8 = 28;
+pub const FIRST_EXPIRING_KEY: u8 = 28;
 const REPLACE_LIST: &str =
     "redis.call('del', KEYS[1]) return redis.call('rpush', KEYS[1], ARGV[1])";
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
-/// A node's memory budget.
+/// A node's memory budget in a random seed.
 pub const MEMORY: u64 = 4 << 20;
 
 /// A summary of a key's value.
@@ -64,9 +64,9 @@ fn parse(command: &str) -> Request {
 }
 
 impl Store {
-    pub fn new(seed: u64, dataset: Dataset, wall_origin: Duration) -> Self {
+    pub fn new(seed: u64, dataset: Dataset, memory: u64, wall_origin: Duration) -> Self {
         let settings = Settings {
-            memory: MEMORY,
+            memory,
             jitter_percent: (seed % 2 * 30) as u8,
             // With tiny pieces, a few elements make a large collection.
             piece_bytes: match dataset {
@@ -153,17 +153,30 @@ impl Store {
         checksum
     }
 
-    /// Reads a key. Returns `None` if the slot is not served here.
-    pub fn read(&mut self, number: u8, now: Time) -> Option<Value> {
+    fn text(&mut self, number: u8, now: Time) -> Option<String> {
         let reply = match is_list(number) {
             true => self.run(&["LRANGE", &key(number), "0", "-1"], now)?,
             false => self.run(&["GET", &key(number)], now)?,
         };
-        let value: String = reply
-            .lines()
-            .filter(|line| !line.starts_with(['$', '*']))
-            .collect();
-        let value = Some(value).filter(|value| !value.is_empty());
+        Some(
+            reply
+                .lines()
+                .filter(|line| !line.starts_with(['$', '*']))
+                .collect(),
+        )
+    }
+
+    /// The numbers of the writes in a key's value. Empty if the slot is not served here.
+    pub fn writes(&mut self, number: u8, now: Time) -> Vec<u64> {
+        let text = self.text(number, now).unwrap_or_default();
+        text.split_terminator(';')
+            .map(|write| write.parse().expect("clients write numbers"))
+            .collect()
+    }
+
+    /// Reads a key. Returns `None` if the slot is not served here.
+    pub fn read(&mut self, number: u8, now: Time) -> Option<Value> {
+        let value = Some(self.text(number, now)?).filter(|value| !value.is_empty());
         Some(value.map_or_else(Value::default, |value| {
             let latest = value.trim_end_matches(';').rsplit(';').next();
             Value {

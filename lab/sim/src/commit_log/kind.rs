@@ -13,7 +13,7 @@ use super::state::{
     CommitLog, Event, FaultState, ISR_CHANGE, REBALANCE, RECORD_DELETION, REPLICA_COPY,
     TRANSACTION_END, TRUNCATION, World,
 };
-use super::{classic_group, groups, transactions};
+use super::{classic_group, groups, plan, transactions};
 use crate::harness::{
     Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis, Phase, metered,
 };
@@ -184,7 +184,7 @@ impl Kind for CommitLog {
     fn begin(world: &mut World) {
         // Non-voters may start after topics exist.
         for at in world.kind.parameters.voters()..world.nodes.len() {
-            if world.rng.bool() {
+            if world.rng.bool() && !world.is_scripted() {
                 world.nodes[at].is_wanted = false;
                 let delay = world.rng.u64(..ms(1500));
                 world.after(delay, Event::Join { at });
@@ -245,6 +245,11 @@ impl Kind for CommitLog {
                 frame,
                 may_be_late,
             } => world.handle_transaction_request(connection, at, frame, may_be_late),
+            Event::Response {
+                client: plan::FIRST_CONNECTION..,
+                frame,
+                ..
+            } => world.on_plan_response(frame),
             Event::Response {
                 client: connection @ transactions::state::FIRST_CONNECTION..,
                 frame,

@@ -34,6 +34,7 @@ mod liveness;
 mod metadata;
 mod oracle;
 mod parameters;
+mod plan;
 mod process;
 mod state;
 #[cfg(test)]

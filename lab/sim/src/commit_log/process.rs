@@ -196,7 +196,7 @@ impl World {
             .disk
             .sync_stalled_until
             .saturating_sub(self.now());
-        let delay = stall + self.rng.u64(100..1500);
+        let delay = stall + self.rng.u64(100..1500) + self.nodes[at].disk.begin_sync();
         self.after_on(delay, at, Event::Flushed { at, flushes });
     }
 

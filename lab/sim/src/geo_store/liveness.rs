@@ -82,7 +82,8 @@ impl World {
             }
         }
         let missing = self.check_values(&replicas);
-        if missing.is_none() {
+        // A plan's final reads still need the members.
+        if missing.is_none() && !self.is_scripted() {
             self.check_expiries(&replicas);
             members.iter().for_each(|at| self.kill(*at));
         }

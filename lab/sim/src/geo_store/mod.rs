@@ -22,6 +22,7 @@ mod machine;
 mod operator;
 mod oracle;
 mod parameters;
+mod plan;
 mod process;
 mod state;
 #[cfg(test)]

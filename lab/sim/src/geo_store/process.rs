@@ -113,6 +113,9 @@ impl World {
         }
         for effect in ready.effects {
             match effect {
+                Effect::Respond(id, result) if self.is_scripted() => {
+                    self.on_plan_response(id, result)
+                }
                 Effect::Respond(id, result) => self.on_response(at, id, result),
                 Effect::Send(to, message) => self.send_to(at, &to, message),
                 Effect::Conflict(conflict) => self.counters.add(conflict.kind.into()),

@@ -26,6 +26,8 @@ pub struct GeoStore {
     /// Every revision of the topology. A region that is not listed is `None`.
     pub(super) revisions: Vec<Vec<Option<Ring>>>,
     pub(super) clients: Vec<Client>,
+    /// The session token of each client of a plan.
+    pub(super) plan_sessions: BTreeMap<usize, Dependencies>,
     pub(super) keys: Vec<Key>,
     pub(super) expiring: ExpiringSets,
     /// The indexes of the keys that are being written.
@@ -186,6 +188,7 @@ impl GeoStore {
                 .collect(),
             active_keys: (0..parameters.active_keys).collect(),
             pending: BTreeMap::new(),
+            plan_sessions: BTreeMap::new(),
             history: Vec::new(),
             expiring: ExpiringSets::default(),
             dots_of: Vec::new(),

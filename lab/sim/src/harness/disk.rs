@@ -21,6 +21,10 @@ pub struct Disk {
     pub sync_stalled_until: Time,
     /// No I/O on the Raft member's state store and snapshots completes until this time.
     pub state_stalled_until: Time,
+    /// Added to the duration of every sync.
+    pub(super) sync_latency: Time,
+    /// The number of syncs so far.
+    pub(super) syncs: u64,
     /// The next sync of the Raft member fails.
     pub(super) sync_fails: bool,
 }
@@ -48,6 +52,12 @@ impl Disk {
         }
         self.raft.store.crash(rng);
         (self.sync_stalled_until, self.state_stalled_until) = (0, 0);
+    }
+
+    /// Counts a sync, and returns the delay that a plan's fault adds to it.
+    pub fn begin_sync(&mut self) -> Time {
+        self.syncs += 1;
+        self.sync_latency
     }
 
     /// Sets whether the Raft member's next sync fails.

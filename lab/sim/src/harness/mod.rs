@@ -19,6 +19,7 @@
 //! | bound background and repeated work | [`metered`], [`World::count_copy`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
 //! | run a controller on that group | [`MetadataKind`] |
+//! | run the chaos lab's plans | [`crate::plan::Target`], [`World::is_scripted`] |
 //!
 //! A run goes through the [`Phase`]s in order. A checker reports a safety violation by panicking.
 
@@ -28,10 +29,13 @@ mod clock;
 mod disk;
 mod group;
 mod guarantees;
+mod injector;
 mod nemesis;
 mod network;
 mod process;
 mod run;
+mod script;
+mod scripted_run;
 mod shape;
 #[cfg(test)]
 mod tests;
@@ -48,7 +52,9 @@ pub(crate) use group::controller::MetadataKind;
 pub(crate) use group::event::GroupEvent;
 pub(crate) use group::machine::Applied;
 pub(crate) use guarantees::Guarantee;
+pub(crate) use injector::ActiveFault;
 pub(crate) use network::FaultRates;
+pub(crate) use script::{Action, Call, Response};
 pub(crate) use shape::DataShape;
 pub(crate) use work::metered;
 pub(crate) use work_bounds::MAX_COPIES;

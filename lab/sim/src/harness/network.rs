@@ -47,6 +47,10 @@ pub(super) struct Link {
     pub(super) is_cut: bool,
     /// Messages wait until this time.
     pub(super) delayed_until: Time,
+    /// Added to the delay of every message.
+    pub(super) latency: Time,
+    /// The number of messages sent, including the lost ones.
+    pub(super) messages: u64,
     /// Per channel: the latest arrival time.
     pub(super) latest: [Time; 3],
     /// The same for messages that are in order.

@@ -28,7 +28,7 @@ impl<K: Kind> World<K> {
 
     pub(super) fn start_process(&mut self, at: usize) {
         let (now, node) = (self.queue.now(), &mut self.nodes[at]);
-        if node.process.is_some() || !node.is_wanted {
+        if node.process.is_some() || !node.is_wanted || node.is_held_down {
             return;
         }
         node.generation += 1;
@@ -129,7 +129,9 @@ impl<K: Kind> World<K> {
         if node.is_paused() {
             return node.backlog.push(event);
         }
+        node.events += 1;
         match event {
+            ProcessEvent::Call(handler, call) => handler(self, at, call),
             ProcessEvent::Wake(time) => {
                 if node.wake_at.take_if(|due| *due == time).is_some() {
                     K::wake(self, at);

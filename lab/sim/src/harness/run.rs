@@ -8,7 +8,7 @@ use super::group::state::Group;
 use super::network::Network;
 use super::shape::DataShape;
 use super::work::Work;
-use super::world::{Event, Kind, Nemesis, Node, Phase, World};
+use super::world::{Config, Event, Kind, Nemesis, Node, Phase, World};
 use crate::counters::Counters;
 use crate::queue::{Queue, Time, ms};
 use crate::runs::{Outcome, Simulation};
@@ -26,6 +26,16 @@ impl<K: Kind> World<K> {
         let mut rng = Rng::with_seed(seed);
         let shape = DataShape::draw(&mut rng);
         let (kind, config) = K::new(shape, &mut rng);
+        Self::with(kind, config, shape, rng, print)
+    }
+
+    pub(super) fn with(
+        kind: K,
+        config: Config<K>,
+        shape: DataShape,
+        mut rng: Rng,
+        print: bool,
+    ) -> Self {
         let mut trace = Trace::new(print);
         let description = format!("{shape:?} {}", config.description);
         trace.event(0, &[fingerprint(description.as_bytes())], || description);
@@ -46,19 +56,24 @@ impl<K: Kind> World<K> {
             recovery_timeout: config.recovery_timeout,
             shape,
             aim: Aim::draw(K::OPERATIONS, &mut rng),
+            script: None,
             work: Work::new(),
             pending_audits: Vec::new(),
             rng,
         }
     }
 
-    /// Runs to the end. Panics if a property is violated.
-    pub(super) fn run(mut self) -> Outcome<Counters> {
-        K::begin(&mut self);
+    pub(super) fn begin(&mut self) {
+        K::begin(self);
         for at in 0..self.nodes.len() {
             let delay = self.rng.u64(..ms(20));
             self.start_after(delay, at);
         }
+    }
+
+    /// Runs to the end. Panics if a property is violated.
+    pub(super) fn run(mut self) -> Outcome<Counters> {
+        self.begin();
         let Nemesis {
             start, duration, ..
         } = self.nemesis;
@@ -78,7 +93,7 @@ impl<K: Kind> World<K> {
         }
     }
 
-    fn run_audits(&mut self) {
+    pub(super) fn run_audits(&mut self) {
         if self.rng.u32(..AUDIT_INTERVAL) == 0 {
             self.pending_audits.push(self.rng.usize(..self.nodes.len()));
         }
@@ -90,7 +105,7 @@ impl<K: Kind> World<K> {
         }
     }
 
-    fn dispatch(&mut self, event: Event<K>) {
+    pub(super) fn dispatch(&mut self, event: Event<K>) {
         match event {
             Event::Process {
                 at,
@@ -135,7 +150,7 @@ impl<K: Kind> World<K> {
         self.queue.after(CHECK_INTERVAL, Event::Check);
     }
 
-    fn enter_phase(&mut self, phase: Phase) {
+    pub fn enter_phase(&mut self, phase: Phase) {
         let now = self.now();
         self.trace
             .event(now, &[103, phase as u64], || format!("-- {phase:?}"));

@@ -12,6 +12,12 @@ pub struct DataShape {
 }
 
 impl DataShape {
+    /// Small and uniform.
+    pub const PLAIN: Self = Self {
+        is_large: false,
+        is_skewed: false,
+    };
+
     pub(super) fn draw(rng: &mut Rng) -> Self {
         Self {
             is_large: rng.u8(..10) == 0,

@@ -36,6 +36,7 @@ impl<K: Kind> World<K> {
             self.schedule(now + 1, to, None, event(message));
             return true;
         }
+        self.network.links[from][to].messages += 1;
         let rates = match self.network.has_message_faults {
             true => self.network.rates[channel as usize],
             false => FaultRates::default(),
@@ -67,6 +68,7 @@ impl<K: Kind> World<K> {
         let departure = self.now().max(self.network.links[from][to].delayed_until);
         let mut arrival = departure + 200 + self.rng.u64(..2000);
         let (link, channel) = (&mut self.network.links[from][to], channel as usize);
+        arrival += link.latency;
         if self.rng.u64(..1000) < rates.delay {
             arrival += self.rng.u64(..ms(400));
         } else if is_ordered {

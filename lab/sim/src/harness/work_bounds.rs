@@ -14,7 +14,8 @@ impl<K: Kind> World<K> {
 
     /// Counts an item of replicated data that is sent to a node, and fails the seed above [`MAX_COPIES`].
     pub fn count_copy(&mut self, to: usize, what: &'static str, item: u64) {
-        if self.is_catching_up() {
+        // The bound is calibrated for the load of random seeds.
+        if self.is_catching_up() && !self.is_scripted() {
             let copies = self
                 .work
                 .copies

@@ -14,6 +14,7 @@ use super::group::event::{GroupEvent, MemberEvent};
 use super::group::state::{Group, Member};
 use super::guarantees::Guarantee;
 use super::network::{FaultRates, Network};
+use super::script::{Call, Script};
 use super::shape::DataShape;
 use super::work::Work;
 use crate::counters::Counters;
@@ -182,8 +183,12 @@ pub(super) enum ProcessEvent<K: Kind> {
         message: K::Message,
     },
     Member(MemberEvent),
+    Call(CallHandler<K>, Call),
     Kind(K::Event),
 }
+
+/// Handles a plan's call at a node.
+pub(crate) type CallHandler<K> = fn(&mut World<K>, usize, Call);
 
 /// The whole state of a run.
 pub(crate) struct World<K: Kind> {
@@ -203,6 +208,7 @@ pub(crate) struct World<K: Kind> {
     pub(super) group: Option<Group>,
     pub(super) max_wall_offset: Time,
     pub(super) aim: Aim,
+    pub(super) script: Option<Script>,
     pub(super) work: Work,
     /// The nodes to audit after the current event.
     pub(super) pending_audits: Vec<usize>,
@@ -265,6 +271,10 @@ pub(crate) struct Node<K: Kind> {
     pub process: Option<K::Process>,
     /// The Raft member inside the process.
     pub member: Option<Member>,
+    /// A plan's fault keeps the process from starting.
+    pub(super) is_held_down: bool,
+    /// The number of events that its processes have handled.
+    pub(super) events: u64,
     pub(super) paused_until: Time,
     /// The events that arrived during the current pause, in order.
     pub(super) backlog: Vec<ProcessEvent<K>>,
@@ -281,6 +291,8 @@ impl<K: Kind> Node<K> {
             generation: 0,
             process: None,
             member: None,
+            is_held_down: false,
+            events: 0,
             paused_until: 0,
             backlog: Vec::new(),
             wake_at: None,

@@ -152,7 +152,9 @@ impl Kind for JobQueue {
     }
 
     fn begin(world: &mut World) {
-        world.after(ms(200), Event::ClientStep);
+        if !world.is_scripted() {
+            world.after(ms(200), Event::ClientStep);
+        }
     }
 
     fn start(world: &mut World, at: usize) -> Process {
@@ -297,6 +299,7 @@ impl MetadataKind for JobQueue {
             Output::Reply(ReplyTo::Submission(index), result) => {
                 world.on_submission_reply(index, result)
             }
+            Output::Reply(ReplyTo::Plan(id), result) => world.on_plan_reply(id, result),
             Output::Load => {
                 world.in_progress(TAKEOVER, [at, at]);
                 let view = read_state(&world.nodes[at].disk.raft.store, GROUP)

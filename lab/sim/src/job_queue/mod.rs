@@ -17,6 +17,7 @@ mod kind;
 mod level_1;
 mod limits;
 mod oracle;
+mod plan;
 mod state;
 mod worker;
 

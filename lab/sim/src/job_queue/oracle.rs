@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::jiff::Timestamp;
+use jiff::Timestamp;
 use prost::Message;
 use quorate_job_queue_core::job::{Job, JobState};
 use quorate_job_queue_core::proto::write::Operation;
@@ -29,6 +29,8 @@ pub(super) struct Oracle {
     started: BTreeSet<ProcessId>,
     /// When the lease of each job and attempt began, in Unix milliseconds.
     leased_at: BTreeMap<(u64, u64), u64>,
+    /// The usage records, oldest first.
+    pub usage: Vec<Value>,
     billed: BTreeSet<(u64, u64)>,
     log_lines: BTreeSet<Vec<u8>>,
 }
@@ -115,6 +117,7 @@ impl Oracle {
     }
 
     fn on_usage(&mut self, record: &Value, counters: &mut Counters) {
+        self.usage.push(record.clone());
         let key = record["job"]
             .as_u64()
             .zip(record["attempt"].as_u64())
@@ -245,7 +248,14 @@ impl Oracle {
                 key.2
             );
         };
-        let limit = |share: &Share| share.quota.get("cpu") + share.borrowing_limit.get("cpu");
+        let limit = |share: &Share| {
+            let amounts = [&share.quota, &share.borrowing_limit].map(|it| it.0.get("cpu").copied());
+            amounts
+                .into_iter()
+                .flatten()
+                .reduce(u64::saturating_add)
+                .unwrap_or(u64::MAX)
+        };
         for (job, rank) in self.jobs.values().flat_map(|job| {
             job.lease
                 .iter()
@@ -258,7 +268,13 @@ impl Oracle {
             charge(
                 ("quota", &job.tenant, &job.spec.queue),
                 cpu,
-                limit(&tenant.queues[usize::from(job.spec.queue == "y")]),
+                limit(
+                    tenant
+                        .queues
+                        .iter()
+                        .find(|it| it.name == job.spec.queue)
+                        .expect("the queue exists"),
+                ),
             );
             charge(
                 ("capacity", &rank.node, "cpu"),

@@ -81,6 +81,7 @@ pub(super) type CallId = (u64, u64);
 pub(crate) enum ReplyTo {
     Agent(usize, CallId),
     Submission(usize),
+    Plan(u64),
     Ignored,
 }
 

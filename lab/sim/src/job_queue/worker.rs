@@ -153,6 +153,14 @@ impl World {
             used <= self.kind.policy.worker_pools[0].capacity.get("cpu"),
             "capacity: n-{at} runs {used} millicores"
         );
+        if self.is_scripted() {
+            // Working off a backlog is progress, so restart the liveness timer.
+            if self.phase == Phase::Draining {
+                self.phase_since = self.now();
+            }
+            let duration = self.rng.u64(..ms(100));
+            return self.after_on(duration, at, Event::Exit(at, id, 0));
+        }
         let longest = if self.phase == Phase::Faults {
             [50, 600, 600, 6000][self.rng.usize(..4)]
         } else {

@@ -27,6 +27,7 @@ mod observer;
 mod oracle;
 mod parameters;
 mod partial_partition;
+mod plan;
 mod raft_cluster;
 mod state;
 #[cfg(test)]

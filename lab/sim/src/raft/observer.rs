@@ -217,6 +217,7 @@ impl World {
             }
             Requester::Admin => self.on_admin_reply(correlation_id, reply),
             Requester::Nemesis => self.on_nemesis_reply(reply),
+            Requester::Plan(call) => self.on_plan_reply(slot, call, reply),
             Requester::Burst => {}
         }
     }

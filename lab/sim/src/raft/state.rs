@@ -10,6 +10,7 @@ use super::parameters::{GrayFailure, MAX_MEMBERS, Parameters};
 use super::raft_cluster::model::KvModel;
 use super::raft_cluster::state::{Client, Op};
 use super::wal_model::WalModel;
+use crate::harness::Call;
 use crate::queue::Time;
 
 pub(super) type World = crate::harness::World<Raft>;
@@ -75,6 +76,7 @@ pub(super) enum Requester {
     Admin,
     Nemesis,
     Burst,
+    Plan(Call),
 }
 
 /// A request pending at a member.

@@ -111,6 +111,7 @@ impl Kind for RateLimiter {
             shard_keys: BTreeSet::new(),
             oracle: Oracle::new(parameters.is_exact(), parameters.has_room()),
             last_number: 0,
+            plan_limits: Vec::new(),
             full_restart: FullRestart::default(),
             last_fallback_at: 0,
             evict_during_read: None,
@@ -129,7 +130,9 @@ impl Kind for RateLimiter {
     }
 
     fn begin(world: &mut World) {
-        world.after(BEGIN, Event::StartClients);
+        if !world.is_scripted() {
+            world.after(BEGIN, Event::StartClients);
+        }
     }
 
     fn start(world: &mut World, at: usize) -> Process {
@@ -315,14 +318,18 @@ impl World {
             self.check_single_owner(*shard_key);
         }
         if self.has_joined(at) {
-            let request = Request { ops, begun: now };
+            let request = Request {
+                ops,
+                begun: now,
+                call: None,
+            };
             self.after_on(0, at, Event::Request { at, request });
         }
         let pause = self.rng.u64(..2 * self.kind.parameters.think_time);
         self.after(pause, Event::Client);
     }
 
-    fn has_joined(&self, at: usize) -> bool {
+    pub(super) fn has_joined(&self, at: usize) -> bool {
         let process = self.nodes[at].process.as_ref();
         process.is_some_and(|it| it.membership.has_joined())
     }

@@ -52,19 +52,15 @@ impl World {
         let owner = owner.map(str::to_owned);
         if owner.as_ref() == Some(&process.id().name) {
             return match self.decide_as_owner(at, ops, DecisionMode::Decide, None) {
-                Ok(_) => {}
+                Ok(results) => self.answer(&request, &results),
                 Err(_) => self.retry(at, request),
             };
         }
         let Some(owner) = owner else {
-            self.fall_back(at, ops, DecisionMode::Decide);
-            return;
+            return self.decide_by_fallback(at, &request);
         };
         if sharing == Sharing::Lease
-            && process
-                .leases
-                .spend(ops, DecisionMode::Decide, time)
-                .is_some()
+            && let Some(results) = process.leases.spend(ops, DecisionMode::Decide, time)
         {
             for op in ops {
                 let number = process.lease_numbers.get(&op.key).copied();
@@ -72,7 +68,7 @@ impl World {
                 self.counters.add("allowed from a lease");
                 self.kind.oracle.on_lease_spent(number, op, now);
             }
-            return;
+            return self.answer(&request, &results);
         }
         let version = process.ownership().ring().map_or(0, |ring| ring.version);
         let forwarded = DecideRequest {
@@ -100,8 +96,7 @@ impl World {
 
     fn retry(&mut self, at: usize, request: Request) {
         if request.begun + REQUEST_TIMEOUT < self.now() {
-            self.fall_back(at, &request.ops, DecisionMode::Decide);
-            return;
+            return self.decide_by_fallback(at, &request);
         }
         self.counters.add("retried during a handover");
         self.after_on(RETRY_INTERVAL, at, Event::Request { at, request });
@@ -115,7 +110,7 @@ impl World {
         if let Some(part) = process.forwarded_groups.remove(&number) {
             self.fall_back_group(at, part);
         } else if let Some(request) = process.forwarded.remove(&number) {
-            self.fall_back(at, &request.ops, DecisionMode::Decide);
+            self.decide_by_fallback(at, &request);
         }
     }
 
@@ -216,7 +211,7 @@ impl World {
             .iter()
             .for_each(|it| self.kind.oracle.losses.check_doubt(it));
         let ring = process.ownership().ring().cloned().unwrap_or_default();
-        for (op, op_result) in ops.iter().zip(found).filter(|(_, it)| it.is_within_limit) {
+        for (op, op_result) in ops.iter().zip(&found).filter(|(_, it)| it.is_within_limit) {
             let has_heard = op_result.source != Source::LocalFallback;
             if !has_heard && op.on_partition == OnPartition::Allow {
                 continue;
@@ -234,6 +229,12 @@ impl World {
                 format!("{} allows a request by gossip", id.name)
             });
         }
+        self.answer(request, &found);
+    }
+
+    fn decide_by_fallback(&mut self, at: usize, request: &Request) {
+        let results = self.fall_back(at, &request.ops, DecisionMode::Decide);
+        self.answer(request, &results);
     }
 
     pub(super) fn fall_back(
@@ -522,15 +523,16 @@ impl World {
         let Some(request) = process.forwarded.remove(&response.number) else {
             return;
         };
-        if response.results.is_err() {
+        let Ok(results) = response.results else {
             return self.retry(at, request);
-        }
+        };
         let leased = request.ops.iter();
         let leased = leased.filter(|it| it.sharing == Sharing::Lease);
         let lease_requests: Vec<LeaseRequest> = leased
             .flat_map(|op| process.leases.on_miss(op, time))
             .collect();
         self.send_lease_requests(at, lease_requests);
+        self.answer(&request, &results);
     }
 
     fn send_lease_requests(&mut self, at: usize, lease_requests: Vec<LeaseRequest>) {

@@ -24,6 +24,7 @@ mod member;
 mod membership;
 mod oracle;
 mod parameters;
+mod plan;
 mod process;
 mod reservations;
 mod state;

@@ -21,6 +21,8 @@ pub type ReplyTo = (usize, u64);
 pub struct Request {
     pub ops: Vec<CounterOp>,
     pub begun: Time,
+    /// The ID of a plan's call.
+    pub call: Option<u64>,
 }
 
 /// A two-phase request in progress.

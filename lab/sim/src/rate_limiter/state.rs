@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_rate_limiter_core::ring::{ForwardedResponse, Ring};
-use quorate_rate_limiter_core::{CounterOp, Rules};
+use quorate_rate_limiter_core::{CounterOp, Rule, Rules};
 
 use super::oracle::{Oracle, UsageInFlight};
 use super::parameters::Parameters;
@@ -23,6 +23,8 @@ pub(super) type World = crate::harness::World<RateLimiter>;
 pub struct RateLimiter {
     pub(super) parameters: Parameters,
     pub(super) rules: Rules,
+    /// Each rule of a plan, with its limit as the `rate` checker reads it.
+    pub(super) plan_limits: Vec<(Rule, serde_json::Value)>,
     /// The committed ring.
     pub(super) ring: Ring,
     /// The shard keys of the first counters.

@@ -36,6 +36,13 @@ impl<K: Kind> World<K> {
         leader.map(|(at, _)| at)
     }
 
+    /// Whether the kind has a group that lacks a leader, or that is still being formed.
+    pub(in crate::harness) fn is_group_incomplete(&self) -> bool {
+        self.group
+            .as_ref()
+            .is_some_and(|group| group.admin.is_scheduled || self.group_leader().is_none())
+    }
+
     /// The peer address of a node's member.
     pub fn member_address(&self, at: usize) -> MemberAddress {
         let name = &self.nodes[at].name;

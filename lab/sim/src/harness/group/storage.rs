@@ -52,9 +52,10 @@ impl<K: Kind> World<K> {
         K::on_group_event(self, at, GroupEvent::SyncStarted(writes.len()));
     }
 
-    fn sync_delay(&mut self, at: usize) -> Time {
+    /// Draws the duration of an fsync that begins now.
+    pub fn sync_delay(&mut self, at: usize) -> Time {
         if self.now() >= self.nodes[at].disk.slow_until {
-            return 100 + self.rng.u64(..2500);
+            return 100 + self.rng.u64(..2500) + self.nodes[at].disk.begin_sync();
         }
         if self.rng.u8(..6) > 0 {
             return ms(self.rng.u64(5..60));

@@ -1,0 +1,53 @@
+//! The requests of a scripted run, in which a plan of the chaos lab chooses the load and the faults.
+
+use std::collections::BTreeMap;
+
+use quorate_lab_plan::Workload;
+use serde_json::Value;
+
+/// A request of one of the plan's clients.
+#[derive(Clone, Copy, Debug)]
+pub struct Call {
+    /// Unique and positive. It is also the value, element or record that the call writes.
+    pub id: u64,
+    pub process: usize,
+    pub key: u64,
+    pub action: Action,
+    /// Whether it is a read after the load.
+    pub is_final: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Read,
+    Write,
+    Cas { expected: u64 },
+    Add,
+    ReadSet,
+    Increment,
+    ReadCounter,
+    Send,
+    Poll { offset: i64 },
+    Submit,
+    ReadJobs,
+    Take,
+}
+
+#[derive(Debug)]
+pub enum Response {
+    Ok(Value),
+    /// The call had no effect.
+    Fail(String),
+    /// The call may take effect.
+    Info(String),
+    /// The call had no effect, and the client repeats it at the key's owner.
+    Moved,
+}
+
+pub struct Script {
+    pub workload: Workload,
+    /// The calls that clients wait for, by ID.
+    pub calls: BTreeMap<u64, Call>,
+    /// The responses of the current event.
+    pub responses: Vec<(u64, Response)>,
+}
