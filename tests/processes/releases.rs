@@ -182,9 +182,8 @@ fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
         let secret = up.get("secret", "demo-job-tenant-default")?;
         Ok(JobWorkload {
             token: job_queue::Client::new(&up.endpoints("jobqueue", NAME)?[0], &secret)?.token,
-            command: vec!["true".into()],
-            max_processes: None,
-            pause: 10 * CLIENT_PAUSE,
+            quota_cpus: None,
+            pause: 5 * CLIENT_PAUSE,
         })
     })
 }

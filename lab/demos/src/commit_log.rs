@@ -3,7 +3,6 @@
 mod compaction;
 mod consumer;
 mod exactly_once;
-mod failover;
 mod groups;
 mod load;
 mod rebalance;
@@ -12,17 +11,17 @@ mod topic;
 
 use serde_json::{Value, json};
 
-use super::harness::{Demo, Kind, manifest};
+use super::harness::{Demo, Kind, PlanDemo, manifest};
 
 pub(super) const KIND: Kind = Kind {
     name: "commitlog",
+    plans: &[PlanDemo {
+        name: "failover",
+        about: "leaders are killed, paused and terminated: followers take over, and no record is lost or duplicated",
+        plan: "commit-log-failover",
+        brief_seconds: 14,
+    }],
     demos: &[
-        Demo {
-            name: "failover",
-            about: "leaders are killed, paused and terminated: followers take over, and no record is lost or duplicated",
-            resource,
-            show: |harness| Box::pin(failover::show(harness)),
-        },
         Demo {
             name: "groups",
             about: "consumers join, leave and crash under load: the group rebalances, and no record is skipped",

@@ -30,7 +30,29 @@ const START_FAILURE_GRACE: Duration = Duration::from_secs(5);
 pub(crate) struct Kind {
     /// The kind's name on the command line.
     pub name: &'static str,
+    pub plans: &'static [PlanDemo],
     pub demos: &'static [Demo],
+}
+
+impl Kind {
+    /// The name and description of each demo.
+    pub fn entries(&self) -> impl Iterator<Item = [&'static str; 2]> {
+        let plans = self.plans.iter().map(|demo| [demo.name, demo.about]);
+        plans.chain(self.demos.iter().map(|demo| [demo.name, demo.about]))
+    }
+}
+
+/// A demo that runs a built-in plan of the chaos lab.
+#[derive(Debug)]
+pub struct PlanDemo {
+    /// A word or two, with hyphens.
+    pub name: &'static str,
+    /// A one-line description.
+    pub about: &'static str,
+    /// The plan's name in `examples/lab`.
+    pub plan: &'static str,
+    /// Replaces the plan's duration with `--brief`. It must cover one turn of each nemesis.
+    pub brief_seconds: u64,
 }
 
 #[derive(Debug)]

@@ -7,11 +7,17 @@ mod sharing;
 
 use serde_json::json;
 
-use super::harness::{Demo, Kind};
+use super::harness::{Demo, Kind, PlanDemo};
 use cluster::resource;
 
 pub(super) const KIND: Kind = Kind {
     name: "jobqueue",
+    plans: &[PlanDemo {
+        name: "failover",
+        about: "the leading scheduler and a worker are killed, and every job succeeds",
+        plan: "job-queue-failover",
+        brief_seconds: 9,
+    }],
     demos: &[
         Demo {
             name: "tenants",
@@ -60,12 +66,6 @@ pub(super) const KIND: Kind = Kind {
                 )
             },
             show: |harness| Box::pin(operations::autoscaling(harness)),
-        },
-        Demo {
-            name: "failover",
-            about: "the leading scheduler and a worker are killed, and every job succeeds",
-            resource: || resource(json!({ "replicas": 3 })),
-            show: |harness| Box::pin(operations::failover(harness)),
         },
         Demo {
             name: "leaderless",

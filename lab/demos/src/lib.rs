@@ -18,6 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use cache::KIND as CACHES;
 use commit_log::KIND as LOGS;
 use geo_store::KIND as GEO_STORES;
+pub use harness::PlanDemo;
 use harness::{Demo, Harness, Kind};
 use job_queue::KIND as JOB_QUEUES;
 use rate_limiter::KIND as RATE_LIMITERS;
@@ -40,13 +41,20 @@ pub fn list(kind_name: Option<&str>) -> anyhow::Result<Vec<Vec<String>>> {
     })
 }
 
-/// Runs a demo, and fails unless all its assertions hold. The current executable must be `quorate`,
-/// because it also launches the members.
+/// The demo of this name and its title, if it is a plan. The caller runs it with `quorate lab`.
+pub fn plan(kind_name: &str, name: &str) -> anyhow::Result<Option<(&'static PlanDemo, String)>> {
+    let kind = kind(kind_name)?;
+    let demo = kind.plans.iter().find(|demo| demo.name == name);
+    Ok(demo.map(|demo| (demo, format!("{} {name}: {}", kind.name, demo.about))))
+}
+
+/// Runs a demo that is not a [`plan`], and fails unless all its assertions hold. The current
+/// executable must be `quorate`, because it also launches the members.
 pub async fn run(kind_name: &str, name: &str, images: Images, brief: bool) -> anyhow::Result<()> {
     let kind = kind(kind_name)?;
     let mut all = kind.demos.iter();
     let demonstration = all.find(|one| one.name == name).with_context(|| {
-        let names: Vec<_> = kind.demos.iter().map(|one| one.name).collect();
+        let names: Vec<_> = kind.entries().map(|[name, _]| name).collect();
         format!(
             "{} has no demo {name}; choose one of {}",
             kind.name,
@@ -71,8 +79,8 @@ fn kind(name: &str) -> anyhow::Result<&'static Kind> {
 
 fn table(kinds: &[&Kind]) -> Vec<Vec<String>> {
     let rows = kinds.iter().flat_map(|kind| {
-        let kind_demos = kind.demos.iter();
-        kind_demos.map(|one| [kind.name, one.name, one.about].map(str::to_owned).to_vec())
+        kind.entries()
+            .map(|[name, about]| [kind.name, name, about].map(str::to_owned).to_vec())
     });
     let head = ["KIND", "NAME", "DESCRIPTION"].map(str::to_owned).to_vec();
     std::iter::once(head).chain(rows).collect()
@@ -132,8 +140,15 @@ mod tests {
     fn every_demo_has_a_unique_name_and_a_resource_of_its_kind() {
         for listed in KINDS {
             assert_eq!(kind(listed.name).unwrap().name, listed.name);
-            let names = listed.demos.iter().map(|one| one.name);
-            assert_eq!(names.collect::<BTreeSet<_>>().len(), listed.demos.len());
+            let names = listed.entries().map(|[name, _]| name);
+            assert_eq!(
+                names.collect::<BTreeSet<_>>().len(),
+                listed.entries().count()
+            );
+            for demo in listed.plans {
+                let file = format!("../../examples/lab/{}.yaml", demo.plan);
+                assert!(std::fs::exists(&file).unwrap(), "{file}");
+            }
             for one in listed.demos {
                 let resource_type = resource_types().of_object(&(one.resource)()).unwrap();
                 assert_eq!(resource_type.singular, listed.name, "{}", one.name);

@@ -2,16 +2,21 @@
 
 mod client;
 mod global;
-mod handover;
 mod partition;
 mod shaping;
 mod spec;
 mod tenants;
 
-use super::harness::{Demo, Kind};
+use super::harness::{Demo, Kind, PlanDemo};
 
 pub(super) const KIND: Kind = Kind {
     name: "ratelimiter",
+    plans: &[PlanDemo {
+        name: "handover",
+        about: "members restart one at a time under load, and no counter is reset",
+        plan: "rate-limiter-handover",
+        brief_seconds: 6,
+    }],
     demos: &[
         Demo {
             name: "global",
@@ -36,12 +41,6 @@ pub(super) const KIND: Kind = Kind {
             about: "a leaky bucket delays a burst of requests, so that they proceed at an even rate",
             resource: shaping::resource,
             show: |harness| Box::pin(shaping::show(harness)),
-        },
-        Demo {
-            name: "handover",
-            about: "members restart one at a time under load, and no counter is reset",
-            resource: handover::resource,
-            show: |harness| Box::pin(handover::show(harness)),
         },
     ],
 };

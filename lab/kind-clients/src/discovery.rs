@@ -31,7 +31,7 @@ pub async fn endpoints(access: &Access) -> Result<Endpoints> {
 }
 
 /// Dials the pods of one resource through the API server.
-pub(crate) struct PortForwards {
+pub struct PortForwards {
     access: Access,
     /// The pods with a client port when the command started, the Ready ones first.
     members: Vec<Member>,
@@ -39,7 +39,7 @@ pub(crate) struct PortForwards {
 
 impl PortForwards {
     /// `None` under `quorate up`, where members are reached directly.
-    pub(crate) async fn of(access: &Access) -> Result<Option<Self>> {
+    pub async fn of(access: &Access) -> Result<Option<Self>> {
         if access.client().kube().is_none() {
             return Ok(None);
         }
@@ -52,7 +52,7 @@ impl PortForwards {
     }
 
     /// `POD:PORT` of each member. Unlike its IP address, a pod's name outlasts its deletion.
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = String> {
+    pub fn addresses(&self) -> impl Iterator<Item = String> {
         let members = self.members.iter();
         members.filter_map(|member| Some(format!("{}:{}", member.name, member.port("client")?)))
     }

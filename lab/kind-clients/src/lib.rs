@@ -6,5 +6,6 @@ pub mod commit_log;
 pub mod discovery;
 pub mod job_queue;
 pub mod raft_cluster;
+pub mod redactor;
 pub mod status;
 pub mod table;

@@ -168,9 +168,8 @@ fn check_removed_tenant(demo: &Resource) -> Result<()> {
 fn with_load(demo: Resource) -> Result<KindFixture> {
     let workload = JobWorkload {
         token: client(&demo, "default")?.token,
-        command: ["sh", "-c", "echo hi"].map(String::from).into(),
-        max_processes: None,
-        pause: Duration::from_millis(300),
+        quota_cpus: None,
+        pause: Duration::from_millis(100),
     };
     let hooks = KindHooks {
         program: None,

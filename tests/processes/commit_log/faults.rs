@@ -1,11 +1,11 @@
-//! Tests CommitLog brokers under pauses, network partitions, full disks, power loss and corrupt segments.
+//! Tests CommitLog brokers under full disks, power loss and corrupt segments.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::commit_log::TOPIC;
-use quorate_testkit::{Crash, CrashFs, Expect, Load, NetworkPartition, condition, signal};
+use quorate_testkit::{Crash, CrashFs, Expect, Load, condition, signal};
 use rustix::process::Signal;
 
 use super::brokers::BROKERS;
@@ -24,50 +24,10 @@ impl Log {
         Ok((load, addresses))
     }
 
-    /// Waits until another broker reports a new leader.
-    fn wait_new_leader(&self, old: i64) -> Result<()> {
-        let other = self.broker((old + 1) % BROKERS as i64)?.address;
-        self.up.wait("a new leader is elected", DEADLINE, || {
-            let (leader, _) = self.partition(&format!("{other}:9092"))?;
-            Ok(leader >= 0 && leader != old)
-        })
-    }
-
     fn wait_healthy(&self, addresses: &str) -> Result<()> {
         self.wait_in_sync(addresses)?;
         self.up.wait_ready(KIND, "demo", DEADLINE)
     }
-}
-
-#[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
-fn records_survive_a_paused_or_partitioned_leader() -> Result<()> {
-    let _lock = lock_machine();
-    let log = Log::start_cluster(tempfile::tempdir()?)?;
-    let (load, addresses) = log.loaded()?;
-    let leader = log.wait_in_sync(&addresses)?;
-    load.measure_fault("leader stopped", Expect::Service, || {
-        let pid = log.broker(leader)?.pid;
-        signal(pid, Signal::STOP)?;
-        let served = log
-            .wait_new_leader(leader)
-            .and_then(|()| load.wait_served_during_fault());
-        signal(pid, Signal::CONT)?;
-        served?;
-        log.wait_healthy(&addresses)
-    })?;
-    let leader = log.wait_in_sync(&addresses)?;
-    load.measure_fault("leader cut off from the others", Expect::Service, || {
-        let own = log.broker(leader)?.address;
-        let all = log.up.members()?.into_iter().map(|member| member.address);
-        let cut =
-            NetworkPartition::between(own, &all.filter(|one| *one != own).collect::<Vec<_>>())?;
-        log.wait_new_leader(leader)?;
-        load.wait_served_during_fault()?;
-        cut.heal()?;
-        log.wait_healthy(&addresses)
-    })?;
-    log.verify(load)
 }
 
 #[test]

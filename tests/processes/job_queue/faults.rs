@@ -1,11 +1,11 @@
 //! A JobQueue under load, while schedulers and workers fail and the resource changes.
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::{Crash, CrashFs, Expect, NetworkPartition, signal};
+use quorate_testkit::{Expect, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::queue::{DEADLINE, Queue};
+use super::queue::Queue;
 use crate::test_lock::lock_machine;
 
 fn spec() -> Value {
@@ -47,43 +47,6 @@ fn no_job_is_lost_or_runs_twice_when_members_are_killed_or_paused() -> Result<()
             }
         })?;
     }
-    load.finish(&queue.endpoints()?)
-}
-
-#[test]
-#[ignore = "takes a minute: make soak PART=processes"]
-fn jobs_survive_partitions_a_paused_leader_and_a_power_loss() -> Result<()> {
-    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
-    let disk = CrashFs::mount(&folder.path().join("state/volumes"), 4 << 30)?;
-    let queue = Queue::start(folder.path(), &spec(), &[])?;
-    let load = queue.load()?;
-    for (fault, member) in [
-        ("the leader is cut off", queue.leader()?),
-        ("a worker is cut off", queue.member("demo-job-worker-0")?),
-    ] {
-        let others: Vec<_> = queue
-            .up
-            .members()?
-            .iter()
-            .map(|it| it.address)
-            .filter(|it| *it != member.address)
-            .collect();
-        load.measure_fault(fault, Expect::Service, || {
-            let partition = NetworkPartition::between(member.address, &others)?;
-            load.wait_acknowledged(500)?;
-            partition.heal()
-        })?;
-    }
-    let leader = queue.leader()?;
-    load.measure_fault("the leader is paused", Expect::Service, || {
-        signal(leader.pid, Signal::STOP)?;
-        load.wait_acknowledged(200)?;
-        signal(leader.pid, Signal::CONT)
-    })?;
-    load.measure_fault("all members lose power", Expect::Outage, || {
-        queue.up.lose_power(&disk, Crash::Lose, DEADLINE).map(drop)
-    })?;
-    queue.wait_ready()?;
     load.finish(&queue.endpoints()?)
 }
 

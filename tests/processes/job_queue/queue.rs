@@ -127,11 +127,9 @@ impl Queue {
 
     /// Starts the workload as the tenant `load`, whose quota is 3 CPUs.
     pub fn load(&self) -> Result<Load> {
-        let command = vec!["sh".into(), "-c".into(), self.exclusive("sleep 0.02")];
         let workload = JobWorkload {
             token: self.client("tenant-load")?.token,
-            command,
-            max_processes: Some(15),
+            quota_cpus: Some(3),
             pause: Duration::from_millis(20),
         };
         Load::start("job queue", self.endpoints()?, workload)

@@ -1,9 +1,8 @@
-//! Demos of workflows, autoscaling and failover.
+//! Demos of workflows and autoscaling.
 
 use anyhow::Result;
 use quorate_kind_clients::job_queue::client::path_of;
 use quorate_kind_clients::job_queue::show::{JOBS, NODES, cell, details, list};
-use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::cluster::{FOREVER, Tenant};
@@ -92,63 +91,6 @@ pub(super) async fn autoscaling(harness: &Harness) -> Result<Vec<Assertion>> {
         Assertion::new(
             undisturbed["state"] == "Running" && undisturbed["attempt"] == 1,
             "a draining worker kept its jobs",
-        ),
-    ])
-}
-
-pub(super) async fn failover(harness: &Harness) -> Result<Vec<Assertion>> {
-    let tenant = Tenant::new(harness, Some("default")).await?;
-    harness.say("twelve jobs are submitted; the first runs until its worker dies");
-    let mut jobs = vec![
-        tenant
-            .submit("test $QUORATE_ATTEMPT -gt 1 || sleep 3600", json!({}))
-            .await?,
-    ];
-    jobs.extend(
-        tenant
-            .submit_many(
-                11,
-                if harness.brief {
-                    "sleep 0.5"
-                } else {
-                    "sleep 4"
-                },
-            )
-            .await?,
-    );
-    let worker = format!(
-        "demo-job-{}",
-        cell(&tenant.wait_state(&jobs[0], "Running").await?["nodes"])
-    );
-    let leader = harness
-        .wait("a scheduler leads", async || {
-            Ok(harness.resource().await?["status"]["leader"]
-                .as_str()
-                .map(str::to_owned))
-        })
-        .await?;
-    for pod in [leader, worker] {
-        harness.say(format!("{pod} is killed"));
-        harness.signal(&pod, Signal::KILL)?;
-        tenant.show("jobs?state=Running", JOBS).await?;
-    }
-    for job in &jobs {
-        tenant.wait_state(job, "Succeeded").await?;
-    }
-    let finished = tenant.show("jobs", JOBS).await?;
-    let attempts: u64 = list(&finished)
-        .iter()
-        .filter_map(|job| job["attempt"].as_u64())
-        .sum();
-    let billed = tenant.client.get("usage").await?["items"][0]["attempts"].take();
-    Ok(vec![
-        Assertion::new(
-            list(&finished).len() == 12 && attempts > 12,
-            "all twelve jobs succeeded, and the dead worker's ran again",
-        ),
-        Assertion::new(
-            billed == attempts,
-            format!("each of the {attempts} attempts is billed once"),
         ),
     ])
 }

@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Connects through this dialer, on the current runtime.
-    pub(super) fn with_dialer(self, dialer: Arc<dyn Dialer>) -> Self {
+    pub fn with_dialer(self, dialer: Arc<dyn Dialer>) -> Self {
         Self {
             transport: Transport::Dialer(dialer, Handle::current()),
             ..self
@@ -150,6 +150,11 @@ impl Client {
     /// The broker IDs in the last metadata response.
     pub fn brokers(&self) -> Vec<i32> {
         self.brokers.keys().copied().collect()
+    }
+
+    /// The advertised `HOST:PORT` of a broker in the last metadata response.
+    pub fn address_of(&self, broker: i32) -> Option<&str> {
+        self.brokers.get(&broker).map(String::as_str)
     }
 
     /// The earliest or latest offsets, selected by a [`ListOffsetsPartition`] timestamp. Leaderless partitions are omitted.

@@ -36,6 +36,20 @@ pub struct Cursor {
     pub end: i64,
 }
 
+impl Cursor {
+    /// A cursor at `offset`, which is also its start and its end.
+    pub fn at(topic: &str, index: i32, leader: i32, offset: i64) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            index,
+            leader,
+            start: offset,
+            next: offset,
+            end: offset,
+        }
+    }
+}
+
 /// A cursor at the start of each partition of these topics.
 pub fn start_cursors(client: &mut Client, topics: &[MetadataTopic]) -> Result<Vec<Cursor>> {
     let starts = client.offsets(topics, ListOffsetsPartition::EARLIEST)?;

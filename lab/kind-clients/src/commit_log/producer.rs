@@ -13,7 +13,7 @@ use super::error::FatalError;
 const TIMEOUT_MS: i32 = 10_000;
 
 /// Retriable errors: the partition has a new leader, or soon will.
-const RETRIABLE_ERRORS: [ErrorCode; 7] = [
+pub const RETRIABLE_ERRORS: [ErrorCode; 7] = [
     ErrorCode::LEADER_NOT_AVAILABLE,
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
     ErrorCode::REQUEST_TIMED_OUT,

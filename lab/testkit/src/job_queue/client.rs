@@ -60,20 +60,4 @@ impl Client {
             .as_u64()
             .context("the response has no ID")
     }
-
-    /// The items of all pages. The parameter `cursor` takes this `field` of the last item.
-    pub fn all(&self, path: &str, cursor: &str, field: &str) -> Result<Vec<Value>> {
-        let mut items: Vec<Value> = Vec::new();
-        loop {
-            let query = items
-                .last()
-                .map(|last| format!("?{cursor}={}", last[field]))
-                .unwrap_or_default();
-            let page = self.get(&format!("{path}{query}"))?;
-            items.extend_from_slice(page["items"].as_array().context("the page has no items")?);
-            if page["more"] != true {
-                return Ok(items);
-            }
-        }
-    }
 }

@@ -1,6 +1,5 @@
 //! A JobQueue's client, fault test workload and stored-data fixture.
 
-mod checker;
 mod client;
 pub(crate) mod fixture;
 mod nightly;

@@ -1,19 +1,18 @@
-//! Client load for RateLimiter fault tests: a curl client and its checker. No user may exceed the limit, apart from a bounded
-//! allowance for lost or partitioned members.
+//! A curl client for RateLimiter tests, and their settings of the lab's `rate` workload.
 
 pub(crate) mod fixture;
 
+use std::collections::BTreeMap;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
+use quorate_history::{History, Outcome};
+use quorate_lab_plan::WorkloadName;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::progress::Progress;
+use crate::lab_workload::LabWorkload;
 use crate::{RunningWorkload, Workload};
 
 /// Each user's limit per hour.
@@ -23,6 +22,8 @@ const MEMBERS: usize = 3;
 /// The most that the other members allow by local fallback while an owner is unreachable.
 pub const SHARES: usize = (MEMBERS - 1) * (LIMIT / MEMBERS);
 const USERS: usize = 40;
+/// One for each member of the largest cluster, so that a member that hangs blocks no other.
+const CLIENTS: u32 = 7;
 
 /// The spec of a RateLimiter with these limits.
 #[must_use]
@@ -46,18 +47,27 @@ pub fn allowed(endpoints: &[String], requests: usize) -> Result<Vec<usize>> {
 /// # Errors
 /// A member does not respond in time.
 pub fn allowed_by(key: &str, endpoints: &[String], requests: usize) -> Result<Vec<usize>> {
-    let mut allowed = vec![0; USERS];
+    let users: Vec<_> = (0..USERS).map(|user| format!("user-{user}")).collect();
+    allowed_for(key, &users, endpoints, requests)
+}
+
+fn allowed_for(
+    key: &str,
+    users: &[String],
+    endpoints: &[String],
+    requests: usize,
+) -> Result<Vec<usize>> {
+    let mut allowed = vec![0; users.len()];
     for endpoint in endpoints {
-        let checks = (0..USERS * requests).map(|at| {
-            let user = format!("user-{}", at % USERS);
-            json!({ "descriptor": { key: user } })
-        });
+        let checks = (0..requests)
+            .flat_map(|_| users)
+            .map(|user| json!({ "descriptor": { key: user } }));
         let checks = json!({ "checks": checks.collect::<Vec<_>>() });
         let response = post(endpoint, "check:batch", &checks)?;
         let results = response["results"].as_array();
         let results = results.with_context(|| response.to_string())?;
         for (at, result) in results.iter().enumerate() {
-            allowed[at % USERS] += usize::from(result["allowed"] == true);
+            allowed[at % users.len()] += usize::from(result["allowed"] == true);
         }
     }
     Ok(allowed)
@@ -111,113 +121,48 @@ pub fn add(sum: &mut [usize], more: &[usize]) {
 /// The workload's settings.
 #[derive(Clone, Debug, Default)]
 pub struct RateLimitWorkload {
-    /// The pause between batches.
+    /// The pause between a user's requests.
     pub pause: Duration,
     /// The most members that crash or are partitioned during the run.
     pub faults: usize,
 }
 
-/// The running client.
-struct RunningClient {
-    faults: usize,
-    progress: Arc<Progress>,
-    endpoints: Arc<Mutex<Vec<String>>>,
-    stop: Arc<AtomicBool>,
-    /// Returns the allowed counts by user.
-    thread: Option<JoinHandle<Vec<usize>>>,
-}
-
 impl Workload for RateLimitWorkload {
-    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
-        let Self { pause, faults } = self;
-        let (progress, over) = (Progress::begin(), Arc::<AtomicBool>::default());
-        let endpoints = Arc::new(Mutex::new(endpoints));
-        let (client_progress, until, targets) = (progress.clone(), over.clone(), endpoints.clone());
-        let client_thread = std::thread::spawn(move || {
-            let (mut sum, mut acknowledged) = (vec![0; USERS], 0);
-            for round in 0_usize.. {
-                if until.load(Ordering::Relaxed) {
-                    break;
-                }
-                let targets = targets
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .clone();
-                let one = targets.get(round % targets.len().max(1)).cloned();
-                // A failed request counts as not allowed.
-                if let Ok(more) = allowed(one.as_slice(), 1)
-                    && one.is_some()
-                {
-                    add(&mut sum, &more);
-                    acknowledged += USERS as u64;
-                    client_progress.count(acknowledged, 0);
-                }
-                std::thread::sleep(pause);
-            }
-            sum
-        });
-        Ok(Box::new(RunningClient {
-            faults,
-            progress,
-            endpoints,
-            stop: over,
-            thread: Some(client_thread),
-        }))
+    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+        let mut options = quorate_lab_plan::Workload::new(WorkloadName::Rate);
+        options.keys = Some(USERS as u64);
+        // Members may allow a limit locally while a counter's owner is unreachable. Each fault adds
+        // that allowance again, for restarted members and new owners.
+        options.tolerance = Some(((1 + self.faults) * LIMIT) as u64);
+        let pause = self.pause * CLIENTS / USERS as u32;
+        let mut workload = LabWorkload::new("RateLimiter", options, CLIENTS.into(), pause);
+        workload.config.spec = spec();
+        workload.verify = Some(check_exhausted);
+        workload.start(endpoints, runtime)
     }
 }
 
-impl RunningWorkload for RunningClient {
-    fn set_endpoints(&self, endpoints: Vec<String>) {
-        *self
-            .endpoints
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = endpoints;
+/// Checks that each user got the whole limit, and is then refused by every member.
+fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
+    let mut charged = BTreeMap::<String, usize>::new();
+    for take in &history.operations {
+        let user = take.key.trim_start_matches("user/").to_owned();
+        *charged.entry(user).or_default() +=
+            usize::from(take.result == true || take.outcome == Outcome::Info);
     }
-
-    fn now(&self) -> u64 {
-        self.progress.now()
-    }
-
-    /// Every response counts as a write, since it updates a counter.
-    fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
-        let acknowledged = self.progress.acknowledged(from, to);
-        (acknowledged, acknowledged)
-    }
-
-    fn longest_without_writes(&self, from: u64, to: u64) -> u64 {
-        self.progress.longest_without_writes(from, to)
-    }
-
-    fn check(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
-        self.stop.store(true, Ordering::Relaxed);
-        let client_thread = self
-            .thread
-            .take()
-            .context("the client was already stopped")?
-            .join();
-        let mut sum = client_thread.map_err(|_| anyhow!("a thread panicked"))?;
-        let first = endpoints.get(..1).context("there are no endpoints")?;
-        add(&mut sum, &allowed(first, LIMIT)?);
-        let beyond = allowed(endpoints, 1)?;
-        ensure!(
-            beyond.iter().all(|allowed| *allowed == 0),
-            "users were allowed beyond their limit: {beyond:?}"
-        );
-        // The limit, plus what members may allow locally while a counter's owner is unreachable. Each fault adds that allowance
-        // again, for restarted members and new owners.
-        let max = (2 + self.faults) * LIMIT;
-        let fits = |allowed: &usize| (LIMIT..=max).contains(allowed);
-        ensure!(sum.iter().all(fits), "{LIMIT} to {max}: {sum:?}");
-        let highest = sum.iter().max().copied().unwrap_or(0);
-        Ok(format!(
-            "each of {USERS} users was allowed {LIMIT} to {highest} times"
-        ))
-    }
-}
-
-/// Stops the client, even if the test failed.
-impl Drop for RunningClient {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-    }
+    let (users, mut sum): (Vec<_>, Vec<_>) = charged.into_iter().unzip();
+    add(
+        &mut sum,
+        &allowed_for("user", &users, &endpoints[..1], LIMIT)?,
+    );
+    ensure!(
+        sum.iter().all(|it| *it >= LIMIT),
+        "users were refused below their limit: {sum:?}"
+    );
+    let beyond = allowed_for("user", &users, endpoints, 1)?;
+    ensure!(
+        beyond.iter().all(|it| *it == 0),
+        "users were allowed beyond their limit: {beyond:?}"
+    );
+    Ok(())
 }
