@@ -333,6 +333,11 @@ impl Raft {
             self.disk.durable() <= last && self.disk.submitted() == last,
             "a flush submits the whole log to the disk"
         );
+        let me = Some(self.config.id);
+        assert!(
+            self.role() != Role::Leader || (self.leader, self.vote.voted_for) == (me, me),
+            "a leader supports no other member in its term"
+        );
         assert!(
             self.log.last().term <= self.vote.term,
             "no entry has a term above the current one"

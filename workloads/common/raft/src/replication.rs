@@ -157,6 +157,10 @@ impl Raft {
         let configuration = self.configurations.current();
         let term = self.vote.term;
         for (to, progress) in &mut leader.progress {
+            assert!(
+                progress.matched < progress.next && progress.matched <= context.log.last_index(),
+                "a match index lies within the leader's log, before the next entry to send"
+            );
             let active = progress
                 .last_heard
                 .is_some_and(|last_heard| self.now < last_heard + self.config.election_timeout);

@@ -146,6 +146,15 @@ impl HintQueue {
 
     /// Drops expired hints and starts a retransmission that is due.
     pub fn tick(&mut self, now: Duration) {
+        assert!(
+            self.sent <= self.hints.len() && self.sent_bytes <= self.bytes,
+            "a hint in flight stays queued"
+        );
+        assert_eq!(
+            self.sent == 0,
+            self.sent_bytes == 0,
+            "only hints in flight use the send window"
+        );
         let max_age = self.limits.max_age;
         while self
             .hints

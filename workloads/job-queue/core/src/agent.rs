@@ -335,6 +335,10 @@ impl Agent {
                 },
             );
         } else if let Some(launch) = assignment.launch {
+            assert!(
+                self.lease_until.is_some(),
+                "a process starts only under a lease"
+            );
             self.processes.insert(id, Process::default());
             out.push(Effect::Start(id, launch));
         }

@@ -86,7 +86,10 @@ impl HeldLease {
 
     fn spend(&mut self, op: &CounterOp, now: Micros) -> Option<OpResult> {
         let grant = self.grant.filter(|_| !self.is_expired(now))?;
-        let left = grant.count - self.spent;
+        let left = grant
+            .count
+            .checked_sub(self.spent)
+            .expect("a holder spends at most its grant");
         if op.action != Action::Consume || op.cost.max(1) > left {
             return None;
         }

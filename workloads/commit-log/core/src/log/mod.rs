@@ -309,6 +309,10 @@ impl Log {
             self.to_flush = Some(flush.file);
         }
         self.flushed = flush.end;
+        assert!(
+            self.checkpointed <= self.flushed && self.flushed <= self.tail.end,
+            "records are appended, then flushed, then checkpointed"
+        );
         self.record_synced(flush.segment, flush.bytes);
         Ok(())
     }

@@ -85,6 +85,10 @@ impl<S: Read> Node<S> {
             .take_if(|next| own.dominates(&next.awaited))
         {
             state.frontier.join(&next.stable);
+            assert!(
+                state.stable.dominates(&state.frontier),
+                "only stable updates are pruned"
+            );
         }
     }
 

@@ -58,6 +58,7 @@ impl State {
             stop: None,
         };
         self.update(id, |job| {
+            assert!(job.lease.is_none(), "a job has at most one lease");
             (job.state, job.lease) = (JobState::Running, Some(lease));
             job.attempt += 1;
             (job.nomination, job.exit_code, job.message, job.output) = Default::default();

@@ -21,6 +21,7 @@ use crate::planted::planted;
 pub const LEASE_DURATION: Micros = 800_000;
 /// When the owner expires a lease. This allows for a clock that runs 5 % faster, and for the return message.
 pub const LEASE_EXPIRY: Micros = 1_050_000;
+const _: () = assert!(LEASE_EXPIRY > LEASE_DURATION * 105 / 100);
 /// Leases at a time. Beyond this the owner decides every request itself.
 pub(crate) const MAX_LEASES: usize = 1 << 16;
 /// A lease is at most `remaining / (GRANT_DIVISOR * members)`, so that at most half the limit is ever refused early.
@@ -103,7 +104,8 @@ impl Counters {
             .as_dyn_mut()
             .advance(quota, now, &mut self.sliding_log_capacity);
         let count = entry.state.as_dyn();
-        let free = count.remaining(quota, now).saturating_sub(others);
+        let remaining = count.remaining(quota, now);
+        let free = remaining.saturating_sub(others);
         let part = free / GRANT_DIVISOR.saturating_mul(members.max(1));
         let granted = Usage {
             count: wanted.count.min(part),
@@ -116,6 +118,10 @@ impl Counters {
         entry.expires_at = entry.expires_at.max(now + LEASE_EXPIRY + 1);
         let fresh_in = count.reset_at(quota).saturating_sub(now);
         self.leases.add(number, granted, now);
+        assert!(
+            self.withheld(key) <= remaining,
+            "an owner lends only hits that the counter has left"
+        );
         Some(LeaseGrant {
             count: granted.count,
             remaining: free - granted.count,

@@ -13,6 +13,7 @@ use crate::planted::planted;
 pub const OWNERSHIP_LEASE: Duration = Duration::from_millis(1500);
 /// How long a new owner waits for the old one. It covers the lease on a clock that runs up to 5 % faster.
 pub const TAKEOVER_DELAY: Duration = Duration::from_millis(1580);
+const _: () = assert!(TAKEOVER_DELAY.as_millis() > OWNERSHIP_LEASE.as_millis() * 105 / 100);
 
 /// A member's ownership lease and the rings that it saw recently. Times are on its own monotonic clock.
 #[derive(Clone, Debug)]
@@ -97,6 +98,12 @@ impl OwnershipLease {
         {
             self.rings.pop_front();
         }
+        assert!(
+            self.rings
+                .iter()
+                .is_sorted_by(|(old, _), (new, _)| old.version + 1 == new.version),
+            "the rings that name the previous owners have no gap"
+        );
         let (rings, newest) = (&self.rings, self.ring().map(|ring| ring.version));
         let is_known = |id: &ProcessId| rings.iter().any(|(ring, _)| ring.has(id));
         let others = std::mem::take(&mut self.acked_versions).into_iter();

@@ -48,6 +48,7 @@ impl Failover {
         }
         self.polling_since.remove(&shard);
         let lease = self.leases.entry(shard).or_insert((epoch, received));
+        assert_eq!(lease.0, epoch, "a lease is granted in its shard's epoch");
         lease.1 = lease.1.max(received);
         true
     }

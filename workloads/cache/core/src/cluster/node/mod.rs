@@ -290,6 +290,29 @@ impl Node {
         }
         self.advance_handover(now, out);
         self.renew(now, out);
+        self.check_invariants();
+    }
+
+    fn check_invariants(&self) {
+        assert!(
+            self.lease.is_none() || self.primary.is_some() && !self.handover.has_resigned(),
+            "only a primary that has not resigned holds a lease"
+        );
+        let Some(primary) = &self.primary else {
+            return;
+        };
+        assert!(
+            matches!(self.role, Role::Primary { epoch, .. } if epoch == self.replication.epoch),
+            "a primary writes in the epoch of its promotion"
+        );
+        assert!(
+            self.replication.is_complete,
+            "a primary never serves a partial snapshot"
+        );
+        assert!(
+            primary.committed() <= self.offset(),
+            "only written offsets are committed"
+        );
     }
 
     /// The latest time for the next [`Input::Tick`].

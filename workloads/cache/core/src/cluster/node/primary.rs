@@ -222,6 +222,10 @@ impl Primary {
 
     /// Advances `committed` to the lowest offset that the required replicas have acknowledged.
     pub fn advance_committed(&mut self) {
+        assert!(
+            self.required.is_superset(&self.in_sync),
+            "writes wait for every failover candidate"
+        );
         if self.in_sync.is_empty() {
             return;
         }

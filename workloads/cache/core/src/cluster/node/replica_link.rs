@@ -283,6 +283,10 @@ impl ReplicaLink {
     }
 
     fn send(&mut self, context: &SendContext<'_>, payload: Payload, out: &mut Vec<Effect>) {
+        assert!(
+            self.acked_offset <= Some(self.sent),
+            "only offsets that were sent count as acknowledged"
+        );
         let is_complete = matches!(
             self.sync_state,
             SyncState::PartialResync | SyncState::Online
