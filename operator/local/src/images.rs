@@ -5,6 +5,8 @@ use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
+
 use crate::background_build::BackgroundBuild;
 use crate::env::DEFAULT_IMAGE;
 
@@ -70,6 +72,30 @@ impl Images {
             own_folder,
             search,
         }
+    }
+
+    /// Resolves images by this table, then next to this executable, then on PATH.
+    ///
+    /// # Errors
+    /// If an entry of the table is not executable.
+    pub fn beside_current_exe(table: Vec<(String, PathBuf)>) -> anyhow::Result<Self> {
+        let mut entries = BTreeMap::new();
+        for (name, path) in table {
+            // Members have another working directory, so the path must be absolute.
+            let path = path
+                .canonicalize()
+                .with_context(|| format!("--image {name}={}", path.display()))?;
+            entries.insert(name, path);
+        }
+        let executable = std::env::current_exe().ok();
+        let own_folder = executable.and_then(|path| Some(path.parent()?.to_owned()));
+        let images = Self::new(
+            entries,
+            own_folder,
+            std::env::var_os("PATH").unwrap_or_default(),
+        );
+        images.check_table()?;
+        Ok(images)
     }
 
     /// The build that is still adding binaries beside `quorate`, if any.

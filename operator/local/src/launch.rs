@@ -17,6 +17,7 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 
 use crate::start_time::start_time;
@@ -26,6 +27,8 @@ use crate::state_dir::{Durability, io_error, make_dir, open_lock, replace_file, 
 pub(crate) const EXIT_LOCKED: i32 = 73;
 /// The launcher's exit code when the member could not be started.
 pub(crate) const EXIT_NOT_STARTED: i32 = 127;
+/// Enables a member's fault hooks, and names the chaos lab's socket.
+pub(crate) const FAULT_HOOKS_VARIABLE: &str = "QUORATE_FAULT_HOOKS";
 
 /// The command that the launcher executes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +99,17 @@ impl PodFiles {
 
     fn record(&self) -> PathBuf {
         self.folder.join("process.json")
+    }
+
+    /// The file that a fault injector locks to keep the pod down.
+    pub fn hold(&self) -> PathBuf {
+        self.folder.join("hold")
+    }
+
+    /// Whether a fault injector keeps the pod down.
+    pub fn is_held(&self) -> bool {
+        // Closing alone would not unlock the file while a forked child has it too.
+        File::open(self.hold()).is_ok_and(|file| file.try_lock().map(|()| file.unlock()).is_err())
     }
 
     /// Whether a member or a launcher holds the pod's lock.
@@ -206,6 +220,14 @@ fn prepare(folder: &Path) -> Result<Launch, (i32, String)> {
         }),
     };
     replace_json(&files.record(), &record, Durability::Process).map_err(|error| failed(&error))?;
+    // Checked after the record is written: an injector either finds this process, or stops it here.
+    if files.is_held() {
+        return Err(failed(&"an injected fault keeps this pod down"));
+    }
+    if launch.env.contains_key(FAULT_HOOKS_VARIABLE) {
+        // No later `up` adopts the members of a lab run.
+        set_parent_process_death_signal(Some(Signal::KILL)).map_err(|error| failed(&error))?;
+    }
     fcntl_setfd(&lock, FdFlags::empty()).map_err(|error| failed(&error))?;
     // Kept open through `exec`: the member holds the lock by having this descriptor.
     let _ = lock.into_raw_fd();

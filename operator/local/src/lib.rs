@@ -27,6 +27,7 @@ mod network;
 mod node;
 mod operator;
 mod ownership;
+mod pod_process;
 mod pod_status;
 mod predict;
 mod probe;
@@ -56,7 +57,9 @@ pub use logs::{LogOptions, stream_log};
 pub use monitoring::{
     MonitoredResource, fired_alerts, monitored_resources, poll_error_budgets, scrape_targets,
 };
+pub use network::{NetworkError, Subnet, claim_subnet};
 pub use node::{Node, Notice, RunMode};
+pub use pod_process::{PodProcess, RestartHold};
 pub use pod_status::PID_ANNOTATION;
 pub use predict::{predict_creation, predict_data_change};
 pub use quorate_dry_run::{ActionKind, DryRunResult, FinalState, ObjectDiff, PlannedAction};

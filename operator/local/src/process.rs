@@ -77,7 +77,8 @@ impl Process {
         )))
     }
 
-    fn find(record: &ProcessRecord) -> io::Result<Option<Self>> {
+    /// The recorded process, if it still runs.
+    pub fn find(record: &ProcessRecord) -> io::Result<Option<Self>> {
         let descriptor = match open(record.pid) {
             Ok(descriptor) => descriptor,
             Err(error) if error.raw_os_error() == Some(rustix::io::Errno::SRCH.raw_os_error()) => {

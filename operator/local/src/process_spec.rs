@@ -139,6 +139,52 @@ pub(crate) fn prepare_process(
     })
 }
 
+/// Updates a pod's mounted ConfigMaps and Secrets. It leaves claims alone: they may be on a FUSE
+/// mount of this process, which hangs if it is killed during a call into that mount.
+pub(crate) fn refresh_volumes(
+    pod: &Pod,
+    dir: &StateDir,
+    files: &PodFiles,
+    store: &Store,
+) -> anyhow::Result<()> {
+    let spec = pod.spec.as_ref().context("the pod has no spec")?;
+    let namespace = pod.metadata.namespace.as_deref().unwrap_or("default");
+    for volume in spec.volumes.iter().flatten() {
+        let mut mounts = spec
+            .containers
+            .iter()
+            .flat_map(|it| it.volume_mounts.iter().flatten());
+        if volume.persistent_volume_claim.is_none() && mounts.any(|it| it.name == volume.name) {
+            write_volume(
+                volume,
+                &volume_dir(volume, namespace, dir, files)?,
+                namespace,
+                store,
+            )?;
+        }
+    }
+    Ok(())
+}
+
+fn write_volume(
+    volume: &Volume,
+    folder: &Path,
+    namespace: &str,
+    store: &Store,
+) -> anyhow::Result<()> {
+    make_dir(folder)?;
+    let mut written = Vec::new();
+    for (name, content) in contents(volume, namespace, store)? {
+        let file = folder.join(name);
+        write_mounted(&file, &content)?;
+        written.push(file);
+    }
+    if volume.persistent_volume_claim.is_none() && volume.empty_dir.is_none() {
+        remove_other_files(folder, &written)?;
+    }
+    Ok(())
+}
+
 /// The `OTEL_*` variables of `up`, without its service name. A container with its own endpoint
 /// inherits none, so that one collector never gets the credentials of another.
 fn inherited_otel_variables(container: &Container) -> impl Iterator<Item = (String, String)> {
@@ -253,16 +299,7 @@ impl Mounts {
                     anyhow::anyhow!("volumeMounts: there is no volume `{}`", mount.name)
                 })?;
             let folder = volume_dir(volume, namespace, dir, files)?;
-            make_dir(&folder)?;
-            let mut written = Vec::new();
-            for (name, content) in contents(volume, namespace, store)? {
-                let file = folder.join(name);
-                write_mounted(&file, &content)?;
-                written.push(file);
-            }
-            if volume.persistent_volume_claim.is_none() && volume.empty_dir.is_none() {
-                remove_other_files(&folder, &written)?;
-            }
+            write_volume(volume, &folder, namespace, store)?;
             mounts.0.push((
                 mount.mount_path.trim_end_matches('/').to_owned(),
                 folder.display().to_string(),

@@ -4,6 +4,7 @@
 //! folder.json                  which folder this is, and its format
 //! up.lock                      held by the running `up`; names its process
 //! control.sock                 where the other commands speak to it
+//! hooks.sock                   where members reach the chaos lab, in a folder that it created
 //! subnet                       the /24 of loopback addresses that this folder has
 //! hosts                        names of the pods, for the members
 //! objects/PLURAL/NAMESPACE/NAME.json
@@ -121,6 +122,13 @@ impl StateDir {
     #[must_use]
     pub fn control_socket(&self) -> PathBuf {
         self.root.join("control.sock")
+    }
+
+    /// The chaos lab's socket. While the lab listens, members start with their fault hooks enabled,
+    /// and are killed if `up` dies.
+    #[must_use]
+    pub fn hooks_socket(&self) -> PathBuf {
+        self.root.join("hooks.sock")
     }
 
     /// The members' hosts file.

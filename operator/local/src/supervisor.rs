@@ -1,6 +1,7 @@
 //! The pod supervisor of `quorate up`: like a kubelet, it keeps a pod's process running until the pod is deleted or `up` exits.
 
 use std::future::Future;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +17,24 @@ use crate::backoff::Backoff;
 use crate::folder_identity::{is_same_dir, process_env_var};
 use crate::health::{Health, Prober};
 use crate::images::ImageError;
-use crate::launch::{EXIT_LOCKED, LaunchLocation, PodFiles, ProcessRecord, spawn};
+use crate::launch::{
+    EXIT_LOCKED, FAULT_HOOKS_VARIABLE, LaunchLocation, PodFiles, ProcessRecord, spawn,
+};
 use crate::logs::{record_start, termination_message};
 use crate::members::poll_member;
 use crate::node::{Node, RunMode};
 use crate::pod_status::{ContainerState, PodReport};
 use crate::process::{Exit, Process};
-use crate::process_spec::{ProcessSpec, address, grace_period, prepare_process};
+use crate::process_spec::{ProcessSpec, address, grace_period, prepare_process, refresh_volumes};
 use crate::remove_tree::remove_tree;
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, now};
 
 /// The waiting reason of a pod whose binary is still being built.
 const BUILDING: &str = "Building";
+/// The waiting reason of a pod that an injected fault keeps down.
+const FAULT_INJECTED: &str = "FaultInjected";
+const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a pod's process must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +98,17 @@ impl Supervisor {
                     started_at = process.started_at().into();
                     self.monitor(process, process_spec, true).await
                 }
+                None if self.files.is_held() => {
+                    let message = "an injected fault keeps this pod down";
+                    self.waiting(FAULT_INJECTED, message.to_owned());
+                    while self.files.is_held() {
+                        tokio::select! {
+                            order = self.stop_requested() => return self.finish(order),
+                            () = tokio::time::sleep(HOLD_POLL_INTERVAL) => {}
+                        }
+                    }
+                    continue;
+                }
                 None => match self.start() {
                     Ok((process, process_spec)) => self.monitor(process, process_spec, false).await,
                     Err(StartError { reason, message }) => {
@@ -106,6 +123,8 @@ impl Supervisor {
                 return self.finish(order);
             }
             let delay = match self.report.state {
+                // An injected kill is no crash loop: backoff would prolong the fault.
+                _ if self.files.is_held() => Duration::ZERO,
                 _ if ended.is_some() => self.backoff.after(started_at.elapsed()),
                 ContainerState::Waiting {
                     reason: BUILDING, ..
@@ -227,7 +246,7 @@ impl Supervisor {
                 Some(ImageError::Building { .. }) => failed(BUILDING, &error),
                 _ => failed("ImageNotFound", &error),
             })?;
-        let process_spec = prepare_process(
+        let mut process_spec = prepare_process(
             &self.pod,
             program,
             &self.node.dir,
@@ -239,6 +258,11 @@ impl Supervisor {
             reason: "PortInUse",
             message,
         })?;
+        let hooks = self.node.dir.hooks_socket();
+        if UnixStream::connect(&hooks).is_ok() {
+            let env = &mut process_spec.launch.env;
+            env.insert(FAULT_HOOKS_VARIABLE.to_owned(), hooks.display().to_string());
+        }
         self.files.clear_record();
         self.log_start_offset = record_start(self.files.log());
         let child = spawn(&self.node.launcher, &self.files, &process_spec.launch)
@@ -416,13 +440,7 @@ impl Supervisor {
         if self.node.store.check_not_moved().is_err() {
             return;
         }
-        let _ = prepare_process(
-            &self.pod,
-            PathBuf::new(),
-            &self.node.dir,
-            &self.files,
-            &self.node.store,
-        );
+        let _ = refresh_volumes(&self.pod, &self.node.dir, &self.files, &self.node.store);
     }
 }
 

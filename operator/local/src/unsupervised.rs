@@ -11,7 +11,7 @@ use crate::state_dir::StateDir;
 use crate::store::entries;
 
 /// The default of Kubernetes.
-const GRACE_PERIOD: Duration = Duration::from_secs(30);
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// Stops every member of a folder whose lock the caller holds, and returns their number.
 /// `announce` gets the name of each pod first.
