@@ -1,45 +1,33 @@
 //! `quorate chaos run`: parses the subset of Chaos Mesh experiments that can run on the local machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use jiff::SignedDuration;
-use quorate_faults::FaultEffect;
+use quorate_faults::kubernetes::API_VERSION;
+use quorate_lab_plan::FaultAction;
 use quorate_resource_client::{Expression, LabelSelector};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::expected::Expectations;
 
-pub(super) const API_VERSION: &str = "chaos-mesh.org/v1alpha1";
 const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 
 /// A fault, its victims and the expected outcome.
 #[derive(Debug)]
 pub(super) struct Experiment {
     pub victims: PodSelection,
+    /// A partition gets its links when the victims are picked.
     pub action: FaultAction,
+    /// The other side of a partition.
+    pub peers: Option<(PodSelection, Direction)>,
+    /// The mount path of the volume that a disk fault affects.
+    pub volume_path: Option<String>,
     /// Zero for a kill.
     pub duration: Duration,
     pub expected: Expectations,
-}
-
-/// The fault that is injected into the victims.
-#[derive(Debug)]
-pub(super) enum FaultAction {
-    /// Sends SIGKILL.
-    Kill,
-    /// Sends SIGSTOP.
-    Pause,
-    /// Drops traffic between the victims and these pods, in this direction.
-    Partition(PodSelection, Direction),
-    /// Delays or fails these file system methods on the volume mounted at this path.
-    DiskFault {
-        mounted: String,
-        methods: Vec<String>,
-        symptom: FaultEffect,
-    },
 }
 
 /// The direction of a partition, relative to the victims.
@@ -122,27 +110,26 @@ impl Experiment {
             delay,
             errno,
         } = serde_path_to_error::deserialize(Value::Object(spec)).context("spec")?;
+        let (mut peers, mut mounted) = (None, None);
         let act = match action.as_str() {
-            "partition" => FaultAction::Partition(
-                target.context("spec.target is required for a partition")?,
-                direction,
-            ),
+            "partition" => {
+                let target = target.context("spec.target is required for a partition")?;
+                peers = Some((target, direction));
+                FaultAction::Partition(BTreeSet::new())
+            }
             "pod-failure" => FaultAction::Pause,
             "latency" | "fault" => {
-                let symptom = match (delay, errno) {
-                    (Some(delay), None) => {
-                        FaultEffect::Slow(parse_duration(&delay).context("spec.delay")?)
-                    }
-                    (None, Some(errno)) => FaultEffect::Fails(errno),
+                let action = match (delay, errno) {
+                    (Some(delay), None) => FaultAction::DiskSlow {
+                        delay: parse_duration(&delay).context("spec.delay")?,
+                        methods,
+                    },
+                    (None, Some(errno)) => FaultAction::DiskError { errno, methods },
                     _ => bail!("set exactly one of spec.delay and spec.errno"),
                 };
-                let mounted =
-                    volume_path.context("spec.volumePath is required for a disk fault")?;
-                FaultAction::DiskFault {
-                    mounted,
-                    methods,
-                    symptom,
-                }
+                mounted =
+                    Some(volume_path.context("spec.volumePath is required for a disk fault")?);
+                action
             }
             _ => FaultAction::Kill,
         };
@@ -155,6 +142,8 @@ impl Experiment {
         Ok(Self {
             victims,
             action: act,
+            peers,
+            volume_path: mounted,
             duration: effective_duration,
             expected: Expectations::of(document)?,
         })

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use quorate_faults::{Injector, LocalInjector};
+use quorate_lab_plan::FaultAction;
 use quorate_local::{StateDir, fired_alerts};
 use quorate_resource_client::{Query, ResourceClient};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::experiment::{Experiment, FaultAction};
-use super::fault::ActiveFault;
+use super::experiment::Experiment;
+use super::fault::resolve;
 use super::observer::{Observer, READY_TIMEOUT};
 use super::target::Target;
 use crate::observe;
 use crate::output::print_line;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(
     client: &ResourceClient,
@@ -27,25 +27,32 @@ pub(super) async fn run(
     let target = Target::of(&experiment.victims.matching(&before)?)?;
     let mut observer = Observer::start(client, &target, &experiment.expected).await?;
 
-    // A member may have restarted with a new PID during the wait.
+    let resource = client
+        .get(
+            target.resource_type,
+            Some(target.namespace),
+            Some(target.name),
+        )
+        .await?;
+    let injector = LocalInjector::new(client.clone(), &resource)?;
+    // Pods and their roles may have changed during the wait.
     let pods = client.list(&all_pods).await?;
     let victims = experiment.victims.pick(&pods)?;
     let started = Instant::now();
-    let mut fault = ActiveFault::inject(&experiment.action, &victims, &pods, dir)?;
+    let fault = injector
+        .inject(&resolve(experiment, &victims, &pods)?)
+        .await?;
     print_line(format!(
         "{}: {}",
         target.label(),
         describe_fault(experiment, &victims)
     ));
     let hold = async {
-        while started.elapsed() < experiment.duration {
-            fault.pause_replacements(&client.list(&all_pods).await?);
-            sleep(POLL_INTERVAL).await;
-        }
+        sleep(experiment.duration.saturating_sub(started.elapsed())).await;
         Ok(())
     };
     observer.during(hold).await?;
-    drop(fault);
+    fault.heal().await?;
     observer.end_fault();
     observer.await_recovery(READY_TIMEOUT).await?;
     let fired = alerts_within(dir, &target, observer.elapsed()).await;
@@ -77,7 +84,7 @@ fn describe_fault(experiment: &Experiment, victims: &[&Value]) -> String {
         FaultAction::Partition(..) => {
             format!("{names} partitioned for {seconds} s (Ctrl-C ends it)")
         }
-        FaultAction::DiskFault { .. } => {
+        _ => {
             format!("disk fault on {names} for {seconds} s (Ctrl-C ends it)")
         }
     }

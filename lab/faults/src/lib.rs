@@ -1,20 +1,34 @@
-//! Fault injection for cluster members that run as local processes: signals, network partitions and disk faults.
+//! Fault injection: one [`Injector`] for each host, and the mechanisms behind them.
+//!
+//! | Injector | Nodes |
+//! |---|---|
+//! | [`LocalInjector`] | members under `quorate up` |
+//! | [`kubernetes::ChaosMeshInjector`] | pods |
+//! | [`ExternalCluster`] | processes of another system |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod crash_fs;
 mod disk;
+mod external;
+mod injector;
+mod journal;
+pub mod kubernetes;
+mod local;
 mod partition;
+mod pause;
+mod proxy;
+mod resource;
+mod rules;
+mod signals;
+mod watchdog;
 
-use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
-
-pub use disk::{DiskFault, DiskFaultGuard, FaultEffect, FaultFs, Layer, unmount_if_stale};
+pub use crash_fs::{Crash, CrashFs, FolderFault};
+pub use disk::{FaultFs, unmount_if_stale};
+pub use external::ExternalCluster;
+pub use injector::{ActiveFault, Effect, Injector};
+pub use journal::revert_abandoned;
+pub use local::{Instrumentation, LocalInjector, LocalSetup};
 pub use partition::NetworkPartition;
-
-/// Sends a signal to a process.
-///
-/// # Errors
-/// The process does not exist, or belongs to another user.
-pub fn signal(pid: i32, signal: Signal) -> Result<()> {
-    let pid = Pid::from_raw(pid).context("0 is not a valid process ID")?;
-    kill_process(pid, signal).with_context(|| format!("cannot send {signal:?} to {pid:?}"))
-}
+pub use resource::{ResourceInjector, restart_patch};
+pub use signals::signal;
+pub use watchdog::Watchdog;

@@ -6,6 +6,8 @@ use std::process::{Command, Output};
 
 use anyhow::{Context, Result, bail, ensure};
 
+const CANNOT_RUN: &str = "cannot run iptables: install the package iptables, and run as root";
+
 /// A directed link, from the first address to the second.
 type Link = (IpAddr, IpAddr);
 
@@ -52,6 +54,26 @@ impl NetworkPartition {
         Ok(partition)
     }
 
+    /// Fails if this process may not use iptables.
+    pub(crate) fn check_access() -> Result<()> {
+        list_rules().map(drop)
+    }
+
+    /// The number of packets that the rules have dropped.
+    pub(crate) fn dropped_packets(&self) -> Result<u64> {
+        let rules = list_rules()?;
+        let counts = self.links.iter().filter_map(|(from, to)| {
+            let (_, rest) = rules.split_once(&format!("-s {from}/32 -d {to}/32 "))?;
+            rest.split_once("-c ")?
+                .1
+                .split(' ')
+                .next()?
+                .parse::<u64>()
+                .ok()
+        });
+        Ok(counts.sum())
+    }
+
     /// Removes the rules.
     ///
     /// # Errors
@@ -79,6 +101,20 @@ impl Drop for NetworkPartition {
     }
 }
 
+/// The rules with their counters.
+fn list_rules() -> Result<String> {
+    let output = Command::new("iptables")
+        .args(["-w", "-v", "-S", "INPUT"])
+        .output()
+        .context(CANNOT_RUN)?;
+    ensure!(
+        output.status.success(),
+        "{CANNOT_RUN}: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 fn change(verb: &str, link: Link) -> Result<()> {
     let output = iptables(verb, link)?;
     ensure!(
@@ -103,7 +139,7 @@ fn iptables(verb: &str, (from, to): Link) -> Result<Output> {
     Command::new("iptables")
         .args([verb, "INPUT", "-w", "-s", &from, "-d", &to, "-j", "DROP"])
         .output()
-        .context("cannot run iptables: install the package iptables, and run as root")
+        .context(CANNOT_RUN)
 }
 
 fn describe_failure(verb: &str, (from, to): Link, output: &Output) -> String {

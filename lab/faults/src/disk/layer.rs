@@ -14,7 +14,7 @@ use super::fault::FaultEffect;
 /// Intercepts file operations, for example to simulate power loss. The defaults pass through. Paths are relative to the mount
 /// point.
 pub trait Layer: Debug + Send + Sync {
-    /// The layer's own fault for an operation, named as in [`crate::DiskFault::methods`].
+    /// The layer's own fault for an operation, named as in Chaos Mesh.
     fn effect(&self, _path: &Path, _method: &str) -> Option<FaultEffect> {
         None
     }

@@ -2,12 +2,14 @@
 //! goes to the underlying folder and remains there after unmounting.
 
 mod fault;
+mod guard;
 mod layer;
 mod mount;
 mod nodes;
 mod shared;
 
-pub use fault::{DiskFault, DiskFaultGuard, FaultEffect};
+pub use fault::{DiskFault, FaultEffect};
+pub use guard::DiskFaultGuard;
 pub use layer::Layer;
 pub use mount::{FaultFs, unmount_if_stale};
 
@@ -49,9 +51,12 @@ mod tests {
         fs::create_dir(at.join("n/b")).unwrap();
         append(&a, "1").unwrap();
         let guard = DiskFaultGuard::inject(at, &fails).unwrap();
+        // A child closes its copy of the control file, which must not end the fault.
+        std::process::Command::new("true").status().unwrap();
         assert_eq!(append(&a, "2").unwrap_err().raw_os_error(), Some(5));
         append(&b, "2").unwrap();
         assert_eq!(fs::read_to_string(&a).unwrap(), "1");
+        assert_eq!(guard.hits(), 1);
         drop(guard);
         append(&a, "3").unwrap();
 

@@ -19,7 +19,7 @@ use fuser::{
 };
 use rustix::fs::{AtFlags, CWD, FallocateFlags, OFlags, linkat, statvfs};
 
-use super::fault::CONTROL_FILE;
+use super::fault::{CONTROL_FILE, END_FAULT, NO_SPACE};
 use super::layer::{Layer, Passthrough};
 use super::nodes::ROOT;
 use super::shared::{OpenHandle, Shared};
@@ -37,6 +37,7 @@ const CONTROL_INODE: u64 = u64::MAX;
 pub struct FaultFs {
     session: Option<BackgroundSession>,
     folder: PathBuf,
+    pub(super) shared: Arc<Shared>,
 }
 
 impl FaultFs {
@@ -52,8 +53,9 @@ impl FaultFs {
     ///
     /// # Errors
     /// The mount fails. The folder is unchanged.
-    pub fn mount_with(folder: &Path, layer: Arc<dyn Layer>) -> io::Result<Self> {
-        let served = FuseHandler(Arc::new(Shared::new(folder, layer)?));
+    pub(crate) fn mount_with(folder: &Path, layer: Arc<dyn Layer>) -> io::Result<Self> {
+        let shared = Arc::new(Shared::new(folder, layer)?);
+        let served = FuseHandler(Arc::clone(&shared));
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("quorate-disks".into())];
         config.n_threads = Some(THREADS);
@@ -61,7 +63,13 @@ impl FaultFs {
         Ok(Self {
             session: Some(session),
             folder: folder.to_owned(),
+            shared,
         })
+    }
+
+    /// A path to the folder that the mount hides.
+    pub(crate) fn underlying_folder(&self) -> io::Result<PathBuf> {
+        Ok(self.shared.nodes.get(ROOT)?.proc_path())
     }
 }
 
@@ -341,7 +349,7 @@ impl Filesystem for FuseHandler {
 
     fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
         if ino.0 == CONTROL_INODE {
-            let number = self.0.insert_handle(OpenHandle::Control(Vec::new()));
+            let number = self.0.insert_handle(OpenHandle::Control(Vec::new(), 0));
             return reply.opened(FileHandle(number), DIRECT_IO);
         }
         self.0.run_with_faults(ino.0, "open", move |target| {
@@ -405,6 +413,10 @@ impl Filesystem for FuseHandler {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        if ino.0 == CONTROL_INODE {
+            let hits = self.0.hits(fh.0).to_be_bytes();
+            return reply.data(if offset == 0 { &hits } else { &[] });
+        }
         self.0.run_with_faults(ino.0, "read", move |target| {
             let file = target.and_then(|(shared, _)| shared.file(fh.0));
             match file.and_then(|file| read(&file, offset, size)) {
@@ -432,7 +444,12 @@ impl Filesystem for FuseHandler {
             Err(error) => reply.error(error.into()),
         };
         if ino.0 == CONTROL_INODE {
-            return send_reply(self.0.add_fault(fh.0, data));
+            if data == END_FAULT {
+                self.0.close(fh.0);
+                return send_reply(Ok(()));
+            }
+            let fault = serde_json::from_slice(data).map_err(io::Error::from);
+            return send_reply(fault.and_then(|fault| self.0.add_fault(fh.0, fault)));
         }
         let data = data.to_vec();
         self.0.run_with_faults(ino.0, "write", move |target| {
@@ -443,11 +460,8 @@ impl Filesystem for FuseHandler {
         });
     }
 
-    /// Ends a control file's faults here, because `close` waits for flush but not for release.
-    fn flush(&self, _: &Request, ino: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        if ino.0 == CONTROL_INODE {
-            self.0.close(fh.0);
-        }
+    /// A flush does not end a control file's faults: every child of its writer sends one at `exec`.
+    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         reply.ok();
     }
 
@@ -544,6 +558,9 @@ impl Filesystem for FuseHandler {
             if let Some((total, free)) = self.0.layer.space(&node.path) {
                 of.f_blocks = total / of.f_frsize;
                 (of.f_bfree, of.f_bavail) = (free / of.f_frsize, free / of.f_frsize);
+            }
+            if self.0.effect(&node.path, "statfs") == Some(NO_SPACE) {
+                (of.f_bfree, of.f_bavail) = (0, 0);
             }
             Ok(of)
         });

@@ -21,8 +21,8 @@ pub(super) enum OpenHandle {
     File(Arc<File>),
     /// A folder's entries at open time, so that removing files during a listing skips none.
     Folder(Arc<Vec<(u64, FileType, OsString)>>),
-    /// The control file, with the faults written through this handle.
-    Control(Vec<DiskFault>),
+    /// The control file, with the faults written through this handle and their number of hits.
+    Control(Vec<DiskFault>, u64),
 }
 
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Shared {
 
     pub fn close(&self, number: u64) {
         let mut opened = self.opened();
-        if let Some(OpenHandle::Control(faults)) = opened.all.remove(&number) {
+        if let Some(OpenHandle::Control(faults, _)) = opened.all.remove(&number) {
             opened.active_faults -= faults.len();
         }
     }
@@ -84,10 +84,9 @@ impl Shared {
     }
 
     /// Activates a fault until its control handle is closed.
-    pub fn add_fault(&self, number: u64, text: &[u8]) -> io::Result<()> {
-        let fault = serde_json::from_slice(text)?;
+    pub fn add_fault(&self, number: u64, fault: DiskFault) -> io::Result<()> {
         let mut opened = self.opened();
-        let Some(OpenHandle::Control(faults)) = opened.all.get_mut(&number) else {
+        let Some(OpenHandle::Control(faults, _)) = opened.all.get_mut(&number) else {
             return Err(Errno::BADF.into());
         };
         faults.push(fault);
@@ -95,18 +94,31 @@ impl Shared {
         Ok(())
     }
 
-    fn effect(&self, path: &Path, method: &str) -> Option<FaultEffect> {
-        let opened = self.opened();
+    /// The number of operations that a control handle's faults have affected.
+    pub fn hits(&self, number: u64) -> u64 {
+        match self.opened().all.get(&number) {
+            Some(OpenHandle::Control(_, hits)) => *hits,
+            _ => 0,
+        }
+    }
+
+    /// Counts an operation against the fault that affects it. Of overlapping faults, an error wins
+    /// over a delay, and a longer delay over a shorter one.
+    pub fn effect(&self, path: &Path, method: &str) -> Option<FaultEffect> {
+        let mut opened = self.opened();
         if opened.active_faults == 0 {
             return None;
         }
-        let faults = opened.all.values().filter_map(|open| match open {
-            OpenHandle::Control(faults) => Some(faults),
-            _ => None,
+        let effects = opened.all.values_mut().filter_map(|open| {
+            let OpenHandle::Control(faults, hits) = open else {
+                return None;
+            };
+            let fault = faults.iter().find(|fault| fault.applies_to(path, method))?;
+            Some((fault.symptom, hits))
         });
-        let mut faults = faults.flatten();
-        let fault = faults.find(|fault| fault.applies_to(path, method));
-        fault.map(|fault| fault.symptom)
+        let (effect, hits) = effects.max_by_key(|(effect, _)| *effect)?;
+        *hits += 1;
+        Some(effect)
     }
 
     /// Runs an operation on an inode, subject to the active faults. A delayed operation gets its own thread, so that it blocks

@@ -1,20 +1,19 @@
-//! `CrashFs`, by which a test mounts the power-loss file system, drops unsynced writes and injects disk faults.
+//! `CrashFs`, which mounts the power-loss file system, drops unsynced writes and injects disk faults.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_faults::FaultFs;
-
-use super::fault::Fault;
+use super::fault::FolderFault;
 use super::layer::CrashLayer;
 use super::undo::Crash;
+use crate::disk::FaultFs;
 
 /// A mounted crash file system. Unmounted when dropped.
 pub struct CrashFs {
     layer: Arc<CrashLayer>,
     mountpoint: PathBuf,
-    _mounted: FaultFs,
+    mounted: FaultFs,
 }
 
 impl CrashFs {
@@ -31,13 +30,23 @@ impl CrashFs {
         Ok(Self {
             layer,
             mountpoint: mountpoint.to_owned(),
-            _mounted: mounted,
+            mounted,
         })
     }
 
     /// Simulates a power loss. Returns an upper bound on the bytes lost. No process may have files open.
     pub fn crash(&self, crash: Crash) -> io::Result<u64> {
-        self.layer.lock().crash(crash)
+        self.layer.lock().crash(Path::new(""), crash)
+    }
+
+    /// Like [`CrashFs::crash`], for some folders only.
+    pub(crate) fn lose_unsynced(&self, folders: &[PathBuf], crash: Crash) -> io::Result<u64> {
+        let mut disk = self.layer.lock();
+        folders.iter().map(|folder| disk.crash(folder, crash)).sum()
+    }
+
+    pub(crate) fn fault_fs(&self) -> &FaultFs {
+        &self.mounted
     }
 
     /// Sets how many bytes it can hold.
@@ -53,7 +62,7 @@ impl CrashFs {
     }
 
     /// Injects a fault on a folder, until [`CrashFs::heal`].
-    pub fn inject(&self, folder: &Path, fault: Fault) -> io::Result<()> {
+    pub fn inject(&self, folder: &Path, fault: FolderFault) -> io::Result<()> {
         std::fs::metadata(self.mountpoint.join(folder))?;
         self.layer.lock().faults.insert(folder.to_owned(), fault);
         Ok(())
@@ -98,6 +107,10 @@ mod tests {
         file.sync_all().unwrap();
         file.write_all(b" lost").unwrap();
         drop(file);
+        assert_eq!(
+            mounted.lose_unsynced(&["b".into()], Crash::Lose).unwrap(),
+            0
+        );
         assert_eq!(fs::read(&path).unwrap(), b"kept lost");
         assert_eq!(mounted.crash(Crash::Lose).unwrap(), 5);
         assert_eq!(fs::read(&path).unwrap(), b"kept");
@@ -115,8 +128,8 @@ mod tests {
         let path = |name: &str| mounted.path().join(name);
         fs::create_dir(path("a")).unwrap();
         fs::write(path("a/f"), b"before").unwrap();
-        mounted.inject(Path::new("a"), Fault::Hang).unwrap();
-        assert!(mounted.inject(Path::new("b"), Fault::Hang).is_err());
+        mounted.inject(Path::new("a"), FolderFault::Hang).unwrap();
+        assert!(mounted.inject(Path::new("b"), FolderFault::Hang).is_err());
         let held = path("a/f");
         let writer = std::thread::spawn(move || fs::write(held, b"after"));
         fs::write(path("g"), b"beside").unwrap();
@@ -178,18 +191,18 @@ mod tests {
         let create = |name| File::create(mounted.path().join(name)).unwrap();
         let (mut f, mut g) = (create("a/deep/f"), create("g"));
         let errno = |result: io::Result<()>| Errno::from_io_error(&result.unwrap_err());
-        inject(Fault::Eio);
+        inject(FolderFault::Eio);
         assert_eq!(errno(f.write_all(b"x")), Some(Errno::IO));
         assert_eq!(errno(f.sync_all()), Some(Errno::IO));
         g.write_all(b"x").unwrap();
 
-        inject(Fault::FreeSpace(3));
+        inject(FolderFault::FreeSpace(3));
         f.write_all(b"xy").unwrap();
         assert_eq!(errno(f.write_all(b"zz")), Some(Errno::NOSPC));
         g.write_all(b"more than three").unwrap();
 
         let (delay, begun) = (Duration::from_millis(20), Instant::now());
-        inject(Fault::Slow(delay));
+        inject(FolderFault::Slow(delay));
         f.sync_all().unwrap();
         assert!(begun.elapsed() >= delay);
         mounted.heal();

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const SECTOR: u64 = 512;
@@ -19,6 +20,8 @@ pub enum Crash {
 
 #[derive(Debug)]
 pub(super) struct UndoFile {
+    /// The path at the first write. Renames stay within a volume.
+    pub path: PathBuf,
     file: Arc<File>,
     pub len: u64,
     synced_len: u64,
@@ -30,8 +33,9 @@ pub(super) struct UndoFile {
 
 impl UndoFile {
     /// Wraps a readable and writable file whose `len` bytes are durable.
-    pub fn new(file: Arc<File>, len: u64) -> Self {
+    pub fn new(path: &Path, file: Arc<File>, len: u64) -> Self {
         Self {
+            path: path.to_owned(),
             file,
             len,
             synced_len: len,
@@ -108,7 +112,7 @@ mod tests {
     use super::*;
 
     fn synced(data: &[u8]) -> UndoFile {
-        let mut file = UndoFile::new(Arc::new(tempfile::tempfile().unwrap()), 0);
+        let mut file = UndoFile::new(Path::new("f"), Arc::new(tempfile::tempfile().unwrap()), 0);
         file.write(0, data).unwrap();
         file.sync();
         file

@@ -1,5 +1,5 @@
 //! The core of the FUSE file system that simulates power loss: a [`Layer`] that logs unsynced changes, accounts for space and
-//! applies [`Fault`]s.
+//! applies [`FolderFault`]s.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_faults::{FaultEffect, Layer};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
-use super::fault::Fault;
+use super::fault::FolderFault;
 use super::undo::{Crash, UndoFile};
+use crate::disk::{FaultEffect, Layer};
 
 /// The operations that wait while I/O hangs or is slow.
 const DELAYED: [&str; 7] = [
@@ -27,7 +27,7 @@ const DELAYED: [&str; 7] = [
     "write",
 ];
 
-/// The operations that return `EIO` under [`Fault::Eio`].
+/// The operations that return `EIO` under [`FolderFault::Eio`].
 const FAILING: [&str; 4] = ["create", "fsync", "mkdir", "write"];
 
 #[derive(Debug, Default)]
@@ -44,12 +44,12 @@ pub(super) struct Disk {
     /// The total length of `files`.
     pub used: u64,
     /// The active faults, by folder.
-    pub faults: BTreeMap<PathBuf, Fault>,
+    pub faults: BTreeMap<PathBuf, FolderFault>,
 }
 
 impl Disk {
     /// The fault of the innermost folder that has one.
-    fn fault(&mut self, path: &Path) -> Option<&mut Fault> {
+    fn fault(&mut self, path: &Path) -> Option<&mut FolderFault> {
         let mut folders = path.ancestors();
         let folder = folders.find(|folder| self.faults.contains_key(*folder))?;
         self.faults.get_mut(folder)
@@ -64,7 +64,7 @@ impl Disk {
     fn available(&mut self, path: &Path) -> u64 {
         let free = self.capacity.saturating_sub(self.used);
         match self.fault(path) {
-            Some(Fault::FreeSpace(left)) => free.min(*left),
+            Some(FolderFault::FreeSpace(left)) => free.min(*left),
             _ => free,
         }
     }
@@ -85,12 +85,12 @@ impl Disk {
                 return Err(Errno::NOSPC.into());
             }
         }
-        if let Some(Fault::FreeSpace(left)) = self.fault(path) {
+        if let Some(FolderFault::FreeSpace(left)) = self.fault(path) {
             *left -= growth;
         }
         let file = self.files.entry(stat.ino()).or_insert_with(|| {
             self.used += stat.len();
-            UndoFile::new(Arc::clone(file), stat.len())
+            UndoFile::new(path, Arc::clone(file), stat.len())
         });
         let others = self.used - file.len;
         change(file)?;
@@ -98,15 +98,19 @@ impl Disk {
         Ok(())
     }
 
-    /// Drops unsynced data. Returns an upper bound on the bytes lost.
-    pub fn crash(&mut self, crash: Crash) -> io::Result<u64> {
+    /// Drops the unsynced data below `folder`. Returns an upper bound on the bytes lost.
+    pub fn crash(&mut self, folder: &Path, crash: Crash) -> io::Result<u64> {
         let mut rng = match crash {
             Crash::Lose => None,
             Crash::Tear(seed) => Some(fastrand::Rng::with_seed(seed)),
         };
         self.release_deleted();
         let mut lost = 0;
-        for file in self.files.values_mut() {
+        for file in self
+            .files
+            .values_mut()
+            .filter(|file| file.path.starts_with(folder))
+        {
             lost += file.crash(|| rng.as_mut().is_some_and(fastrand::Rng::bool))?;
         }
         self.used = self.files.values().map(|file| file.len).sum();
@@ -128,16 +132,16 @@ impl CrashLayer {
 impl Layer for CrashLayer {
     fn effect(&self, path: &Path, method: &str) -> Option<FaultEffect> {
         let (methods, effect) = match *self.lock().fault(path)? {
-            Fault::Hang => (&DELAYED[..], FaultEffect::Slow(Duration::ZERO)),
-            Fault::Slow(delay) => (&DELAYED[..], FaultEffect::Slow(delay)),
-            Fault::Eio => (&FAILING[..], FaultEffect::Fails(Errno::IO.raw_os_error())),
-            Fault::FreeSpace(_) => return None,
+            FolderFault::Hang => (&DELAYED[..], FaultEffect::Slow(Duration::ZERO)),
+            FolderFault::Slow(delay) => (&DELAYED[..], FaultEffect::Slow(delay)),
+            FolderFault::Eio => (&FAILING[..], FaultEffect::Fails(Errno::IO.raw_os_error())),
+            FolderFault::FreeSpace(_) => return None,
         };
         methods.contains(&method).then_some(effect)
     }
 
     fn after_delay(&self, path: &Path) {
-        let hangs = |disk: &mut Disk| matches!(disk.fault(path), Some(Fault::Hang));
+        let hangs = |disk: &mut Disk| matches!(disk.fault(path), Some(FolderFault::Hang));
         drop(self.healed.wait_while(self.lock(), hangs));
     }
 

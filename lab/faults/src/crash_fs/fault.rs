@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// A fault on a folder and everything below it. Reads are not affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum FolderFault {
     /// Writes hang until the fault is healed.
     Hang,
     /// Writes are delayed by this long.
