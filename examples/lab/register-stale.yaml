@@ -1,0 +1,11 @@
+# The plan `register` with stale reads: a member that lags returns an overwritten value.
+# Verdict: invalid
+target: {kind: RaftCluster, spec: {members: 5}}
+workload: {type: register, reads: stale}
+concurrency: 10
+rate: 200
+duration: 30s
+nemeses:
+  - {fault: kill, nodes: leader}
+  - {fault: pause, nodes: leader}
+checkers: [linearizable]

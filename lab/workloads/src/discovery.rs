@@ -1,0 +1,40 @@
+//! Finds the endpoints of a resource, on either host.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::Result;
+use quorate_kind_clients::discovery::PortForwards;
+use quorate_resource_client::Access;
+
+use crate::endpoints::{Endpoints, Node, Trust};
+use crate::registry::credentials;
+
+impl Endpoints {
+    /// The current members of a resource, with its CA and its login.
+    pub async fn discover(access: &Access) -> Result<Self> {
+        let forwards = PortForwards::of(access).await?;
+        let trust = access.trust_anchor().await?;
+        let credentials = credentials(access).await?;
+        let nodes = access.members().await?.into_iter().filter_map(|member| {
+            let port = member.port("client")?;
+            let address = match forwards {
+                Some(_) => format!("{}:{port}", member.name),
+                None => SocketAddr::new(member.ip?, port).to_string(),
+            };
+            Some(Node {
+                name: member.name,
+                address,
+            })
+        });
+        Ok(Self {
+            nodes: nodes.collect(),
+            dialer: forwards.map(|forwards| Arc::new(forwards) as _),
+            trust: trust.map(|anchor| Trust {
+                pem: anchor.pem,
+                name: anchor.name,
+            }),
+            credentials,
+        })
+    }
+}
