@@ -1,6 +1,5 @@
 //! The list of `quorate demo` scenarios for Cache, the Redis-compatible cache.
 
-mod failover;
 mod hot_key;
 mod load;
 mod origin;
@@ -11,17 +10,17 @@ mod tiers;
 
 use serde_json::{Value, json};
 
-use super::harness::{Demo, Kind, manifest};
+use super::harness::{Demo, Kind, PlanDemo, manifest};
 
 pub(super) const KIND: Kind = Kind {
     name: "cache",
+    plans: &[PlanDemo {
+        name: "failover",
+        about: "primaries are killed, paused and terminated: replicas take over, and no acknowledged write is lost",
+        plan: "cache-failover",
+        brief_seconds: 8,
+    }],
     demos: &[
-        Demo {
-            name: "failover",
-            about: "primaries are killed, paused and terminated: replicas take over, and no acknowledged write is lost",
-            resource: cluster,
-            show: |harness| Box::pin(failover::show(harness)),
-        },
         Demo {
             name: "ring",
             about: "shards are added and removed under load: slots stay balanced, and few of them move",

@@ -10,6 +10,7 @@ use super::harness::{Demo, Kind};
 
 pub(super) const KIND: Kind = Kind {
     name: "geostore",
+    plans: &[],
     demos: &[
         Demo {
             name: "crdt",

@@ -13,6 +13,7 @@ use super::harness::{Assertion, Demo, Harness, Kind, manifest};
 
 pub(super) const KIND: Kind = Kind {
     name: "raftcluster",
+    plans: &[],
     demos: &[Demo {
         name: "failover",
         about: "leaders are killed, paused and terminated, and neither a writer nor a watcher misses a change",

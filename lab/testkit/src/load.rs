@@ -101,7 +101,8 @@ impl Load {
             }
             ensure!(
                 last.elapsed() < MAX_WRITE_GAP,
-                "{seen} writes were acknowledged, and then none for {MAX_WRITE_GAP:?}"
+                "{seen} writes were acknowledged, and then none for {MAX_WRITE_GAP:?}; last error: {:?}",
+                self.clients.last_error()
             );
         }
         Ok(())

@@ -15,33 +15,21 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// The curl arguments for a base URL, and the URL to request instead.
-    ///
-    /// # Errors
-    /// The URL is not `https://HOST:PORT`.
-    pub fn curl_args(&self, endpoint: &str) -> Result<([String; 4], String)> {
-        let address = endpoint
-            .strip_prefix("https://")
-            .context("the endpoint is not an https:// URL")?;
-        let (host, port) = address
-            .rsplit_once(':')
-            .context("the endpoint has no port")?;
-        let options = [
-            "--cacert".into(),
-            self.authorities.display().to_string(),
-            "--connect-to".into(),
-            format!("::{host}:"),
-        ];
-        Ok((options, format!("https://{}:{port}", self.name)))
+    pub(crate) fn load(&self) -> Result<quorate_lab_workloads::Trust> {
+        let pem = std::fs::read(&self.authorities)
+            .with_context(|| format!("cannot read {}", self.authorities.display()))?;
+        Ok(quorate_lab_workloads::Trust {
+            pem,
+            name: self.name.clone(),
+        })
     }
 }
 
 /// A client for HTTP and HTTPS. Without `trust`, no certificate is accepted.
 pub(crate) fn http_client(trust: Option<&Trust>, max_idle_per_host: usize) -> Result<Client> {
-    let Some(Trust { authorities, name }) = trust else {
-        return Client::new(None, max_idle_per_host);
-    };
-    let pem = std::fs::read(authorities)
-        .with_context(|| format!("cannot read {}", authorities.display()))?;
-    Client::new(Some((&pem, name)), max_idle_per_host)
+    let trust = trust.map(Trust::load).transpose()?;
+    Client::new(
+        trust.as_ref().map(|it| (&*it.pem, &*it.name)),
+        max_idle_per_host,
+    )
 }

@@ -28,6 +28,11 @@ pub trait RunningWorkload: Send + Sync {
         None
     }
 
+    /// The error of the latest operation that had one.
+    fn last_error(&self) -> Option<String> {
+        None
+    }
+
     /// The longest part of this time in which no write was acknowledged.
     fn longest_without_writes(&self, from: u64, to: u64) -> u64;
 

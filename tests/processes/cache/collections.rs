@@ -4,8 +4,8 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-use super::failover::primary;
 use super::memory::{Client, peak_megabytes};
+use super::primary::primary;
 use super::{Cache, DEADLINE, KIND};
 use crate::test_lock::lock_machine;
 

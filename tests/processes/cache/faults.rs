@@ -5,7 +5,7 @@ use quorate_testkit::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::failover::{primary, wait_failover};
+use super::primary::{primary, wait_failover};
 use super::{Cache, DEADLINE, KIND, manifest};
 use crate::test_lock::lock_machine;
 

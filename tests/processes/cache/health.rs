@@ -5,7 +5,7 @@ use quorate_testkit::{Member, signal};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::failover::primary;
+use super::primary::primary;
 use super::{Cache, DEADLINE, KIND, manifest};
 use crate::test_lock::lock_machine;
 

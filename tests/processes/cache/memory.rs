@@ -261,7 +261,7 @@ fn the_replication_backlog_counts_against_the_memory_budget() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": format!("{MEGABYTES}Mi") });
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
-    let host = super::failover::primary(&cache, 0)?.address;
+    let host = super::primary::primary(&cache, 0)?.address;
     for load in ["-d 4000 -n 150000 -P 1000", "-d 1000000 -n 600"] {
         let load =
             format!("timeout 120 redis-benchmark -h {host} -t set -r 10000000 -c 20 --csv {load}");

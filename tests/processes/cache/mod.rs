@@ -4,11 +4,11 @@
 mod availability;
 mod collections;
 mod connections;
-mod failover;
 mod faults;
 mod features;
 mod health;
 mod memory;
+mod primary;
 mod scale;
 mod suites;
 

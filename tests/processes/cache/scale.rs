@@ -17,6 +17,7 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
     let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
+    redis_cli_finds_every_key(&cache, &endpoint)?;
     let http = endpoint
         .replace("redis://", "http://")
         .replace(":6379", ":7070");
@@ -60,6 +61,27 @@ fn resharding_loses_no_acknowledged_write() -> Result<()> {
     let read = cache.run_shell(&[&format!("curl -sSL --retry 5 {keys}")])?;
     ensure!(read == "x".repeat(KEYS), "{read}");
     cache.verify(load)
+}
+
+/// redis-cli follows redirects to every key, and `--cluster check` passes.
+fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
+    let all = format!("redis-cli -c -u {endpoint} | grep -v '^-> Redirected'");
+    let written = format!("seq {KEYS} | sed 's/.*/set key-& &/' | {all} | sort | uniq -c");
+    let written = cache.run_shell(&[&written])?;
+    ensure!(written.trim() == format!("{KEYS} OK"), "{written}");
+    let read = format!("seq {KEYS} | sed 's/.*/get key-&/' | {all} | cksum; seq {KEYS} | cksum");
+    let read = cache.run_shell(&[&read])?;
+    let sums: Vec<&str> = read.lines().collect();
+    ensure!(sums.len() == 2 && sums[0] == sums[1], "{read}");
+    let address = endpoint.trim_start_matches("redis://");
+    let checked = cache.run_shell(&[&format!("redis-cli --cluster check {address}")])?;
+    for fragment in [
+        "[OK] All nodes agree about slots configuration.",
+        "[OK] All 16384 slots covered.",
+    ] {
+        ensure!(checked.contains(fragment), "{checked}");
+    }
+    Ok(())
 }
 
 /// The slots of each shard.

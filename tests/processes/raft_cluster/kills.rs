@@ -1,27 +1,10 @@
-//! Tests a RaftCluster whose members are killed, paused or partitioned.
+//! Tests a RaftCluster whose members are paused or partitioned: the operator restarts none.
 
 use anyhow::{Result, ensure};
 use quorate_testkit::{NetworkPartition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
-
-#[test]
-#[ignore = "a long fault run: make soak PART=processes"]
-fn the_leader_is_killed_five_times() -> Result<()> {
-    let mut cluster = Cluster::start("kills", &Spec::default(), &[])?;
-    for n in 1..=5 {
-        let leader = cluster.leader()?;
-        cluster.measure_fault(&format!("leader killed ({n})"), |cluster| {
-            signal(leader.pid, Signal::KILL)?;
-            cluster
-                .up
-                .wait_restarted(std::slice::from_ref(&leader), DEADLINE)?;
-            cluster.wait_ready(DEADLINE)
-        })?;
-    }
-    cluster.finish()
-}
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes"]

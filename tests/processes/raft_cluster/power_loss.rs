@@ -64,7 +64,7 @@ fn a_build_that_does_not_sync_fails_the_same_test() -> Result<()> {
     let why = format!("{error:#}");
     // It must fail through lost writes or damaged files. A timeout proves nothing.
     ensure!(
-        why.contains("not linearizable") || why.contains(DAMAGED),
+        why.contains("linearizable: invalid") || why.contains(DAMAGED),
         "failed for another reason: {why}"
     );
     println!("unsynced: failed as it must: {why:.300}");

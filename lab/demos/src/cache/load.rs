@@ -1,6 +1,6 @@
-//! Load generator for the Cache demos: clients write increasing numbers to their own keys, and record what was acknowledged.
+//! Load generator for the resharding demo: clients write increasing numbers to their own keys, and record what was acknowledged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -51,10 +51,9 @@ impl History {
 struct KeyHistory {
     sent: i64,
     acknowledged: i64,
-    /// The time of the last acknowledgement, and the longest gap between two since [`Load::take_longest_gaps`].
+    /// The time of the last acknowledgement, and the longest gap between two since [`Load::take_longest_gap`].
     at: Instant,
     longest: Duration,
-    owner: String,
 }
 
 impl Load {
@@ -92,40 +91,14 @@ impl Load {
         self.seen().writes
     }
 
-    /// The keys that this member served last.
-    pub fn keys_at(&self, address: &str) -> BTreeSet<String> {
-        let seen = self.seen();
-        let held = seen.keys.iter().filter(|(_, key)| key.owner == address);
-        held.map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Waits until each of these keys is written again.
-    pub async fn wait_written(
-        &self,
-        harness: &Harness,
-        keys: &BTreeSet<String>,
-    ) -> anyhow::Result<()> {
-        let from = Instant::now();
-        let written = async || {
-            let seen = self.seen();
-            let is_written = |name| seen.keys.get(name).is_some_and(|key| key.at > from);
-            Ok(keys.iter().all(is_written).then_some(()))
-        };
-        harness.wait("its keys are written again", written).await
-    }
-
-    /// The longest gap between acknowledged writes since the last call: for these keys, and for all others.
-    pub fn take_longest_gaps(&self, keys: &BTreeSet<String>) -> (Duration, Duration) {
-        let (mut theirs, mut others) = (Duration::ZERO, Duration::ZERO);
-        for (name, key) in &mut self.seen().keys {
-            let longest = std::mem::take(&mut key.longest);
-            let max = match keys.contains(name) {
-                true => &mut theirs,
-                false => &mut others,
-            };
-            *max = longest.max(*max);
-        }
-        (theirs, others)
+    /// The longest gap between two acknowledged writes of a key since the last call.
+    pub fn take_longest_gap(&self) -> Duration {
+        let mut seen = self.seen();
+        let gaps = seen
+            .keys
+            .values_mut()
+            .map(|key| std::mem::take(&mut key.longest));
+        gaps.fold(Duration::ZERO, Duration::max)
     }
 
     /// Stops the clients, then reads and checks every key.
@@ -183,9 +156,8 @@ async fn write(client_number: usize, mut client: ClusterClient, seen: Arc<Mutex<
         let mut seen = lock(&seen);
         seen.check(&key, replaced.integer().unwrap_or_default());
         seen.writes += 1;
-        let holder = client.owner(&key).unwrap_or_default();
         if let Some(key) = seen.keys.get_mut(&key) {
-            key.acknowledge(number, holder);
+            key.acknowledge(number);
         }
     }
 }
@@ -197,16 +169,12 @@ impl KeyHistory {
             acknowledged: 0,
             at: Instant::now(),
             longest: Duration::ZERO,
-            owner: String::new(),
         }
     }
 
-    fn acknowledge(&mut self, number: i64, holder: &str) {
+    fn acknowledge(&mut self, number: i64) {
         self.acknowledged = number;
         self.longest = self.longest.max(self.at.elapsed());
         self.at = Instant::now();
-        if self.owner != holder {
-            holder.clone_into(&mut self.owner);
-        }
     }
 }

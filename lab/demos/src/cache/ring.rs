@@ -22,7 +22,7 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
     for shards in &[4, 5, 3][..if harness.brief { 1 } else { 3 }] {
         harness.pause(5).await;
         let writes = load.writes();
-        load.take_longest_gaps(&Default::default());
+        load.take_longest_gap();
         harness.say(format!("scaling to {shards} shards"));
         harness.scale(*shards).await?;
         harness.wait_ready().await?;
@@ -34,7 +34,7 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
             Ok(is_even.holds.then_some(now))
         });
         let now = shared.await?;
-        let (_, longest) = load.take_longest_gaps(&Default::default());
+        let longest = load.take_longest_gap();
         harness.say(format!(
             "{} writes during resharding; no key went more than {:.2} s without one",
             load.writes() - writes,

@@ -1,66 +1,22 @@
-//! Clients of GeoStore's HTTP API: an asynchronous one for the workload, and a blocking one for the steps of a test.
+//! A blocking client of GeoStore's HTTP API, for the steps of a test.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use http::{Method, Request, StatusCode};
+use http::{Method, Request};
 use quorate_net_client::http::{Client as HttpClient, json_body};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Runtime;
 
 use crate::trust::{Trust, http_client};
 
-const SESSION: &str = "quorate-session";
 /// Operations per batch. The server runs them one by one, and limits their total time.
 const MAX_BATCH: usize = 64;
 /// The blocking client's timeout. It only catches hangs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A response with a JSON body.
-#[derive(Debug)]
-pub(super) struct Response {
-    pub status: StatusCode,
-    pub session: Option<String>,
-    pub body: Value,
-}
-
-/// The asynchronous client.
-#[derive(Clone)]
-pub(super) struct Http(HttpClient);
-
-impl Http {
-    pub fn new(trust: Option<&Trust>, max_idle_connections: usize) -> Result<Self> {
-        http_client(trust, max_idle_connections).map(Self)
-    }
-
-    /// Sends a request. A body of `null` is omitted.
-    pub async fn send(
-        &self,
-        method: Method,
-        url: &str,
-        body: &Value,
-        session: Option<&str>,
-    ) -> Result<Response> {
-        let mut request = Request::builder().method(method).uri(url);
-        if let Some(token) = session {
-            request = request.header(SESSION, token);
-        }
-        let (head, body) = self
-            .0
-            .send(request.body(json_body(body))?)
-            .await?
-            .into_parts();
-        let session = head.headers.get(SESSION).map(|token| token.to_str());
-        Ok(Response {
-            status: head.status,
-            session: session.transpose()?.map(str::to_owned),
-            body: serde_json::from_slice(&body)?,
-        })
-    }
-}
-
 /// Whether problem details say that a key does not exist.
-pub(super) fn is_not_found(problem: &Value) -> bool {
+fn is_not_found(problem: &Value) -> bool {
     problem["type"]
         .as_str()
         .is_some_and(|it| it.ends_with("not-found"))
@@ -68,7 +24,7 @@ pub(super) fn is_not_found(problem: &Value) -> bool {
 
 /// The blocking client. `endpoint` is a member's base URL.
 pub struct Client {
-    http: Http,
+    http: HttpClient,
     runtime: Runtime,
 }
 
@@ -79,7 +35,7 @@ impl Client {
     /// The CA file cannot be read.
     pub fn new(trust: Option<&Trust>) -> Result<Self> {
         // Nothing polls an idle connection between calls, so its closing would go unnoticed.
-        let http = Http::new(trust, 0)?;
+        let http = http_client(trust, 0)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
@@ -87,10 +43,14 @@ impl Client {
     }
 
     fn call(&self, method: Method, url: &str, body: &Value) -> Result<Value> {
-        let sent =
-            async { tokio::time::timeout(TIMEOUT, self.http.send(method, url, body, None)).await? };
-        let Response { status, body, .. } = self.runtime.block_on(sent).context(url.to_owned())?;
-        ensure!(status.is_success(), "{url}: {body}");
+        let request = Request::builder()
+            .method(method)
+            .uri(url)
+            .body(json_body(body))?;
+        let sent = async { tokio::time::timeout(TIMEOUT, self.http.send(request)).await? };
+        let response = self.runtime.block_on(sent).context(url.to_owned())?;
+        let body: Value = serde_json::from_slice(response.body()).context(url.to_owned())?;
+        ensure!(response.status().is_success(), "{url}: {body}");
         Ok(body)
     }
 

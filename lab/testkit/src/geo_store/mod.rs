@@ -1,11 +1,8 @@
-//! The GeoStore workload: HTTP clients that use counters, sets and registers in every region, and the check of their history.
+//! The client, the load and the stored data of GeoStore tests.
 
-mod checker;
 mod client;
 pub(crate) mod fixture;
-mod keys;
-mod worker;
 mod workload;
 
 pub use client::Client;
-pub use worker::GeoWorkload;
+pub use workload::GeoWorkload;
