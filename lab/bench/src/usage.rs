@@ -42,6 +42,11 @@ pub fn rss_max(pids: &[i32]) -> Result<u64> {
 pub fn rss_peak(pid: i32) -> Result<u64> {
     let status =
         std::fs::read_to_string(format!("/proc/{pid}/status")).context("the member has exited")?;
+    rss_peak_in(&status)
+}
+
+/// The largest resident set in the text of /proc/PID/status, in bytes.
+pub(crate) fn rss_peak_in(status: &str) -> Result<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = line.and_then(|line| line.split_whitespace().next());
     Ok(kib.context("malformed status")?.parse::<u64>()? * 1024)

@@ -1,12 +1,36 @@
-//! Checkers for the client histories that fault tests record: linearizability of registers, the guarantees of a log, and
-//! convergence and session guarantees of CRDTs. A bounded search reports that it gave up instead of guessing.
+//! Checkers for the histories that fault tests record. `docs/lab/checkers.md` defines each model.
+//!
+//! `invalid` always comes with a proof. A checker that runs out of budget answers `unknown`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod bank;
+mod budget;
+mod checker;
+mod command;
 pub mod commit_log;
+mod convergence;
+mod counter;
+mod dispatch;
 pub mod geo_store;
-mod register;
-mod wgl;
+mod graph;
+mod jobs;
+mod linearizable;
+mod lock;
+mod log;
+mod minimize;
+mod model;
+mod ordering;
+mod queue;
+mod rate;
+mod select;
+mod serializable;
+mod set;
+mod synthetic;
+#[cfg(test)]
+mod test_history;
 
-pub use register::{KeyVerdict, RegisterReport, check_registers, make_one_read_stale};
-pub use wgl::{Call, Limits, Model, Verdict, check};
+pub use budget::{Budget, Exhausted};
+pub use checker::Checker;
+pub use dispatch::{infer, run};
+pub use synthetic::{Registers, make_one_read_stale};

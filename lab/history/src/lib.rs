@@ -1,12 +1,17 @@
-//! Jepsen-style operation histories for fault tests: each client request with its timing and outcome.
+//! The history of a fault test, its file formats, and the verdict on it.
 //!
-//! Times are microseconds on one clock (the recorder's): an operation took effect, if at all, between `invoked` and
-//! `returned`.
+//! Times are microseconds on one clock. `docs/lab/checkers.md` lists each workload's operations.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod format;
+mod history;
 mod operation;
 mod recorder;
+mod verdict;
 
-pub use operation::*;
+pub use history::{FaultRecord, History};
+pub use operation::{Operation, Outcome, abbreviate};
 pub use recorder::Recorder;
+pub use serde_json::{Value, json};
+pub use verdict::{Anomaly, CheckResult, Edge, Verdict};

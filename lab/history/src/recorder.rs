@@ -1,22 +1,23 @@
-//! Records the operations of a fault test's clients on one clock, for the linearizability check and for availability figures.
+//! Records the operations and faults of a run on one clock.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::{Action, Operation, Outcome};
+use crate::history::{FaultRecord, History};
+use crate::operation::Operation;
 
 /// A recorder shared by all clients of a run.
 #[derive(Debug)]
 pub struct Recorder {
     origin: Instant,
-    operations: Mutex<Vec<Operation>>,
+    history: Mutex<History>,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
         Self {
             origin: Instant::now(),
-            operations: Mutex::new(Vec::new()),
+            history: Mutex::default(),
         }
     }
 }
@@ -28,58 +29,55 @@ impl Recorder {
     }
 
     /// Records an operation that was invoked at `invoked` and has just returned.
-    pub fn record(
-        &self,
-        client: u64,
-        member: Option<String>,
-        key: &str,
-        action: Action,
-        invoked: u64,
-        outcome: Outcome,
-    ) {
-        let returned = self.now();
-        let operation = Operation {
-            client,
-            key: key.to_owned(),
-            action,
-            invoked,
-            returned,
-            outcome,
-            member,
-        };
-        self.locked().push(operation);
+    pub fn record(&self, invoked: u64, operation: Operation) {
+        self.push(operation.during(invoked, self.now()));
     }
 
-    /// All that was recorded so far.
-    pub fn operations(&self) -> Vec<Operation> {
-        self.locked().clone()
+    /// Records an operation whose times are set.
+    pub fn push(&self, operation: Operation) {
+        self.locked().operations.push(operation);
     }
 
-    /// The number of successful operations that returned within `[from, to]`, and how many of them were writes.
+    /// Records a healed fault.
+    pub fn record_fault(&self, fault: FaultRecord) {
+        self.locked().faults.push(fault);
+    }
+
+    /// A copy of the history so far, in order of invocation.
+    pub fn history(&self) -> History {
+        let mut history = self.locked().clone();
+        history.operations.sort_by_key(|o| o.invoked);
+        history.faults.sort_by_key(|fault| fault.started);
+        history
+    }
+
+    /// Looks at the operations so far, in order of recording. Clients block meanwhile.
+    pub fn inspect<T>(&self, look: impl FnOnce(&[Operation]) -> T) -> T {
+        look(&self.locked().operations)
+    }
+
+    /// The number of successful operations that returned within `[from, to]`, and how many of
+    /// them were writes.
     pub fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
-        let operations = self.locked();
-        let within = |o: &&Operation| {
-            matches!(o.outcome, Outcome::Done(_)) && (from..=to).contains(&o.returned)
-        };
+        let operations = &self.locked().operations;
+        let within = |o: &&Operation| o.is_ok() && (from..=to).contains(&o.returned);
         let acknowledged = || operations.iter().filter(within);
-        let writes = acknowledged().filter(|o| o.action != Action::Read);
+        let writes = acknowledged().filter(|o| o.is_acknowledged_write());
         (acknowledged().count(), writes.count())
     }
 
     /// The number of operations that were refused or timed out within `[from, to]`.
     pub fn lost(&self, from: u64, to: u64) -> usize {
-        let is_lost = |o: &&Operation| {
-            !matches!(o.outcome, Outcome::Done(_)) && (from..=to).contains(&o.returned)
-        };
-        self.locked().iter().filter(is_lost).count()
+        let is_lost = |o: &&Operation| !o.is_ok() && (from..=to).contains(&o.returned);
+        self.locked().operations.iter().filter(is_lost).count()
     }
 
     /// The longest time within `[from, to]` in which no write was acknowledged, in microseconds.
     pub fn longest_without_writes(&self, from: u64, to: u64) -> u64 {
-        let operations = self.locked();
+        let operations = &self.locked().operations;
         let mut acknowledged: Vec<u64> = operations
             .iter()
-            .filter(|o| o.action != Action::Read && matches!(o.outcome, Outcome::Done(_)))
+            .filter(|o| o.is_acknowledged_write())
             .map(|o| o.returned)
             .filter(|t| (from..=to).contains(t))
             .collect();
@@ -93,10 +91,8 @@ impl Recorder {
         longest
     }
 
-    fn locked(&self) -> MutexGuard<'_, Vec<Operation>> {
-        self.operations
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    fn locked(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -108,16 +104,11 @@ mod tests {
     fn gaps_are_measured_from_edge_to_edge() {
         let recorder = Recorder::default();
         for returned in [10, 40] {
-            let mut all = recorder.operations.lock().unwrap();
-            all.push(Operation {
-                client: 0,
-                key: "k".into(),
-                action: Action::Write(returned.to_string()),
-                invoked: 0,
-                returned,
-                outcome: Outcome::Done(None),
-                member: None,
-            });
+            recorder.push(
+                Operation::new(0, "write", "k", returned)
+                    .ok(())
+                    .during(0, returned),
+            );
         }
         assert_eq!(recorder.longest_without_writes(0, 50), 30);
         assert_eq!(recorder.longest_without_writes(0, 100), 60);

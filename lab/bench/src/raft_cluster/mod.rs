@@ -13,8 +13,8 @@ use bytes::Bytes;
 use clap::Args;
 use quorate_devtools::shipped::Profile;
 use quorate_devtools::{target_folder, workspace};
-use quorate_testkit::raft_cluster::{ClientOptions, Clients, KIND, leader};
-use quorate_testkit::{Up, signal};
+use quorate_testkit::raft_cluster::{ClientOptions, KIND, leader};
+use quorate_testkit::{Up, Workload, signal};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
@@ -252,20 +252,19 @@ impl Bench {
             return Ok(());
         }
         let endpoints = up.endpoints(KIND, NAME)?;
-        let clients =
-            runtime.block_on(async { Clients::start(endpoints, ClientOptions::default()) })?;
+        let clients = ClientOptions::default().start(endpoints, runtime)?;
         let mut gaps = Vec::new();
         for _ in 0..count {
             up.wait_ready(KIND, NAME, DEADLINE)?;
             std::thread::sleep(Duration::from_secs(1));
             let leader = leader(up, NAME, DEADLINE)?;
-            let from = clients.recorder().now();
+            let from = clients.now();
             signal(leader.pid, Signal::KILL)?;
             std::thread::sleep(AFTER_A_KILL);
-            let to = clients.recorder().now();
-            gaps.push(clients.recorder().longest_without_writes(from, to) as f64 / 1e6);
+            let to = clients.now();
+            gaps.push(clients.longest_without_writes(from, to) as f64 / 1e6);
         }
-        runtime.block_on(clients.stop());
+        drop(clients);
         gaps.sort_by(f64::total_cmp);
         out.line(&format!(
             "{count} leader kills (SIGKILL): seconds without writes min {:.2}, median {:.2}, max {:.2}",

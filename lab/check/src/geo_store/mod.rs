@@ -9,14 +9,17 @@
 //! | `counter` | amounts from whose sum the applied increments can be read |
 //! | `causality` | which operations precede an operation through sessions |
 //! | `checker` | what each read must, and must not, include |
+//! | `recorded` | the same checks on a history of the lab |
 
 mod causality;
 mod checker;
 mod counter;
 mod history;
+mod recorded;
 #[cfg(test)]
 mod tests;
 
 pub use checker::Checker;
 pub use counter::{CounterAmounts, MAX_INCREMENTS};
 pub use history::{Anomaly, Field, Guarantee, Operation, Outcome, Tag, Tags, Update};
+pub use recorded::check_history;

@@ -1,0 +1,100 @@
+//! Chooses checkers for a history and runs them.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, bail};
+use quorate_history::{CheckResult, History, Operation};
+
+use crate::budget::{Budget, Exhausted, Meter};
+use crate::checker::Checker;
+use crate::ordering::Guarantee::{Causal, MonotonicReads, ReadYourWrites};
+use crate::{
+    bank, command, convergence, counter, jobs, linearizable, lock, log, ordering, queue, rate,
+    serializable, set,
+};
+
+/// Checks a history. An operation that the checker cannot interpret is an error.
+pub fn run(checker: &Checker, history: &History, budget: &Budget) -> Result<CheckResult> {
+    let name = checker.name();
+    if history.operations.is_empty() {
+        return Ok(CheckResult::unknown(name, "the history is empty"));
+    }
+    if !history.operations.iter().any(Operation::is_ok) {
+        return Ok(CheckResult::unknown(name, "no operation succeeded"));
+    }
+    match dispatch(checker, history, &Meter::start(*budget)) {
+        Err(error) if error.is::<Exhausted>() => Ok(CheckResult::unknown(name, error.to_string())),
+        result => result.with_context(|| format!("the checker `{name}` cannot check this history")),
+    }
+}
+
+fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<CheckResult> {
+    // Every checker builds an index of the operations.
+    meter.check(history.operations.len() * size_of::<usize>())?;
+    let name = checker.name();
+    let guarantees =
+        |guarantees: &[_]| ordering::check_guarantees(name, guarantees, history, meter);
+    match checker {
+        Checker::Linearizable => linearizable::check(history, meter),
+        Checker::Sequential => ordering::check_sequential(history, meter),
+        Checker::Causal => guarantees(&[Causal]),
+        Checker::Session => guarantees(&[ReadYourWrites, MonotonicReads, Causal]),
+        Checker::ReadYourWrites => guarantees(&[ReadYourWrites]),
+        Checker::MonotonicReads => guarantees(&[MonotonicReads]),
+        Checker::Convergence => convergence::check(history, meter),
+        Checker::Serializable => serializable::check(name, false, history, meter),
+        Checker::StrictSerializable => serializable::check(name, true, history, meter),
+        Checker::Counter => counter::check(name, false, history),
+        Checker::EventualCounter => counter::check(name, true, history),
+        Checker::Set => set::check(history, meter),
+        Checker::Bank => bank::check(history),
+        Checker::Lock => lock::check(history),
+        Checker::Crdt => crate::geo_store::check_history(history),
+        Checker::Log => log::check(history),
+        Checker::Queue => queue::check(history),
+        Checker::Jobs => jobs::check(history),
+        Checker::Rate => rate::check(history),
+        Checker::Command(line) => command::check(line, history, meter),
+    }
+}
+
+/// The usual checkers for the functions in a history.
+pub fn infer(history: &History) -> Result<Vec<Checker>> {
+    const LINEARIZABLE: [&str; 9] = [
+        "read", "write", "cas", "delete", "get", "put", "append", "acquire", "release",
+    ];
+    let mut functions = BTreeSet::new();
+    functions.extend(history.operations.iter().map(|o| o.f.as_str()));
+    let has = |f: &str| functions.contains(f);
+    let any = |f: &str, test: fn(&Operation) -> bool| {
+        has(f) && history.operations.iter().any(|o| o.f == f && test(o))
+    };
+    let rules = [
+        (has("guarantees"), Checker::Crdt),
+        (has("txn"), Checker::Serializable),
+        (has("transfer") || has("init"), Checker::Bank),
+        (has("send") || has("poll"), Checker::Log),
+        (
+            has("enqueue") || has("dequeue") || has("drain"),
+            Checker::Queue,
+        ),
+        (has("submit"), Checker::Jobs),
+        (has("take"), Checker::Rate),
+        (any("acquire", |o| o.result.is_number()), Checker::Lock),
+        (
+            has("add") && any("read", |o| o.result.is_number()),
+            Checker::Counter,
+        ),
+        (has("add"), Checker::Set),
+        (
+            functions.iter().all(|f| LINEARIZABLE.contains(f)),
+            Checker::Linearizable,
+        ),
+    ];
+    match rules.into_iter().find(|(applies, _)| *applies) {
+        Some((_, checker)) => Ok(vec![checker]),
+        None => bail!(
+            "no built-in checker knows the functions {functions:?}; pass your own with --command"
+        ),
+    }
+}

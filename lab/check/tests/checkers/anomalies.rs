@@ -1,0 +1,150 @@
+//! Textbook histories with the anomaly that each checker must name.
+
+use quorate_check::{Checker, infer};
+use quorate_history::{History, Operation, Value};
+
+use crate::check;
+
+/// Successive operations as `PROCESS F KEY JSON [fail|info|final]`. The JSON is the result of a
+/// read or an acquire, and otherwise the value. Each process has its own node.
+pub fn history(text: &str) -> History {
+    let operations = (0..).zip(text.split(';')).map(|(step, line): (u64, _)| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let json: Value = words[3]
+            .replace("[a,", r#"["append","#)
+            .replace("[r,", r#"["r","#)
+            .parse()
+            .unwrap();
+        let (value, result) = match words[1] {
+            "read" | "acquire" => (Value::Null, json),
+            "txn" => (json.clone(), json),
+            _ => (json, Value::Null),
+        };
+        let mut operation = Operation::new(words[0].parse().unwrap(), words[1], words[2], value)
+            .on(format!("n{}", words[0]))
+            .during(2000 * step, 2000 * step + 1000);
+        operation.is_final = words.contains(&"final");
+        match words.get(4) {
+            Some(&"fail") => operation.fail("refused"),
+            Some(&"info") => operation.info("timeout"),
+            _ => operation.ok(result),
+        }
+    });
+    Vec::from_iter(operations).into()
+}
+
+/// The checker (`*` if it is also the inferred one), the anomaly or verdict, and the history.
+const CASES: &str = "\
+*linearizable stale-read 0 write x 1; 1 read x null
+linearizable stale-read 0 write x 1; 0 cas x [1,2]; 1 read x 1
+linearizable future-read 1 read x 1; 0 write x 1
+linearizable garbage-read 0 read x 1
+linearizable aborted-read 0 write x 1 fail; 1 read x 1
+linearizable lost-update 0 write x 1; 0 cas x [1,2]; 1 cas x [1,3]
+linearizable cyclic-updates 0 cas x [1,2]; 1 cas x [2,1]
+linearizable valid 0 write x 1 info; 0 write x 2; 0 read x 1
+linearizable unknown 0 write x 1 info
+*linearizable lost-update 0 acquire x null; 1 acquire x null
+sequential valid 0 write x 1; 1 read x null
+sequential not-sequential 0 write x 1; 0 read y null; 1 write y 1; 1 read x null
+sequential not-sequential 0 write x 1; 1 write x 2; 0 read x 2; 1 read x 1
+sequential not-sequential 0 write x 1; 1 write x 2; 0 read x [1,2]
+causal valid 0 write x 1; 1 write x 2; 0 read x 2; 1 read x 1
+causal valid 0 write x 1; 1 write x 2; 0 read x [1,2]
+causal cyclic-causality 0 read x 1; 0 write y 1; 1 read y 1; 1 write x 1
+causal unknown 0 write x 1; 0 write x 1; 0 write x 2; 0 read x 1
+session read-your-writes 0 write x 1; 0 write x 2; 0 read x 1
+session monotonic-reads 0 write x 1; 1 read x 1; 1 read x null
+session monotonic-reads 0 write x 1; 1 write x 2; 2 read x 1; 2 read x 2; 2 read x 1
+session monotonic-writes 0 add x 1; 0 add x 2; 1 read x [2]
+session writes-follow-reads 0 write x 1; 1 read x 1; 1 write y 1; 2 read y 1; 2 read x null
+read-your-writes read-your-writes 0 add x 1; 0 read x []
+read-your-writes valid 0 write x 1; 1 read x 1; 1 read x null
+monotonic-reads monotonic-reads 0 add x 1; 0 add x 2; 1 read x [1,2]; 1 read x [2]
+monotonic-reads valid 0 write x 1; 0 read x null
+convergence valid 0 read x [1,2] final; 1 read x [1] final; 1 read x [2,1] final
+convergence divergence 0 write x 1; 0 read x 1; 1 read x null
+convergence unknown 0 write x 1; 0 read x 1 final
+convergence unknown 0 read x 1 final; 1 read x 1 final; 2 read x null info final
+*serializable G0 0 txn - [[a,1,1],[a,2,1]]; 1 txn - [[a,1,2],[a,2,2]]; 2 txn - [[r,1,[1,2]],[r,2,[2,1]]]
+serializable G1a 0 txn - [[a,1,1]] fail; 1 txn - [[r,1,[1]]]
+serializable G1b 0 txn - [[a,1,1],[a,1,2]]; 1 txn - [[r,1,[1]]]
+serializable G1c 0 txn - [[a,1,1],[r,2,[1]]]; 1 txn - [[a,2,1],[r,1,[1]]]
+serializable G-single 0 txn - [[a,1,1],[a,2,1]]; 1 txn - [[r,1,[]],[r,2,[1]]]
+serializable G2-item 0 txn - [[r,1,[]],[a,2,1]]; 1 txn - [[r,2,[]],[a,1,1]]
+serializable internal 0 txn - [[a,1,1],[r,1,[]]]
+serializable duplicate-elements 0 txn - [[a,1,1]]; 1 txn - [[r,1,[1,1]]]
+serializable torn-append 0 txn - [[a,1,1],[a,1,2]]; 1 txn - [[r,1,[2]]]
+serializable incompatible-order 0 txn - [[a,1,1],[r,1,[1]]]; 1 txn - [[a,1,2],[r,1,[2]]]
+serializable valid 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
+strict-serializable G-single-realtime 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
+*counter valid 0 add x 5; 0 add x -2 info; 1 read x 5; 1 read x 3
+counter counter-too-low 0 add x 5; 1 read x 0
+counter counter-too-high 0 add x 5 fail; 1 read x 5; 0 add x 5
+counter unknown 0 add x 5
+eventual-counter valid 0 add x 5; 1 read x 0 final; 1 read x 5 final
+eventual-counter counter-too-low 0 add x 5; 1 read x 0 final; 0 read x 5 final
+eventual-counter unknown 1 read x 0; 0 add x 5
+*set valid 0 add x 1; 0 add x 2 info; 1 read x [2]; 1 read x [1] final
+set lost-write 0 add x 1; 0 read x [] final; 1 read x [1] final
+set aborted-read 0 add x 1 fail; 0 read x [1]
+set future-read 0 read x [1]; 0 add x 1
+set unknown 0 read x []; 0 add x 1
+*bank valid 0 init - [5,5]; 0 read - [3,7]
+bank wrong-total 0 init - [5,5]; 0 read - [3,5]
+bank wrong-total 0 read - [5,5]; 0 read - [3,5]
+bank negative-balance 0 read - [-1,11]
+bank unknown 0 init - [5,5]
+*lock valid 0 acquire x 1; 1 acquire x 2; 0 write x 1; 1 write x 2; 1 write x 2
+lock duplicate-token 0 acquire x 1; 1 acquire x 1
+lock token-regression 0 acquire x 2; 1 acquire x 1
+lock unfenced-write 0 acquire x 1; 1 acquire x 2; 1 write x 2; 0 write x 1
+lock unknown 0 acquire x false";
+
+#[test]
+fn each_anomaly_has_its_name() {
+    for case in CASES.lines() {
+        let columns: Vec<&str> = case.splitn(3, ' ').collect();
+        let checker: Checker = columns[0].trim_start_matches('*').parse().unwrap();
+        let history = history(columns[2]);
+        let result = check(&checker, &history);
+        println!("{result}");
+        let found = result
+            .anomalies
+            .first()
+            .map_or(result.verdict.to_string(), |anomaly| anomaly.name.clone());
+        assert_eq!(found, columns[1], "{case}");
+        if case.starts_with('*') {
+            assert_eq!(infer(&history).unwrap(), [checker], "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_stale_read_is_proven_by_three_operations() {
+    let history = history("0 write x 1; 1 read x 1; 0 write x 2; 1 read x 2; 2 read x 1");
+    assert_eq!(
+        check(&Checker::Linearizable, &history).anomalies[0].operations,
+        [0, 2, 4]
+    );
+}
+
+#[test]
+fn every_lost_write_is_listed() {
+    let result = check(
+        &Checker::Set,
+        &history("0 add x 1; 0 add x 2; 0 add x 3; 0 read x [2]"),
+    );
+    assert_eq!(result.summary, "2 of 3 acknowledged writes lost: [1,3]");
+    assert_eq!(result.anomalies.len(), 2);
+}
+
+#[test]
+fn the_lag_ends_when_the_last_node_agrees() {
+    let history = history("0 write x 1; 1 read x null; 0 read x 1; 1 read x 1; 1 read x 1");
+    let summary = check(&Checker::Convergence, &history).summary;
+    assert!(
+        summary.contains("at most 6 ms") && summary.contains("stale 1 ms"),
+        "{summary}"
+    );
+}

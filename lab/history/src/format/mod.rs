@@ -1,0 +1,97 @@
+//! History files: our JSON Lines, Jepsen's EDN and Jepsen's log lines.
+
+mod edn;
+mod events;
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, BufRead, BufWriter, Read, Write};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use serde_json::Value;
+
+use crate::history::{FaultRecord, History};
+use crate::operation::Operation;
+
+impl History {
+    /// Reads a history, and detects its format from the first line.
+    pub fn read(mut input: impl BufRead) -> Result<Self> {
+        let mut text = String::new();
+        while text.trim().is_empty() && input.read_line(&mut text)? > 0 {}
+        let start = text.trim_start();
+        if start
+            .strip_prefix('{')
+            .is_some_and(|rest| rest.trim_start().starts_with('"'))
+        {
+            return read_jsonl(text.as_bytes().chain(input));
+        }
+        let is_log = start.starts_with("INFO");
+        input.read_to_string(&mut text)?;
+        if is_log {
+            edn::read_log(&text)
+        } else {
+            edn::read_maps(&text)
+        }
+    }
+
+    /// Writes one line for each operation, and then one for each fault.
+    pub fn write_jsonl(&self, mut output: impl Write) -> io::Result<()> {
+        self.write_lines(&mut output)
+    }
+
+    // Not generic, so that it is compiled with this crate's optimisation and not the caller's.
+    fn write_lines(&self, output: &mut dyn Write) -> io::Result<()> {
+        let mut output = BufWriter::new(output);
+        for operation in &self.operations {
+            serde_json::to_writer(&mut output, operation)?;
+            output.write_all(b"\n")?;
+        }
+        for fault in &self.faults {
+            serde_json::to_writer(&mut output, fault)?;
+            output.write_all(b"\n")?;
+        }
+        output.flush()
+    }
+}
+
+fn read_jsonl(input: impl BufRead) -> Result<History> {
+    let mut history = History::default();
+    for (index, line) in input.lines().enumerate() {
+        let place = || format!("line {}", index + 1);
+        add_line(&mut history, &line.with_context(place)?).with_context(place)?;
+    }
+    Ok(history)
+}
+
+fn add_line(history: &mut History, line: &str) -> Result<()> {
+    let is_fault = || serde_json::from_str::<Value>(line).is_ok_and(|v| v.get("fault").is_some());
+    let reword = |error: serde_json::Error| {
+        anyhow!(
+            error
+                .to_string()
+                .replace(" at line 1 column", " at column")
+                .replace(char::is_control, " ")
+        )
+    };
+    match serde_json::from_str::<Operation>(line) {
+        Ok(operation) => {
+            ensure!(
+                operation.invoked <= operation.returned,
+                "`returned` is before `invoked`"
+            );
+            ensure!(
+                operation.returned <= i64::MAX as u64,
+                "`returned` is out of range"
+            );
+            history.operations.push(operation);
+        }
+        Err(_) if line.trim().is_empty() => {}
+        Err(_) if is_fault() => {
+            let fault: FaultRecord = serde_json::from_str(line).map_err(reword)?;
+            ensure!(fault.started <= fault.ended, "`ended` is before `started`");
+            history.faults.push(fault);
+        }
+        Err(error) => return Err(reword(error)),
+    }
+    Ok(())
+}
