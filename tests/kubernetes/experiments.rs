@@ -9,23 +9,25 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, cluster as cluster_command, run, skipped, wait};
 use crate::install::{Tier, path};
+use crate::lab;
 use crate::monitoring::under_its_rules;
 use crate::raft_fixture::RaftFixture;
 
 const MEMBER_KILLED: &str = "chaos-mesh/raft-cluster/member-killed.yaml";
 
-/// Installs Chaos Mesh, and checks that it accepts every experiment.
+/// Installs Chaos Mesh, and checks that it accepts every experiment and every fault of the lab.
 pub fn install_chaos_mesh(cluster: &Cluster) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
     }
     let kill = load_experiment(MEMBER_KILLED, &cluster.namespace)?;
     expect_failure(start(cluster, &kill)?, "Chaos Mesh is not installed")?;
+    lab::expect_refusal(cluster, "kill", "Chaos Mesh is not installed")?;
     println!("{}", run(cluster_command(&["chaos-mesh"]))?);
     let folder = path("chaos-mesh");
     let dry_run = cluster.kubectl(&["apply", "--dry-run=server", "--recursive", "-f", &folder])?;
     println!("{dry_run}");
-    Ok(())
+    lab::check_refusals(cluster)
 }
 
 /// Runs the pod experiments, and checks their expected conditions and alerts. The clients' history is checked later.

@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 
-use crate::analyses::install_argo_rollouts;
+use crate::analyses::install_argo_rollouts_crds;
 use crate::audit::{check_least_privilege, check_sole_writer};
 use crate::cache;
 use crate::charts::check_charts_match_manifests;
@@ -17,6 +17,7 @@ use crate::gitops;
 use crate::images::check_image;
 use crate::install::{Tier, install_crds, install_operator_chart, uninstall_all, upgrade_operator};
 use crate::job_queue;
+use crate::lab;
 use crate::machine::{Machine, check_down_after_killed_up, check_nothing_is_left};
 use crate::monitoring::{check_alert_fires_and_resolves, install_prometheus_crds};
 use crate::node_faults::{FaultTarget, run_node_faults};
@@ -45,7 +46,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     stage("before an operator works", || {
         in_parallel(without_an_operator(&cluster, web.as_ref()))
     })?;
-    stage("Argo Rollouts is installed", install_argo_rollouts)?;
+    stage(
+        "Argo Rollouts' CRDs are installed",
+        install_argo_rollouts_crds,
+    )?;
     stage("the operator is installed", || {
         install_operator_chart(&cluster)
     })?;
@@ -116,6 +120,12 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         small.push((
             "commands that change a resource",
             Box::new(|| command_table::check_lifecycles(&cluster.create_namespace("commands")?)),
+        ));
+    }
+    if !skipped("a lab plan: it needs Chaos Mesh") {
+        small.push((
+            "a lab plan",
+            Box::new(|| lab::check_kill(&cluster.create_namespace("lab")?)),
         ));
     }
     in_parallel(small)?;

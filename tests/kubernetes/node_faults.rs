@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use quorate_lab_plan::{Fault, FaultAction};
 
 use crate::cluster::{Cluster, cluster as cluster_command, run, wait};
 use crate::drain::drain_with_lagging_members;
@@ -58,26 +59,16 @@ pub fn run_node_faults(targets: FaultTargets<'_>) -> Result<()> {
 
 /// A network partition: the containers keep running.
 fn partition_node(targets: FaultTargets<'_>) -> Result<()> {
-    let outage = NodeOutage {
-        fault: "a node cut off and healed",
-        inject_command: "cut",
-        shows: "CUT off",
-        repair_command: "heal",
-        keeps_containers: true,
-    };
-    outage.run(targets).map(drop)
+    let (node, bridge) = (leader_node(targets)?, "bridge".to_owned());
+    let links = [(node.clone(), bridge.clone()), (bridge, node.clone())];
+    let fault = Fault::new(FaultAction::Partition(links.into()), [node]);
+    run_outage(targets, "a node cut off and healed", &fault).map(drop)
 }
 
 /// A power loss: the pods get new containers. Returns the longest time without writes.
 pub fn kill_node(targets: FaultTargets<'_>) -> Result<Duration> {
-    let outage = NodeOutage {
-        fault: "a node killed and restored",
-        inject_command: "kill",
-        shows: "kubelet is DEAD",
-        repair_command: "restore",
-        keeps_containers: false,
-    };
-    outage.run(targets)
+    let fault = Fault::new(FaultAction::Kill, [leader_node(targets)?]);
+    run_outage(targets, "a node killed and restored", &fault)
 }
 
 /// Injects one fault inside the measurement windows of all targets.
@@ -107,55 +98,56 @@ pub fn leader_node(targets: FaultTargets<'_>) -> Result<String> {
     Ok(busiest.context("no node has a leader")?.0)
 }
 
-/// A node outage and its repair.
-struct NodeOutage {
-    fault: &'static str,
-    inject_command: &'static str,
-    /// What `cluster status` prints during the fault.
-    shows: &'static str,
-    repair_command: &'static str,
-    keeps_containers: bool,
+/// Holds a fault on nodes of the test cluster until Kubernetes notices it. Chaos Mesh cannot inject
+/// it, because it only reaches pods.
+fn inject_and_heal(cluster: &Cluster, fault: &Fault) -> Result<()> {
+    let (inject, effect, heal) = match fault.action {
+        FaultAction::Partition(_) => ("cut", "CUT off", "heal"),
+        FaultAction::Kill => ("kill", "kubelet is DEAD", "restore"),
+        _ => bail!("the test cluster has no {} fault", fault.name()),
+    };
+    for node in &fault.nodes {
+        run(cluster_command(&[inject, node]))?;
+        let status = run(cluster_command(&["status"]))?;
+        ensure!(status.contains(effect), "{status}");
+        cluster.wait_node(node, "Unknown")?;
+    }
+    for node in &fault.nodes {
+        run(cluster_command(&[heal, node]))?;
+        cluster.wait_node(node, "True")?;
+    }
+    Ok(())
 }
 
-impl NodeOutage {
-    fn run(&self, targets: FaultTargets<'_>) -> Result<Duration> {
-        let node = leader_node(targets)?;
-        let before: Result<Vec<_>> = targets.iter().map(|target| target.pods()).collect();
-        let before = before?;
-        let cluster = targets.first().context("no targets")?.cluster();
-        let without = in_windows(targets, self.fault, &mut || {
-            run(cluster_command(&[self.inject_command, &node]))?;
-            let status = run(cluster_command(&["status"]))?;
-            ensure!(status.contains(self.shows), "{status}");
-            cluster.wait_node(&node, "Unknown")?;
-            run(cluster_command(&[self.repair_command, &node]))?;
-            cluster.wait_node(&node, "True")
+/// Takes the targets through a node fault. Returns the longest time without writes.
+fn run_outage(targets: FaultTargets<'_>, title: &str, fault: &Fault) -> Result<Duration> {
+    let before: Result<Vec<_>> = targets.iter().map(|target| target.pods()).collect();
+    let before = before?;
+    let cluster = targets.first().context("no targets")?.cluster();
+    let without = in_windows(targets, title, &mut || inject_and_heal(cluster, fault))?;
+    for (target, before) in targets.iter().zip(&before) {
+        target.wait_ready()?;
+        wait("exactly the expected containers were replaced", || {
+            let now = target.pods()?;
+            ensure!(
+                has_expected_containers(fault, before, &now),
+                "{before:?} {now:?}"
+            );
+            Ok(Some(()))
         })?;
-        for (target, before) in targets.iter().zip(&before) {
-            target.wait_ready()?;
-            wait("exactly the expected containers were replaced", || {
-                let now = target.pods()?;
-                ensure!(
-                    self.has_expected_containers(&node, before, &now),
-                    "{before:?} {now:?}"
-                );
-                Ok(Some(()))
-            })?;
-        }
-        Ok(without)
     }
+    Ok(without)
+}
 
-    /// Whether the pods are the same, and containers were replaced only on a killed node.
-    fn has_expected_containers(
-        &self,
-        node: &str,
-        before: &BTreeMap<String, Member>,
-        now: &BTreeMap<String, Member>,
-    ) -> bool {
-        let is_same = |(old, new): (&Member, &Member)| {
-            let runs_on = self.keeps_containers || new.node != node;
-            new.uid == old.uid && (new.container == old.container) == runs_on
-        };
-        before.keys().eq(now.keys()) && before.values().zip(now.values()).all(is_same)
-    }
+/// Whether the pods are the same, and containers were replaced only on a killed node.
+fn has_expected_containers(
+    fault: &Fault,
+    before: &BTreeMap<String, Member>,
+    now: &BTreeMap<String, Member>,
+) -> bool {
+    let is_same = |(old, new): (&Member, &Member)| {
+        let runs_on = fault.action != FaultAction::Kill || !fault.nodes.contains(&new.node);
+        new.uid == old.uid && (new.container == old.container) == runs_on
+    };
+    before.keys().eq(now.keys()) && before.values().zip(now.values()).all(is_same)
 }

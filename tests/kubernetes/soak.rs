@@ -12,6 +12,7 @@ use crate::install::{
     Tier, helm_test, install_crds, install_older_charts, install_operator_chart, upgrade_operator,
 };
 use crate::interrupted::fail_every_request;
+use crate::lab;
 use crate::monitoring::{check_burning_budget_blocks_upgrades, install_prometheus_crds};
 use crate::node_faults::{FaultTarget, run_node_faults};
 use crate::raft_cluster::RaftCluster;
@@ -62,6 +63,9 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
         demo.wait_ready()
     })?;
     run_pod_experiments(demo, load, Tier::Soak)?;
+    if !skipped("a lab run is killed") {
+        lab::check_killed_run(&cluster.create_namespace("lab")?)?;
+    }
     if !skipped("a budget burns") {
         check_burning_budget_blocks_upgrades(demo, load)?;
     }

@@ -3,17 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use quorate_faults::kubernetes::{API_VERSION, Experiment, is_kill, limit_duration, unique_name};
 use quorate_plan::is_dns_subdomain;
-use quorate_resource_client::Query;
 use serde_json::{Value, json};
 
 use crate::chaos::expected::Expectations;
-use crate::chaos::experiment::{API_VERSION, PodSelection, kind_of, parse_duration, victims};
-
-/// How long Chaos Mesh may take to inject a fault.
-pub(super) const INJECTION_TIMEOUT: Duration = Duration::from_secs(60);
-/// With its suffix, the name must fit into a label value.
-const MAX_NAME_PREFIX: usize = 50;
+use crate::chaos::experiment::{PodSelection, kind_of, parse_duration, victims};
 
 /// The kinds that select pods, and the field that holds their spec in a step of a Workflow.
 const FAULT_KINDS: [(&str, &str); 7] = [
@@ -30,11 +25,7 @@ const CONTROL_STEPS: [&str; 5] = ["Serial", "Parallel", "Suspend", "StatusCheck"
 /// The object to create: one fault, or a Workflow of them.
 #[derive(Debug)]
 pub(in crate::chaos) struct ChaosObject {
-    pub document: Value,
-    pub plural: String,
-    pub namespace: String,
-    /// Unique for each run, so that a run never reads the result of another.
-    pub name: String,
+    pub experiment: Experiment,
     pub faults: Vec<Fault>,
     /// How long the fault is held: zero for a kill, and the deadline for a Workflow.
     pub duration: Duration,
@@ -53,24 +44,17 @@ impl ChaosObject {
     /// Parses a document whose namespaces are resolved. `seconds` overrides its duration.
     pub fn read(mut document: Value, seconds: Option<u64>) -> anyhow::Result<Self> {
         let (kind, spec) = (kind_of(&document)?, &document["spec"]);
-        let (plural, faults, duration);
+        let (faults, duration);
         if kind == "Workflow" {
             ensure!(
                 seconds.is_none(),
                 "--seconds does not apply to a Workflow: edit the deadlines of its steps"
             );
-            plural = "workflows".to_owned();
             (faults, duration) = workflow(spec)?;
         } else {
-            plural = kind.to_lowercase();
             faults = vec![Fault::read(None, fault_kind(kind)?.0, spec).context("spec")?];
             duration = fault_duration(spec, seconds)?;
-            if !is_kill(spec) {
-                // This command ends the fault on time. Chaos Mesh counts from the object's creation,
-                // and ends the fault if this command is killed.
-                let limit = duration + INJECTION_TIMEOUT;
-                document["spec"]["duration"] = json!(format!("{}s", limit.as_secs_f64()));
-            }
+            limit_duration(&mut document["spec"], duration);
         }
         let metadata = &document["metadata"];
         let namespace = metadata["namespace"]
@@ -80,19 +64,15 @@ impl ChaosObject {
         let prefix = metadata["name"]
             .as_str()
             .or(metadata["generateName"].as_str());
-        let name = format!(
-            "{:.MAX_NAME_PREFIX$}-{:08x}",
-            prefix.unwrap_or("quorate"),
-            fastrand::u32(..)
-        );
+        let name = unique_name(prefix.unwrap_or("quorate"));
         for (field, value) in [("name", &name), ("namespace", &namespace)] {
             ensure!(
                 is_dns_subdomain(value),
                 "metadata.{field}: use lowercase letters, digits and hyphens"
             );
         }
-        Ok(Self {
-            expected: Expectations::of(&document)?,
+        let steps = faults.iter().filter(|fault| fault.step.is_some());
+        let experiment = Experiment {
             // An exported experiment has a status, which would count as this run's.
             document: json!({
                 "apiVersion": API_VERSION, "kind": document["kind"], "spec": document["spec"],
@@ -101,42 +81,14 @@ impl ChaosObject {
                     "labels": metadata["labels"], "annotations": metadata["annotations"],
                 },
             }),
-            plural,
-            namespace,
-            name,
+            child_kinds: steps.map(|fault| fault.kind).collect(),
+        };
+        Ok(Self {
+            experiment,
             faults,
             duration,
+            expected: Expectations::of(&document)?,
         })
-    }
-
-    pub fn is_workflow(&self) -> bool {
-        self.document["kind"] == "Workflow"
-    }
-
-    pub fn label(&self) -> String {
-        format!("{}/{}", self.plural, self.name)
-    }
-
-    pub fn collection_path(&self) -> String {
-        format!(
-            "/apis/{API_VERSION}/namespaces/{}/{}",
-            self.namespace, self.plural
-        )
-    }
-
-    pub fn query(&self) -> Query {
-        Query::custom(API_VERSION, &self.plural, Some(&self.namespace)).name(&self.name)
-    }
-
-    /// The objects of this fault's kind that the Workflow has created.
-    pub fn children(&self, fault: &Fault) -> Query {
-        let labels = format!("chaos-mesh.org/workflow={}", self.name);
-        Query::custom(
-            API_VERSION,
-            &fault.kind.to_lowercase(),
-            Some(&self.namespace),
-        )
-        .labels(&labels)
     }
 }
 
@@ -152,10 +104,6 @@ impl Fault {
             victims: victims(&mut spec.as_object().cloned().unwrap_or_default())?,
         })
     }
-}
-
-pub(super) fn is_kill(spec: &Value) -> bool {
-    matches!(spec["action"].as_str(), Some("pod-kill" | "container-kill"))
 }
 
 fn fault_kind(kind: &str) -> anyhow::Result<(&'static str, &'static str)> {
@@ -220,14 +168,14 @@ mod tests {
                 assert!(read.unwrap_err().to_string().contains("never ends"));
                 continue;
             }
-            if read.unwrap().is_workflow() {
+            if read.unwrap().experiment.is_workflow() {
                 document["spec"]["templates"][0]["deadline"].take();
             } else if is_kill(&document["spec"]) {
                 continue;
             } else {
                 document["spec"]["duration"].take();
                 let short = ChaosObject::read(document.clone(), Some(5)).unwrap();
-                assert_eq!(short.document["spec"]["duration"], "65s");
+                assert_eq!(short.experiment.document["spec"]["duration"], "65s");
             }
             assert!(ChaosObject::read(document, None).is_err());
         }

@@ -1,18 +1,18 @@
 //! Follows a Chaos Mesh object until its faults are over, and fails if one was not injected.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, anyhow, ensure};
-use quorate_resource_client::{ResourceClient, Watch};
+use quorate_faults::kubernetes::{
+    INJECTION_TIMEOUT, POLL_INTERVAL, describe, is_injected, not_injected,
+};
+use quorate_resource_client::ResourceClient;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::chaos_object::{ChaosObject, INJECTION_TIMEOUT};
-use super::records::{describe, failure, is_injected};
+use super::chaos_object::ChaosObject;
 use crate::output::print_line;
-
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Waits for the injection, and then for the fault's duration.
 pub(super) async fn follow_fault(
@@ -20,12 +20,8 @@ pub(super) async fn follow_fault(
     object: &ChaosObject,
     target: &str,
 ) -> anyhow::Result<()> {
-    let mut watch = client.watch(object.query());
-    let Ok(fault) = timeout(INJECTION_TIMEOUT, until(&mut watch, is_injected)).await else {
-        let fault = watch.objects().next().cloned().unwrap_or_default();
-        return Err(not_injected(client, &fault).await);
-    };
-    let description = describe(&fault?);
+    let (fault, mut watch) = object.experiment.await_injection(client).await?;
+    let description = describe(&fault);
     if object.duration.is_zero() {
         print_line(format!("{target}: {description}"));
         return Ok(());
@@ -34,23 +30,14 @@ pub(super) async fn follow_fault(
     print_line(format!(
         "{target}: {description} for {seconds} s (Ctrl-C ends it)"
     ));
-    match timeout(object.duration, until(&mut watch, |it| !is_injected(it))).await {
-        Err(_) => Ok(()),
-        Ok(Err(error)) => Err(error),
-        Ok(Ok(_)) => Err(anyhow!(
-            "the fault ended early: {} was paused or deleted",
-            object.label()
-        )),
-    }
-}
-
-async fn until(watch: &mut Watch, holds: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-    loop {
-        let fault = watch.next_object().await?;
-        if holds(&fault) {
-            return Ok(fault);
-        }
-    }
+    let early_end = async {
+        while is_injected(&watch.next_object().await?) {}
+        let label = object.experiment.label();
+        Err(anyhow!(
+            "the fault ended early: {label} was paused or deleted"
+        ))
+    };
+    timeout(object.duration, early_end).await.unwrap_or(Ok(()))
 }
 
 /// Waits for the end of a Workflow. It deletes each step's object when the step ends.
@@ -59,20 +46,24 @@ pub(super) async fn follow_workflow(
     object: &ChaosObject,
     target: &str,
 ) -> anyhow::Result<()> {
-    let (label, seconds, started) = (object.label(), object.duration.as_secs(), Instant::now());
+    let (label, seconds, started) = (
+        object.experiment.label(),
+        object.duration.as_secs(),
+        Instant::now(),
+    );
     print_line(format!(
         "{target}: {label} runs for at most {seconds} s (Ctrl-C ends it)"
     ));
     let mut steps = StepTracker::default();
     loop {
-        let workflow = client.list(&object.query()).await?.pop();
+        let workflow = client.list(&object.experiment.query()).await?.pop();
         let workflow = workflow.with_context(|| format!("{label} was deleted"))?;
         ensure!(
             workflow["metadata"]["annotations"]["workflow.chaos-mesh.org/abort"] != "true",
             "{label} was aborted, by a user or by its status check: check the error budget, and the URL in the file"
         );
-        for fault in &object.faults {
-            for child in client.list(&object.children(fault)).await? {
+        for children in object.experiment.children() {
+            for child in client.list(&children).await? {
                 if steps.observe(&child) {
                     print_line(format!("{target}: {}", describe(&child)));
                 }
@@ -136,14 +127,4 @@ impl StepTracker {
             .filter_map(|node| node.rsplit_once('-'));
         nodes.any(|(name, _)| name == step)
     }
-}
-
-async fn not_injected(client: &ResourceClient, fault: &Value) -> anyhow::Error {
-    // Events only add detail, and the user may lack the right to read them.
-    let events = client.events_of(fault).await.unwrap_or_default();
-    let kind = fault["kind"].as_str().unwrap_or("fault");
-    anyhow!(
-        "Chaos Mesh did not inject the {kind}: {}",
-        failure(fault, &events)
-    )
 }

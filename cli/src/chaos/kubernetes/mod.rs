@@ -2,14 +2,13 @@
 
 mod chaos_object;
 mod injection;
-mod records;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow, bail, ensure};
-use http::Method;
-use quorate_resource_client::{ClientError, Member, Query, ResourceClient};
+use anyhow::{anyhow, bail};
+use quorate_faults::kubernetes::POLL_INTERVAL;
+use quorate_resource_client::{Member, Query, ResourceClient};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -18,9 +17,8 @@ use super::target::Target;
 use crate::output::print_line;
 
 pub(super) use chaos_object::ChaosObject;
-use injection::{POLL_INTERVAL, follow_fault, follow_workflow};
+use injection::{follow_fault, follow_workflow};
 
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Exceeds the kubelet's longest restart backoff of five minutes.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 
@@ -34,33 +32,26 @@ pub(super) async fn run(
         observer = prepare(client, object) => observer?,
         () = interrupted() => bail!("interrupted: no fault was injected"),
     };
-    let target = observer.label.clone();
+    let (target, experiment) = (observer.label.clone(), &object.experiment);
     let follow = async {
-        if object.is_workflow() {
+        if experiment.is_workflow() {
             follow_workflow(client, object, &target).await
         } else {
             follow_fault(client, object, &target).await
         }
     };
     // A signal does not cancel this request, which the deletion could otherwise overtake.
-    let path = format!("{}?fieldValidation=Strict", object.collection_path());
-    let body = Some(("application/json", &object.document));
-    let outcome = match client.request(Method::POST, &path, body).await {
-        // The object may exist although the response was lost.
-        Err(error) => Err(error).context("cannot create the experiment"),
-        Ok(_) => tokio::select! {
+    let outcome = match experiment.create(client).await {
+        Err(error) => Err(error),
+        Ok(()) => tokio::select! {
             outcome = observer.during(follow) => outcome,
             () = interrupted() => Err(anyhow!("interrupted")),
         },
     };
     let removal = tokio::select! {
-        removal = remove(client, object) => removal,
-        () = interrupted() => Err(anyhow!("interrupted")),
+        removal = experiment.remove(client) => removal,
+        () = interrupted() => Err(experiment.may_remain("interrupted")),
     };
-    let removal = removal.map_err(|error| {
-        let (label, namespace) = (object.label(), &object.namespace);
-        anyhow!("the fault may remain ({error}): see `kubectl describe -n {namespace} {label}`")
-    });
     match (outcome, removal) {
         (Ok(()), removal) => removal?,
         (Err(error), Ok(())) => bail!("{error:#}; no fault remains"),
@@ -79,17 +70,7 @@ pub(super) async fn run(
 
 /// Checks that the fault could be followed and removed, and waits until its target is Ready.
 async fn prepare(client: &ResourceClient, object: &ChaosObject) -> anyhow::Result<Observer> {
-    // Discovery needs no permission, so a 403 cannot hide that Chaos Mesh is missing.
-    let discovery = client.request(Method::GET, "/apis", None).await?;
-    let mut groups = discovery["groups"].as_array().into_iter().flatten();
-    ensure!(
-        groups.any(|group| group["name"] == "chaos-mesh.org"),
-        "Chaos Mesh is not installed on this cluster: install it from https://chaos-mesh.org, or run the experiment under `quorate up`"
-    );
-    // The object does not exist yet, so these requests only test the permissions.
-    exists(client, object).await?;
-    delete(client, object).await?;
-
+    object.experiment.check_access(client).await?;
     let (pods, mut selected) = (list_pods(client, object).await?, Vec::new());
     for fault in &object.faults {
         selected.extend(fault.victims.matching(&pods)?);
@@ -129,41 +110,4 @@ async fn recover(
     };
     observer.during(pods_ready).await?;
     observer.await_recovery(RECOVERY_TIMEOUT).await
-}
-
-/// A finalizer keeps the object of a fault until Chaos Mesh has undone the fault.
-async fn remove(client: &ResourceClient, object: &ChaosObject) -> anyhow::Result<()> {
-    delete(client, object).await?;
-    let started = Instant::now();
-    while exists(client, object).await? {
-        ensure!(
-            started.elapsed() < REMOVAL_TIMEOUT,
-            "Chaos Mesh has not confirmed its removal within {} s",
-            REMOVAL_TIMEOUT.as_secs()
-        );
-        sleep(POLL_INTERVAL).await;
-    }
-    Ok(())
-}
-
-async fn delete(client: &ResourceClient, object: &ChaosObject) -> Result<(), ClientError> {
-    let path = format!("{}/{}", object.collection_path(), object.name);
-    match client.request(Method::DELETE, &path, None).await {
-        Err(error) if !error.is_not_found() => Err(error),
-        _ => Ok(()),
-    }
-}
-
-/// Whether the object exists, or a fault that it has created.
-async fn exists(client: &ResourceClient, object: &ChaosObject) -> Result<bool, ClientError> {
-    let steps = object.faults.iter().filter(|fault| fault.step.is_some());
-    for query in steps
-        .map(|fault| object.children(fault))
-        .chain([object.query()])
-    {
-        if !client.list(&query).await?.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

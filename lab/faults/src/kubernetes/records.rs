@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::chaos_object::is_kill;
+/// Whether the spec is that of a kill, which has no duration.
+pub fn is_kill(spec: &Value) -> bool {
+    matches!(spec["action"].as_str(), Some("pod-kill" | "container-kill"))
+}
 
 fn records(fault: &Value) -> &[Value] {
     let records = fault["status"]["experiment"]["containerRecords"].as_array();
@@ -12,21 +15,24 @@ fn records(fault: &Value) -> &[Value] {
 }
 
 /// Whether the fault is in effect on every selected pod. Selecting none does not count.
-pub(super) fn is_injected(fault: &Value) -> bool {
+pub fn is_injected(fault: &Value) -> bool {
     let records = records(fault);
     !records.is_empty() && records.iter().all(|record| record["phase"] == "Injected")
 }
 
-/// What happened to which pods, as in `demo-rcl-0 killed`.
-pub(super) fn describe(fault: &Value) -> String {
+/// The names of the selected pods.
+pub(super) fn victims(fault: &Value) -> BTreeSet<&str> {
     // The other side of a partition has records too. An ID is NAMESPACE/POD[/CONTAINER].
-    let victims = records(fault)
+    records(fault)
         .iter()
-        .filter(|record| record["selectorKey"] != ".Target");
-    let names: BTreeSet<_> = victims
+        .filter(|record| record["selectorKey"] != ".Target")
         .filter_map(|record| record["id"].as_str()?.split('/').nth(1))
-        .collect();
-    let names = Vec::from_iter(names).join(", ");
+        .collect()
+}
+
+/// What happened to which pods, as in `demo-rcl-0 killed`.
+pub fn describe(fault: &Value) -> String {
+    let names = Vec::from_iter(victims(fault)).join(", ");
     match (
         fault["kind"].as_str().unwrap_or_default(),
         fault["spec"]["action"].as_str(),
