@@ -1,0 +1,116 @@
+//! A plan: the YAML file that describes one run of the lab.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use quorate_check::Checker;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::expect::Expect;
+use crate::fault::FaultAction;
+use crate::nemesis::{FaultSpec, Nemesis};
+use crate::target::Target;
+use crate::workload::Workload;
+
+const MAX_CONCURRENCY: usize = 1000;
+
+/// What to start, how to load it, how to break it and what to check.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Plan {
+    /// The system under test.
+    pub target: Target,
+    /// What the clients do.
+    pub workload: Workload,
+    /// The number of clients.
+    #[serde(default = "count::<10>")]
+    pub concurrency: usize,
+    /// Operations per second, of all clients together.
+    #[serde(default = "default_rate")]
+    pub rate: u32,
+    /// How long the load runs.
+    #[serde(default = "seconds::<30>", with = "crate::duration")]
+    pub duration: Duration,
+    /// The faults. They take turns.
+    #[serde(default)]
+    pub nemeses: Vec<Nemesis>,
+    /// Empty for the default checkers of the workload.
+    #[serde(default)]
+    pub checkers: Vec<Checker>,
+    /// Determines the schedule and the requests.
+    pub seed: Option<u64>,
+    /// With fewer successful operations the verdict is `unknown`.
+    #[serde(default = "count::<20>")]
+    pub min_operations: usize,
+    /// How long the target may take to become ready, at the start and after a fault.
+    #[serde(default = "seconds::<120>", with = "crate::duration")]
+    pub ready_timeout: Duration,
+    /// Limits on availability.
+    #[serde(default)]
+    pub expect: Expect,
+}
+
+fn count<const N: usize>() -> usize {
+    N
+}
+
+fn seconds<const N: u64>() -> Duration {
+    Duration::from_secs(N)
+}
+
+fn default_rate() -> u32 {
+    200
+}
+
+impl Plan {
+    /// Parses and validates YAML. An error names the field.
+    pub fn parse(text: &str) -> Result<Self> {
+        let mut document: Value = serde_saphyr::from_str(text).context("it is not YAML")?;
+        ensure!(
+            document.is_object(),
+            "a plan is a map with at least `target` and `workload`"
+        );
+        for (field, key) in [("target", "kind"), ("workload", "type")] {
+            if let Some(name) = document.get_mut(field).filter(|value| value.is_string()) {
+                *name = json!({ key: name.take() });
+            }
+        }
+        let plan: Self =
+            serde_path_to_error::deserialize(document).map_err(|error| anyhow!("{error}"))?;
+        plan.validate()?;
+        Ok(plan)
+    }
+
+    /// Checks the ranges of the fields.
+    pub fn validate(&self) -> Result<()> {
+        ensure!(
+            (1..=MAX_CONCURRENCY).contains(&self.concurrency),
+            "concurrency: must be from 1 to {MAX_CONCURRENCY}"
+        );
+        ensure!(self.rate > 0, "rate: must be at least 1");
+        ensure!(!self.duration.is_zero(), "duration: must be positive");
+        ensure!(self.min_operations > 0, "minOperations: must be at least 1");
+        ensure!(
+            self.expect
+                .min_availability
+                .is_none_or(|percent| (0.0..=100.0).contains(&percent)),
+            "expect.minAvailability: must be from 0 to 100"
+        );
+        ensure!(
+            self.expect.max_recovery.is_none() || !self.nemeses.is_empty(),
+            "expect.maxRecovery: the plan has no nemeses to recover from"
+        );
+        Ok(())
+    }
+
+    /// The faults of all nemeses.
+    pub fn faults(&self) -> impl Iterator<Item = &FaultSpec> {
+        self.nemeses.iter().flat_map(|nemesis| &nemesis.faults)
+    }
+
+    /// The actions of all nemeses, so that a host can refuse them before it starts anything.
+    pub fn actions(&self) -> Vec<FaultAction> {
+        self.faults().map(|fault| fault.action.clone()).collect()
+    }
+}

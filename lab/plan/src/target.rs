@@ -1,0 +1,81 @@
+//! The system under test.
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::external::ExternalNode;
+
+/// The `target` of a plan.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(try_from = "Fields")]
+pub enum Target {
+    /// A resource of one of our kinds.
+    Resource {
+        /// The kind, as in a manifest.
+        kind: String,
+        /// The `spec` of the manifest. Always an object.
+        spec: Value,
+    },
+    /// Another system, whose nodes the lab starts as local processes.
+    External {
+        /// The protocol of its clients.
+        protocol: Protocol,
+        /// How to start the nodes.
+        nodes: Vec<ExternalNode>,
+    },
+}
+
+/// The client protocol of another system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Protocol {
+    /// The gRPC API of etcd v3.
+    Etcd,
+    /// RESP.
+    Redis,
+    /// The Kafka protocol.
+    Kafka,
+}
+
+impl Target {
+    /// The kind, or the protocol of another system.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Resource { kind, .. } => kind,
+            Self::External { protocol, .. } => match protocol {
+                Protocol::Etcd => "etcd",
+                Protocol::Redis => "redis",
+                Protocol::Kafka => "kafka",
+            },
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "a kind, or a map with `kind` or `protocol`"
+)]
+struct Fields {
+    kind: Option<String>,
+    spec: Option<Map<String, Value>>,
+    protocol: Option<Protocol>,
+    nodes: Option<Vec<ExternalNode>>,
+}
+
+impl TryFrom<Fields> for Target {
+    type Error = &'static str;
+
+    fn try_from(fields: Fields) -> Result<Self, Self::Error> {
+        match (fields.kind, fields.spec, fields.protocol, fields.nodes) {
+            (Some(kind), spec, None, None) => {
+                let spec = Value::Object(spec.unwrap_or_default());
+                Ok(Self::Resource { kind, spec })
+            }
+            (None, None, Some(protocol), Some(nodes)) if !nodes.is_empty() => {
+                Ok(Self::External { protocol, nodes })
+            }
+            _ => Err("give either `kind` with an optional `spec`, or `protocol` with `nodes`"),
+        }
+    }
+}
