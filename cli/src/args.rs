@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use quorate_lab_plan::{LabArgs, image_entry};
 use quorate_resource_client::LabelSelector;
 
 use super::{
@@ -142,6 +143,11 @@ pub(crate) enum Command {
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"
     )]
     Chaos(ChaosArgs),
+    /// Breaks a system under load, checks its history and writes a report.
+    #[command(
+        after_help = "Examples:\n  quorate lab example        (lists the built-in plans)\n  quorate lab run register\n  quorate lab check history.jsonl"
+    )]
+    Lab(LabArgs),
     /// Runs a demo of a kind on local processes, and checks the result.
     ///
     /// A demo takes about a minute, prints its progress, and exits with 1 if a check fails. Without a name, the command lists
@@ -466,15 +472,6 @@ pub(crate) struct DemoArgs {
     /// Runs a shortened demo that takes a few seconds.
     #[arg(long, requires = "name")]
     pub brief: bool,
-}
-
-fn image_entry(text: &str) -> Result<(String, PathBuf), String> {
-    let entry = text
-        .split_once('=')
-        .filter(|(name, path)| !name.is_empty() && !path.is_empty());
-    entry
-        .map(|(name, path)| (name.to_owned(), path.into()))
-        .ok_or_else(|| "write it as NAME=PATH".to_owned())
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use quorate_faults::unmount_if_stale;
 use quorate_local::{StateDir, StateDirError, UpLock, stop_unsupervised};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::fault_journal::revert_abandoned;
 use crate::hints::state_dir_flag;
 use crate::output::print_line;
 use crate::warn;
+use quorate_faults::revert_abandoned;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long the lock may be held by a process that its file does not name. A new holder writes

@@ -8,9 +8,9 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use quorate_local::{StateDir, default_state_dir};
 use quorate_resource_client::{ClientError, KubeOptions, ResourceClient};
 
-use crate::fault_journal::revert_abandoned;
 use crate::invocation::Invocation;
 use crate::warn;
+use quorate_faults::revert_abandoned;
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Global options")]

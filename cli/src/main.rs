@@ -14,7 +14,6 @@ mod describe;
 mod detach;
 mod down;
 mod example;
-mod fault_journal;
 mod get;
 mod hints;
 mod host;
@@ -22,6 +21,7 @@ mod invocation;
 mod job_queue;
 mod jsonpath;
 mod keyboard;
+mod lab;
 mod live;
 mod logs;
 mod manifest;
@@ -49,6 +49,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::CommandFactory;
 use quorate_kind_clients::table::printable;
+use quorate_lab_plan::EXIT_ERROR;
 use quorate_local::exec_member;
 
 use crate::args::{Command, DryRun, Quorate};
@@ -65,7 +66,20 @@ use status::{StatusArgs, status};
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    let quorate = parse::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let arguments: Vec<_> = std::env::args_os().collect();
+    let quorate = match parse::parse(arguments.clone()) {
+        Ok(quorate) => quorate,
+        // The usual code of a usage error, 2, is the lab's verdict `unknown`.
+        Err(error) if error.use_stderr() && parse::is_lab(&arguments) => {
+            let _ = error.print();
+            return ExitCode::from(EXIT_ERROR);
+        }
+        Err(error) => error.exit(),
+    };
+    if let Command::Lab(_) = quorate.command {
+        eprintln!("quorate: {:#}", lab::exec(&quorate.host, arguments));
+        return ExitCode::from(EXIT_ERROR);
+    }
     quorate.host.invocation().set();
     if let Command::Launch { folder } = &quorate.command {
         // Before any thread exists, because this process is about to exec the member.
@@ -132,7 +146,7 @@ async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
         Command::Demo(args) => demo::demo(args).await,
         Command::Version(args) => version::version(host.optional_client(), &args).await,
         Command::Completion(args) => completion::completion(&args, &Quorate::command()),
-        Command::Launch { .. } => Ok(()),
+        Command::Lab(_) | Command::Launch { .. } => Ok(()),
     }
 }
 

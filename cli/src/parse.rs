@@ -6,7 +6,7 @@ use std::path::Path;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Command, CommandFactory, Error, FromArgMatches};
+use clap::{ArgMatches, Args, Command, CommandFactory, Error, FromArgMatches};
 
 use crate::args::Quorate;
 use crate::host::HostArgs;
@@ -37,6 +37,22 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Quo
         Some(message) => Err(command.error(ErrorKind::ArgumentConflict, message)),
         None => Ok(quorate),
     }
+}
+
+/// The index of the subcommand's name, even if the arguments are not valid.
+pub(crate) fn subcommand_position(arguments: &[OsString]) -> Option<usize> {
+    let command = Quorate::command();
+    let is_flag_value = |position: usize| {
+        let previous = [&arguments[0], &arguments[position - 1]];
+        let parsed = HostArgs::augment_args(Command::new("quorate")).try_get_matches_from(previous);
+        parsed.is_err_and(|error| error.kind() == ErrorKind::InvalidValue)
+    };
+    (1..arguments.len())
+        .find(|&at| command.find_subcommand(&arguments[at]).is_some() && !is_flag_value(at))
+}
+
+pub(crate) fn is_lab(arguments: &[OsString]) -> bool {
+    subcommand_position(arguments).is_some_and(|position| arguments[position] == "lab")
 }
 
 fn alternative(subcommand: &str) -> Option<&'static str> {
@@ -117,6 +133,19 @@ mod tests {
 
     fn parsed(line: &str) -> Result<Quorate, String> {
         parse(line.split(' ').map(Into::into)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_subcommand_is_told_from_the_value_of_a_flag() {
+        for (line, position) in [
+            ("quorate lab run lab", Some(1)),
+            ("quorate -kn lab --context get lab run", Some(5)),
+            ("quorate --namespace=a --wrong lab", Some(3)),
+            ("quorate --state-dir lab", None),
+        ] {
+            let arguments: Vec<_> = line.split(' ').map(OsString::from).collect();
+            assert_eq!(subcommand_position(&arguments), position, "{line}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `quorate up`: runs resources as local processes until it is stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -15,13 +15,13 @@ use tokio::time::MissedTickBehavior;
 
 use crate::args::UpArgs;
 use crate::detach::{INCOMPLETE, STARTED};
-use crate::fault_journal::revert_abandoned;
 use crate::hints::{namespace_flag, next_steps, path_hint, state_dir_flag};
 use crate::keyboard::{HELP, Key, Keyboard};
 use crate::live::Screen;
 use crate::manifest::{self, Manifest};
 use crate::observe::{self, Observer};
 use crate::tally::{shorten, summary};
+use quorate_faults::revert_abandoned;
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a start error must persist before `up` gives up. A terminating member soon releases its port, and an existing
@@ -41,7 +41,7 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
         // After reading the manifests, so that Ctrl-C ends a daemon that waits for its input.
         rustix::process::setsid().context("cannot detach from the terminal")?;
     }
-    let images = images(args.images)?;
+    let images = Images::beside_current_exe(args.images)?;
     args.observe.map_or(Ok(()), observe::check)?;
     let dir = StateDir::create(state)?;
     let lock = dir.lock()?;
@@ -216,27 +216,6 @@ fn startup_result(
         return Some(STARTED.to_owned());
     }
     Some(INCOMPLETE.to_owned() + &failures.join("; ").replace('\n', "; "))
-}
-
-/// Resolves images to binaries: by this table, then next to this executable, then on PATH.
-pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
-    let mut entries = std::collections::BTreeMap::new();
-    for (name, path) in table {
-        // Members have another working directory, so the path must be absolute.
-        let path = path
-            .canonicalize()
-            .with_context(|| format!("--image {name}={}", path.display()))?;
-        entries.insert(name, path);
-    }
-    let executable = std::env::current_exe().ok();
-    let bin_dir = executable.and_then(|path| Some(path.parent()?.to_owned()));
-    let images = Images::new(
-        entries,
-        bin_dir,
-        std::env::var_os("PATH").unwrap_or_default(),
-    );
-    images.check_table()?;
-    Ok(images)
 }
 
 /// Mounts the fault-injecting file system if requested. A stale mount left by a killed `up` is always removed.

@@ -65,12 +65,13 @@ fn cargo_install_serves_every_kind_without_the_checkout() -> Result<()> {
     check_installation(&root.path().join("bin"))
 }
 
-/// Runs every kind's quick start, a demo, the kubectl plugin and the operator from the binaries in `bin`.
+/// Runs every kind's quick start, a demo, the lab, the kubectl plugin and the operator from the binaries in `bin`.
 fn check_installation(bin: &Path) -> Result<()> {
     quick_starts::run_all(bin)?;
     let empty = tempfile::tempdir()?;
     let script = "quorate-operator --help >/dev/null \
         && kubectl-quorate --help | grep 'Usage: kubectl quorate' \
+        && quorate lab run register \
         && quorate demo cache failover --brief";
     let mut demo = shell(empty.path(), script);
     demo.env_clear().env("PATH", user_path(bin));

@@ -299,6 +299,7 @@ mod tests {
             ("lab/sim", "libs/telemetry"),
             ("lab/sim", "libs/net-client"),
             ("lab/demos", "lab/devtools"),
+            ("lab/demos", "lab/sim"),
             ("cli", "lab/bench"),
             ("cli", "xtask"),
             ("cli", "rocksdb"),

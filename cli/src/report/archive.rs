@@ -11,7 +11,7 @@ use quorate_kind_clients::table::printable;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
-use super::redactor::Redactor;
+use quorate_kind_clients::redactor::Redactor;
 
 pub(super) struct Archive<'a> {
     redactor: &'a Redactor,

@@ -6,7 +6,6 @@ mod log_events;
 mod logs;
 mod objects;
 mod postmortem;
-mod redactor;
 mod secrets;
 mod timeline;
 

@@ -7,13 +7,13 @@ use quorate_kind_clients::table::{age, printable};
 
 use super::history::History;
 use super::log_events::MAX_PER_LOG;
-use super::redactor::Redactor;
 use super::timeline::Timeline;
 use crate::status::fields::{name, namespace, text};
 use crate::status::objectives::percent;
 use crate::status::reader::ReadFailure;
 use crate::status::screen;
 use crate::status::snapshot::Snapshot;
+use quorate_kind_clients::redactor::Redactor;
 
 const UNKNOWN: &str = "Unknown: see [Missing data](#missing-data).";
 const RETENTION: &str = "Events may have expired: Kubernetes keeps them for an hour by default, \

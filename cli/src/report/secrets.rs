@@ -6,10 +6,10 @@ use futures::{StreamExt, stream};
 use serde_json::Value;
 
 use super::objects::Objects;
-use super::redactor::Redactor;
 use crate::status::fields::namespace;
 use crate::status::reader::{MAX_CONCURRENT_READS, Reader};
 use crate::status::snapshot::Snapshot;
+use quorate_kind_clients::redactor::Redactor;
 
 const SOURCE: &str = "Secrets (so logs and messages are redacted by pattern only)";
 

@@ -14,6 +14,9 @@ pub const PACKAGE: &str = "quorate-cli";
 /// The kubectl plugin, a launcher of `quorate`.
 pub const PLUGIN: &str = "kubectl-quorate";
 
+/// The binary that `quorate lab` executes.
+pub const LAB: &str = "quorate-lab";
+
 /// The image name that the examples use.
 pub const IMAGE: &str = "quorate.local/quorate:dev";
 
@@ -89,7 +92,7 @@ mod tests {
     fn the_cli_the_operator_and_every_kind_are_shipped_and_nothing_else() {
         let kinds = quorate_plan::kinds().iter();
         let members = kinds.map(|kind| format!("quorate-{}", kind.kind_names().app));
-        let others = [PLUGIN, "quorate", "quorate-operator"].map(str::to_owned);
+        let others = [PLUGIN, LAB, "quorate", "quorate-operator"].map(str::to_owned);
         let mut expected: Vec<_> = members.chain(others).collect();
         expected.sort();
         assert_eq!(binaries(&workspace().unwrap()).unwrap(), expected);

@@ -4,7 +4,7 @@ use std::fmt;
 
 use Layer::{
     Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, Files, History, Lab,
-    Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans, Server, Shell, Sim,
+    LabPlan, Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans, Server, Shell, Sim,
     StatefulSetModel, Telemetry, Tooling, Wire, Xtask,
 };
 
@@ -55,6 +55,8 @@ pub enum Layer {
     History,
     /// `lab/check`
     Check,
+    /// `lab/plan`
+    LabPlan,
     /// `lab/sim`
     Sim,
     /// The crates in `lab/` that need a checkout and cargo, and so are never shipped.
@@ -85,6 +87,10 @@ const SHELLS: [&str; 5] = [
     "member-runtime",
 ];
 
+const LINKED_BY_CLI: [&str; 3] = ["demos", "faults", "kind-clients"];
+/// The crates of `lab/` that only the `quorate-lab` binary ships, besides the simulator.
+const LAB_BINARY_ONLY: [&str; 3] = ["report", "runner", "workloads"];
+
 impl Layer {
     /// The layer of a folder; `None` if the folder is unknown.
     pub fn of(folder: &str) -> Option<Self> {
@@ -112,6 +118,7 @@ impl Layer {
             ["workloads", kind, "server" | "kubernetes"] => Server(kind.into()),
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
+            ["lab", "plan"] => LabPlan,
             ["lab", "sim"] => Sim,
             ["lab", name @ ("bench" | "cluster" | "devtools")] => Tooling(name.into()),
             ["lab", name] => Lab(name.into()),
@@ -146,7 +153,16 @@ impl Layer {
                     || reaches(&Shell(String::new()), used)
             }
             Check => matches!(used, History),
-            Sim => matches!(used, Core(_) | Sans(_) | History | Check) || reaches(&DryRun, used),
+            LabPlan => reaches(&Check, used),
+            Sim => {
+                matches!(used, Core(_) | Sans(_))
+                    || reaches(&LabPlan, used)
+                    || reaches(&DryRun, used)
+            }
+            // The `quorate` command links these, and is built before everything else.
+            Lab(name) if LINKED_BY_CLI.contains(&name.as_str()) && used.is_entry_points_only() => {
+                false
+            }
             Lab(_) => {
                 matches!(used, Lab(_) | Manager | NetClient)
                     || reaches(&Sim, used)
@@ -180,7 +196,8 @@ impl Layer {
 
     /// Whether the `cli` package may use this crate only in `src/bin` and in tests, not in the `quorate` command.
     pub fn is_entry_points_only(&self) -> bool {
-        matches!(self, Manager | Server(_) | Shell(_))
+        matches!(self, Manager | Server(_) | Shell(_) | Sim)
+            || matches!(self, Lab(name) if LAB_BINARY_ONLY.contains(&name.as_str()))
     }
 
     /// Whether this is the package that holds the shipped binaries.
@@ -218,6 +235,7 @@ impl fmt::Display for Layer {
             Server(kind) => write!(f, "workloads/{kind}/server"),
             History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
             Tooling(name) | Lab(name) => write!(f, "lab/{name}"),
+            LabPlan => f.write_str("lab/plan"),
             Cli => f.write_str("cli"),
             Xtask => f.write_str("xtask"),
         }

@@ -16,12 +16,15 @@ const SHARED: [&str; 6] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 9] = [
+const REGISTRIES: [&str; 12] = [
     "cli/src/connect/kinds/mod.rs",
     "lab/bench/src/lib.rs",
+    "lab/check/src/dispatch.rs",
     "lab/demos/src/lib.rs",
     "lab/sim/src/main.rs",
+    "lab/sim/src/registry.rs",
     "lab/testkit/src/release/cases.rs",
+    "lab/workloads/src/registry.rs",
     "operator/api/src/lib.rs",
     "operator/plan/src/registry.rs",
     "xtask/src/mutants/targets.rs",

@@ -4,7 +4,7 @@
 mod checks;
 mod known;
 mod sites;
-mod targets;
+pub mod targets;
 mod weave;
 mod workspace;
 

@@ -241,6 +241,7 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "--test-threads",
                     "1",
+                    "--skip=lab::",
                     "--skip=openapi::",
                     "--skip=rollouts::",
                     "--skip=commit_log::suites::",
@@ -319,6 +320,22 @@ pub const PARTS: &[Part] = &[
                 &[
                     "--nocapture",
                     "a_member_stays_within_its_memory_budget_under_every_load",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "lab",
+        about: "the chaos lab: every example plan has its expected verdict; every fault; other systems",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "lab::",
                 ],
             ),
         ],

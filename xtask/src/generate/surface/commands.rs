@@ -16,7 +16,7 @@ use crate::shipped;
 pub fn entries(workspace: &Metadata, folder: &Path) -> Result<Vec<String>> {
     let mut entries = Vec::new();
     for binary in shipped::binaries(workspace)? {
-        if binary == shipped::PLUGIN {
+        if binary == shipped::PLUGIN || binary == shipped::LAB {
             // Its commands and flags are those of `quorate`.
             entries.push(format!("command {binary}"));
             continue;

@@ -1,0 +1,105 @@
+//! The running target of a plan, on any host.
+
+use anyhow::{Result, bail, ensure};
+use quorate_faults::{ExternalCluster, Injector};
+use quorate_kind_clients::status::is_ready;
+use quorate_lab_plan::Nodes;
+use quorate_lab_workloads::{Endpoints, Node};
+use quorate_resource_client::{Access, ResourceClient};
+use serde_json::Value;
+
+/// The name of a resource on its host.
+pub(super) struct ResourceRef {
+    pub client: ResourceClient,
+    pub plural: &'static str,
+    pub name: String,
+}
+
+impl ResourceRef {
+    pub async fn read(&self) -> Result<Access> {
+        Ok(Access::find(&self.client, self.plural, Some(&self.name)).await?)
+    }
+
+    /// Fails with the reason unless the resource and all its pods are ready.
+    pub async fn ensure_ready(&self) -> Result<()> {
+        let access = self.read().await?;
+        if !is_ready(access.resource()) {
+            let mut conditions = access.resource()["status"]["conditions"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            let ready = conditions.find(|condition| condition["type"] == "Ready");
+            let message = ready.and_then(|condition| condition["message"].as_str());
+            bail!(
+                "{}",
+                message.unwrap_or("it has no status; is the operator running?")
+            );
+        }
+        for member in access.members().await? {
+            ensure!(member.is_ready, "{} is not ready", member.name);
+        }
+        Ok(())
+    }
+}
+
+pub(super) enum Cluster {
+    Resource(Box<ResourceRef>, Box<dyn Injector>),
+    External(Box<ExternalCluster>),
+}
+
+impl Cluster {
+    pub fn injector(&self) -> &dyn Injector {
+        match self {
+            Self::Resource(_, injector) => injector.as_ref(),
+            Self::External(cluster) => cluster.as_ref(),
+        }
+    }
+
+    /// The spec with its defaults, or `null` for another system.
+    pub async fn spec(&self) -> Result<Value> {
+        Ok(match self {
+            Self::Resource(resource, _) => resource.read().await?.resource()["spec"].clone(),
+            Self::External(_) => Value::Null,
+        })
+    }
+
+    pub async fn endpoints(&self) -> Result<Endpoints> {
+        match self {
+            Self::Resource(resource, _) => Endpoints::discover(&resource.read().await?).await,
+            Self::External(cluster) => {
+                let nodes = cluster.endpoints().into_iter();
+                let nodes = nodes.map(|(name, address)| Node {
+                    name,
+                    address: address.to_string(),
+                });
+                Ok(Endpoints {
+                    nodes: nodes.collect(),
+                    ..Endpoints::default()
+                })
+            }
+        }
+    }
+
+    /// The current nodes, with the leader if the status names one.
+    pub async fn nodes(&self) -> Result<Nodes> {
+        let mut nodes = Nodes::default();
+        match self {
+            Self::Resource(resource, _) => {
+                let access = resource.read().await?;
+                for member in access.members().await? {
+                    if member.port("client").is_some() {
+                        nodes.names.push(member.name);
+                    } else {
+                        nodes.workers.push(member.name);
+                    }
+                }
+                let leader = access.resource()["status"]["leader"].as_str();
+                nodes.leaders.extend(leader.map(str::to_owned));
+            }
+            Self::External(cluster) => nodes
+                .names
+                .extend(cluster.endpoints().into_iter().map(|(name, _)| name)),
+        }
+        Ok(nodes)
+    }
+}
