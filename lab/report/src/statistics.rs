@@ -156,7 +156,7 @@ impl<'a> Load<'a> {
     /// or the end of the load. Its first response ends the recovery.
     fn recovery(&self, healed: u64, faults: &[FaultRecord]) -> Option<Duration> {
         let mut requests = self.invoked_since(healed);
-        let mut needed = 1;
+        let (mut needed, mut last_error) = (1, healed);
         loop {
             let start = requests.first()?.invoked;
             let window = requests.partition_point(|it| it.invoked - start <= STABLE_TIME);
@@ -169,9 +169,11 @@ impl<'a> Load<'a> {
             };
             if served >= needed && window.get(served).is_none_or(has_later_cause) {
                 let recovered = window[..served].iter().map(|it| it.returned).min()?;
-                return Some(Duration::from_micros(recovered.saturating_sub(healed)));
+                return Some(Duration::from_micros(recovered.max(last_error) - healed));
             }
-            (requests, needed) = (requests.get(served + 1..)?, STABLE_REQUESTS);
+            // Other clients may be served while this request waits for its timeout.
+            last_error = last_error.max(requests.get(served)?.returned);
+            (requests, needed) = (&requests[served + 1..], STABLE_REQUESTS);
         }
     }
 }
@@ -265,6 +267,18 @@ mod tests {
             recoveries(&statistics(&[(1000, 2000)], fails)),
             [Some(2001)]
         );
+    }
+
+    #[test]
+    fn a_recovery_lasts_until_the_last_timeout() {
+        let served = (1..100).map(|at| Operation::default().during(at, at).ok(1));
+        let history = History {
+            operations: served
+                .chain([Operation::default().during(0, 2000 * MS)])
+                .collect(),
+            faults: vec![FaultRecord::default()],
+        };
+        assert_eq!(recoveries(&Statistics::of(&history)), [Some(2000)]);
     }
 
     #[test]
