@@ -1,6 +1,8 @@
 //! The sequential specification of one key: a register with compare-and-set, a mutex, or a string
 //! with append. States are integers, so that searches copy and compare them cheaply.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use anyhow::Result;
 use quorate_history::{History, Operation, Outcome, Value};
 
@@ -142,6 +144,52 @@ impl<'a> Model<'a> {
     pub fn leads_to(&self, state: State, goal: State) -> bool {
         state == goal
             || self.has_appends() && state < goal && self.text(goal).starts_with(self.text(state))
+    }
+
+    /// Turns an append into a compare-and-set if a read shows the only state in which it can have
+    /// taken effect. A search then has no orders of concurrent appends to try.
+    pub fn pin_appends(&self, calls: &mut [Call]) {
+        // The call that contributes each piece of text, or `None` if there are several.
+        let mut pieces: Map<&str, Option<usize>> = Map::default();
+        let mut reads = BTreeMap::new();
+        for (position, call) in calls.iter().enumerate() {
+            let piece = match call.action {
+                Action::Append(suffix) => self.suffixes[suffix],
+                Action::Write(state) if state != UNOBSERVED => self.text(state),
+                Action::Read(state) => {
+                    reads.entry(state).or_insert(call.returned);
+                    continue;
+                }
+                _ => continue,
+            };
+            pieces
+                .entry(piece)
+                .and_modify(|call| *call = None)
+                .or_insert(Some(position));
+        }
+        let lengths: BTreeSet<usize> = pieces.keys().map(|piece| piece.len()).collect();
+        let mut longest = Vec::from_iter(reads.into_iter().rev());
+        longest.dedup_by(|shorter, longer| self.leads_to(shorter.0, longer.0));
+        for (goal, returned) in longest {
+            let mut state = INITIAL;
+            loop {
+                let rest = &self.text(goal)[self.text(state).len()..];
+                let mut matches = lengths
+                    .range(1..)
+                    .filter_map(|&length| pieces.get_key_value(rest.get(..length)?));
+                let (Some((piece, &source)), None) = (matches.next(), matches.next()) else {
+                    break;
+                };
+                let next = self.append(state, piece);
+                if let Some(call) = source.map(|position| &mut calls[position]) {
+                    call.returned = returned.clamp(call.invoked, call.returned);
+                    if matches!(call.action, Action::Append(_)) {
+                        call.action = Action::Cas(state, next);
+                    }
+                }
+                state = next;
+            }
+        }
     }
 
     fn text(&self, state: State) -> &str {

@@ -148,3 +148,49 @@ impl<'a> Search<'a> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::Budget;
+    use crate::select::in_order;
+    use crate::synthetic::Registers;
+
+    // Histories small enough for brute force never get past depth-first search.
+    #[test]
+    fn a_sweep_that_decides_agrees_with_depth_first_search() {
+        let shape = Registers {
+            operations: 40,
+            clients: 3,
+            keys: 1,
+            values: Some(3),
+            has_cas: true,
+            indeterminate_percent: 25,
+        };
+        let (mut verdicts, mut too_narrow) = ([0; 2], 0);
+        for seed in 0..300 {
+            let mut history = shape.generate(seed);
+            for read in history.operations[20..].iter_mut().filter(|o| o.is_read()) {
+                read.result = (read.invoked % 3).into();
+            }
+            let (model, calls) = Model::compile(&history, &in_order(&history)).unwrap();
+            let search = Search::new(&model, &calls);
+            let explore = |strategy| {
+                search
+                    .explore(strategy, usize::MAX, &Meter::start(Budget::default()))
+                    .unwrap()
+            };
+            let Attempt::Decided(expected) = explore(Strategy::DepthFirst) else {
+                panic!("seed {seed} is undecided")
+            };
+            verdicts[usize::from(expected)] += 1;
+            for strategy in [Strategy::SweepAndDrop, Strategy::SweepAndMerge] {
+                match explore(strategy) {
+                    Attempt::Decided(verdict) => assert_eq!(verdict, expected, "seed {seed}"),
+                    _ => too_narrow += 1,
+                }
+            }
+        }
+        assert!(verdicts[0] > 20 && verdicts[1] > 20 && too_narrow > 20);
+    }
+}

@@ -92,7 +92,9 @@ impl<'a> Space<'a> {
     /// The calls must be in order of invocation.
     pub fn new(model: &'a Model<'a>, calls: &[Call]) -> Self {
         let mut calls = calls.to_vec();
-        if !model.has_appends() {
+        if model.has_appends() {
+            model.pin_appends(&mut calls);
+        } else {
             require_observed(&mut calls);
         }
         let (required, optional): (Vec<Call>, Vec<Call>) =

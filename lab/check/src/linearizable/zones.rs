@@ -45,15 +45,35 @@ impl Zone {
 }
 
 pub(super) fn check(history: &History, calls: &[Call]) -> Finding {
-    match test(history, calls) {
+    let mut evidence = Map::default();
+    match test(history, calls, &mut evidence) {
         Ok(true) => Finding::Linearizable,
         Ok(false) => Finding::Undecided,
-        Err(anomaly) => Finding::Violation(anomaly),
+        Err(mut anomaly) => {
+            for write in anomaly.operations.clone() {
+                if let Some(&observer) = evidence.get(&write)
+                    && !anomaly.operations.contains(&observer)
+                {
+                    anomaly.sentence += &format!(
+                        " {} shows that #{write} took effect.",
+                        history.cite(observer)
+                    );
+                    anomaly.operations.insert(0, observer);
+                    anomaly = anomaly.edge(write, observer, "wr");
+                }
+            }
+            Finding::Violation(anomaly)
+        }
     }
 }
 
-/// Returns whether the test covered every call.
-fn test(history: &History, calls: &[Call]) -> Result<bool, Anomaly> {
+/// Returns whether the test covered every call. `evidence` gets a successful observer for each
+/// indeterminate write that took effect.
+fn test(
+    history: &History,
+    calls: &[Call],
+    evidence: &mut Map<usize, usize>,
+) -> Result<bool, Anomaly> {
     let mut writers: Map<State, Vec<Option<Call>>> = Map::from_iter([(INITIAL, vec![None])]);
     for call in calls {
         if let Some(state) = call.action.sets() {
@@ -69,7 +89,6 @@ fn test(history: &History, calls: &[Call]) -> Result<bool, Anomaly> {
         .copied()
         .filter(Call::is_required)
         .collect();
-    let mut proven = Set::default();
     while let Some(call) = effective.pop() {
         let needed = call
             .action
@@ -78,8 +97,15 @@ fn test(history: &History, calls: &[Call]) -> Result<bool, Anomaly> {
         match needed {
             Some((_, None)) => return Err(never_written(history, call)),
             Some((state, Some([writer]))) => {
-                // An indeterminate write took effect if its value was observed.
-                effective.extend(writer.filter(|w| !w.is_required() && proven.insert(w.index)));
+                if let Some(writer) =
+                    writer.filter(|w| !w.is_required() && !evidence.contains_key(&w.index))
+                {
+                    evidence.insert(
+                        writer.index,
+                        *evidence.get(&call.index).unwrap_or(&call.index),
+                    );
+                    effective.push(writer);
+                }
                 let observers = observers.entry(state).or_default();
                 if call.action.is_read_only() {
                     observers.reads.push(call);

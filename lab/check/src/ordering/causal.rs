@@ -111,7 +111,7 @@ impl CausalOrder<'_> {
                 {
                     anomalies
                         .entry(read.index)
-                        .or_insert_with(|| self.missed_write(read, write));
+                        .or_insert_with(|| self.missed_write(guarantee, read, write));
                     break;
                 }
                 if let [source] = read.sources[..]
@@ -161,7 +161,7 @@ impl CausalOrder<'_> {
     }
 
     /// Names the violated guarantee by how the write reaches the read.
-    fn missed_write(&self, read: &Read, write: usize) -> Anomaly {
+    fn missed_write(&self, guarantee: Guarantee, read: &Read, write: usize) -> Anomaly {
         use Relation::{Process, Rw, Wr};
         let path = |from, to| {
             let leads_there =
@@ -171,18 +171,20 @@ impl CausalOrder<'_> {
                 .path(from, to, leads_there)
                 .expect("the clocks order them")
         };
-        let mut edges = path(write, read.index);
-        // The graph has only the last of a read's sources in each chain.
-        if let [first, second, ..] = edges[..]
-            && (first.relation, second.relation) == (Process, Wr)
-            && self
-                .observations
-                .reads
-                .iter()
-                .any(|other| other.index == second.to && other.sources.contains(&write))
-        {
-            edges.splice(..2, [Dependency::new(write, second.to, Wr)]);
-        }
+        let Observations { reads, places, .. } = self.observations;
+        let is_own = |index: usize| places[index].chain == places[read.index].chain;
+        let earlier_read = reads.iter().rfind(|other| {
+            is_own(other.index)
+                && self.clocks.precedes(other.index, read.index)
+                && other.sources.binary_search(&write).is_ok()
+        });
+        let mut edges = match earlier_read {
+            Some(earlier) if !is_own(write) || guarantee == Guarantee::MonotonicReads => vec![
+                Dependency::new(write, earlier.index, Wr),
+                Dependency::new(earlier.index, read.index, Process),
+            ],
+            _ => path(write, read.index),
+        };
         let name = match edges.iter().map(|edge| edge.relation).collect::<Vec<_>>()[..] {
             [Process] => "read-your-writes",
             [Wr, Process] => "monotonic-reads",
