@@ -98,7 +98,7 @@ fn without_root_a_register_is_valid_and_stale_reads_are_invalid() {
         "report.html",
         "postmortem.md",
         "junit.xml",
-        "logs/lab-4.log",
+        "logs/lab-rcl-4.log",
     ] {
         assert!(!fresh.read(file).is_empty(), "{file}");
     }
@@ -130,6 +130,11 @@ fn errors_exit_with_3_before_anything_starts() {
         ("register", &["-n", "team"], "--break-existing"),
         ("register", &["--image", "typo=/bin/true"], "names no image"),
         ("missing.yaml", &[], "cannot open missing.yaml"),
+        (
+            &small("rate: 1").replace("members: 1", "auth: {secretName: a}"),
+            &[],
+            "names a Secret",
+        ),
         ("target: [", &[], "not YAML"),
         ("{target: Raft, workload: set}", &[], "RaftCluster"),
         ("{target: RaftCluster, workload: rate}", &[], "workload"),
@@ -160,7 +165,7 @@ fn a_run_that_is_interrupted_or_killed_during_a_fault_leaves_nothing() {
     let runs = [Signal::INT, Signal::KILL]
         .map(|signal| (LabRun::start(Command::new(quorate()), &plan, &[]), signal));
     let [interrupted, killed] = runs.map(|(mut run, signal)| {
-        run.wait_for_progress("pause lab-0");
+        run.wait_for_progress("pause lab-rcl-0");
         wait_until("the member is paused", || {
             let mut states =
                 processes(&run).flat_map(|process| fs::read_to_string(process.join("status")));
@@ -172,7 +177,7 @@ fn a_run_that_is_interrupted_or_killed_during_a_fault_leaves_nothing() {
     assert_eq!(interrupted.code, 130);
     assert!(interrupted.stdout.starts_with("unknown\n"));
     assert_eq!(interrupted.history().faults.len(), 1);
-    assert!(!killed.read("logs/lab-0.log").is_empty());
+    assert!(!killed.read("logs/lab-rcl-0.log").is_empty());
     [interrupted, killed]
         .iter()
         .for_each(assert_nothing_is_left);
@@ -190,7 +195,7 @@ fn an_existing_resource_keeps_its_keys_and_too_few_operations_are_unknown() -> R
     let run = run(&plan, &["--break-existing", "demo", "--state-dir", &state]);
     let history = run.assert_verdict("unknown").history();
     assert!(run.stdout.contains("minOperations is 1000000"));
-    assert_eq!(history.faults[0].nodes, ["demo-0"]);
+    assert_eq!(history.faults[0].nodes, ["demo-rcl-0"]);
     assert_eq!(host.sh("quorate kv get 0")?, "mine");
     Ok(())
 }

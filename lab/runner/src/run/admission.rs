@@ -1,6 +1,6 @@
 //! Refuses a run that cannot work, before anything is started.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use quorate_lab_plan::{FaultAction, Plan, RunArgs, Target};
 use quorate_lab_workloads::Config;
 use serde_json::Value;
@@ -40,7 +40,14 @@ pub(super) fn admit(plan: &Plan, seed: u64, host: &HostArgs, args: &RunArgs) -> 
             admit_existing(plan, spec)?;
             Value::Null
         }
-        Target::Resource { kind, spec } => Manifest::new(kind, spec)?.admitted_spec()?,
+        Target::Resource { kind, spec } => {
+            ensure!(
+                host.is_kubernetes() || !names_secret(spec),
+                "target.spec names a Secret, and the lab's private host has none; remove it, or \
+                 start the resource with `quorate up` and add --break-existing NAME"
+            );
+            Manifest::new(kind, spec)?.admitted_spec()?
+        }
     };
     let config = Config {
         system: plan.target.name().to_owned(),
@@ -52,9 +59,19 @@ pub(super) fn admit(plan: &Plan, seed: u64, host: &HostArgs, args: &RunArgs) -> 
     };
     // The simulator has its own clients, and the spec of an existing resource is not known yet.
     if !args.sim && !is_existing {
-        quorate_lab_workloads::supports(&config).context("workload")?;
+        quorate_lab_workloads::supports(&config)?;
     }
     Ok(config)
+}
+
+fn names_secret(spec: &Value) -> bool {
+    match spec {
+        Value::Object(fields) => {
+            spec["secretName"].is_string() || fields.values().any(names_secret)
+        }
+        Value::Array(items) => items.iter().any(names_secret),
+        _ => false,
+    }
 }
 
 fn admit_existing(plan: &Plan, spec: &Value) -> Result<()> {
