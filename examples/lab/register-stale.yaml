@@ -2,10 +2,10 @@
 # Verdict: invalid
 target: {kind: RaftCluster, spec: {members: 5}}
 workload: {type: register, reads: stale}
-concurrency: 10
-rate: 200
+concurrency: 20
+rate: 400
 duration: 30s
 nemeses:
   - {fault: kill, nodes: leader}
-  - {fault: pause, nodes: leader}
+  - {fault: pause, nodes: minority}
 checkers: [linearizable]

@@ -8,9 +8,10 @@ mod commands;
 mod connections;
 mod topology;
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use quorate_lab_plan::Reads;
 
@@ -35,6 +36,7 @@ pub(crate) const SYSTEM: System = System {
             prefix: unique_prefix(),
             reads_replicas: config.workload.reads == Some(Reads::Stale),
             topology: OnceLock::new(),
+            leader_requests: AtomicUsize::new(0),
         };
         kv::driver(config, &FEATURES, store)
     },
@@ -46,6 +48,8 @@ struct Redis {
     reads_replicas: bool,
     /// As of the setup, so that final reads look for each key where it was written.
     topology: OnceLock<Arc<Topology>>,
+    /// Makes the primaries of several shards take turns as `leader`.
+    leader_requests: AtomicUsize,
 }
 
 #[async_trait]
@@ -73,6 +77,9 @@ impl Store for Redis {
     }
 
     async fn leader(&self, endpoints: &Endpoints) -> Result<Option<String>> {
-        Survey::take(endpoints).await.primary().map(Some)
+        let leaders = Survey::take(endpoints).await.leaders();
+        ensure!(!leaders.is_empty(), "no node is a primary");
+        let turn = self.leader_requests.fetch_add(1, Ordering::Relaxed);
+        Ok(Some(leaders[turn % leaders.len()].clone()))
     }
 }

@@ -44,6 +44,13 @@ impl Info {
         self.0.get::<String>("sentinel_masters").is_some()
     }
 
+    fn online_replicas(&self) -> usize {
+        let replicas = (0..).map_while(|number| self.0.get::<String>(&format!("slave{number}")));
+        replicas
+            .filter(|replica| replica.contains("state=online"))
+            .count()
+    }
+
     /// A field of the first primary that a sentinel monitors, such as `address`.
     pub fn monitored(&self, field: &str) -> Option<String> {
         let line: String = self.0.get("master0")?;
@@ -88,12 +95,17 @@ impl<'a> Survey<'a> {
         self.servers().filter(|(_, info)| info.is("role", "master"))
     }
 
-    /// The name of a primary. A deposed one still claims the role, but has lost its replicas.
-    pub fn primary(&self) -> Result<String> {
+    /// The names of the primaries with the most replicas in sync. A deposed primary still claims
+    /// the role, but has lost its replicas.
+    pub fn leaders(&self) -> Vec<String> {
+        let most = self
+            .primaries()
+            .map(|(_, info)| info.online_replicas())
+            .max();
         let best = self
             .primaries()
-            .max_by_key(|(_, info)| info.0.get::<u32>("connected_slaves"));
-        Ok(best.context("no node is a primary")?.0.name.clone())
+            .filter(|(_, info)| Some(info.online_replicas()) == most);
+        best.map(|(node, _)| node.name.clone()).collect()
     }
 
     /// The topology, once every node answers and no failover is under way.
