@@ -2,9 +2,10 @@
 #
 # `cargo xtask image` builds the binaries in the release profile and selects the files, with or without Docker.
 FROM rust:1.95.0-bookworm AS build
-# libclang generates RocksDB's bindings. BusyBox goes into the image, for the jobs on JobQueue workers.
+# libclang generates the bindings of RocksDB, and protoc those of the etcd client.
+# BusyBox goes into the image, for the jobs on JobQueue workers.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends busybox-static libclang-dev \
+ && apt-get install -y --no-install-recommends busybox-static libclang-dev libprotobuf-dev protobuf-compiler \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /quorate
 COPY . .
