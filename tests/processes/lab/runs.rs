@@ -81,9 +81,16 @@ fn assert_nothing_is_left(run: &LabRun) {
 #[test]
 fn without_root_a_register_is_valid_and_stale_reads_are_invalid() {
     let (_lock, bin) = (lock_machine(), tempfile::tempdir().unwrap());
+    // In a run this short, only a partition makes certain that members lag.
+    let stale = include_str!("../../../examples/lab/register-stale.yaml").replace(
+        "nemeses:\n",
+        "nemeses:\n  - {fault: partition, nodes: minority, interval: 0s, duration: 4s}\n",
+    );
     // Both run at once, which also shows that runs do not disturb each other.
-    let [fresh, stale] = ["register", "register-stale"]
-        .map(|plan| LabRun::start(unprivileged(bin.path()), plan, &["--duration", "12s"]))
+    let [fresh, stale] = [("register", "12s"), (&stale, "16s")]
+        .map(|(plan, duration)| {
+            LabRun::start(unprivileged(bin.path()), plan, &["--duration", duration])
+        })
         .map(LabRun::finish);
 
     let faults = fresh.assert_verdict("valid").history().faults;
