@@ -7,6 +7,7 @@ mod compare;
 mod host;
 mod output;
 mod run;
+mod simulate;
 mod source;
 
 use std::io::Write;

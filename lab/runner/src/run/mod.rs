@@ -22,7 +22,6 @@ use quorate_kind_clients::redactor::Redactor;
 use quorate_lab_plan::{Plan, RunArgs, Step, Target, duration, schedule};
 use quorate_lab_report::Run;
 use quorate_lab_workloads::{Config, default_checkers};
-use quorate_sim::simulate;
 
 use self::cluster::Cluster;
 use self::deployment::Deployment;
@@ -31,6 +30,7 @@ use self::folder::OutputFolder;
 use self::interrupt::Interrupt;
 use crate::host::HostArgs;
 use crate::output::{print, print_results, progress, shell_words, warn};
+use crate::simulate::simulate;
 use crate::source::{PlanSource, built_in};
 
 pub(crate) use interrupt::{EXIT_INTERRUPTED, Interrupted};
