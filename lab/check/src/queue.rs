@@ -1,7 +1,7 @@
 //! Checks that a queue delivers each acknowledged element once, in any order. Each key is a queue.
 //!
-//! An indeterminate `dequeue` may have removed one element. It may also cause redeliveries, because
-//! a late acknowledgement can rewind a consumer's position.
+//! An indeterminate `dequeue` may have removed one element: the one in its value, or else any. It
+//! may also cause redeliveries, because a late acknowledgement can rewind a consumer's position.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,8 @@ struct Element {
     acknowledged: Vec<usize>,
     indeterminate: usize,
     deliveries: Vec<usize>,
+    /// The indeterminate dequeues that name it.
+    possible_deliveries: usize,
 }
 
 #[derive(Default)]
@@ -93,7 +95,10 @@ impl Queue {
                 Value::Null => {}
                 value => self.element(value).deliveries.push(index),
             },
-            ("dequeue", Outcome::Info) => self.indeterminate_dequeues.push(index),
+            ("dequeue", Outcome::Info) => {
+                self.indeterminate_dequeues.push(index);
+                self.element(&operation.value).possible_deliveries += 1;
+            }
             ("drain", Outcome::Ok) => {
                 for value in operation
                     .result
@@ -114,7 +119,11 @@ impl Queue {
     fn undelivered(&self) -> impl Iterator<Item = usize> {
         self.elements
             .values()
-            .flat_map(|it| it.acknowledged.iter().skip(it.deliveries.len()))
+            .flat_map(|it| {
+                it.acknowledged
+                    .iter()
+                    .skip(it.deliveries.len() + it.possible_deliveries)
+            })
             .copied()
     }
 
@@ -132,7 +141,11 @@ impl Queue {
             .filter_map(|it| Some((it, self.drain_after(history, it)?)));
         let mut missing: Vec<_> = missing.collect();
         missing.sort_unstable();
-        let caveat = match self.indeterminate_dequeues.len() {
+        let unnamed = self
+            .indeterminate_dequeues
+            .iter()
+            .filter(|&&it| history.operations[it].value.is_null());
+        let caveat = match unnamed.count() {
             excused if excused >= missing.len() => return Vec::new(),
             0 => String::new(),
             excused => format!(
@@ -192,7 +205,10 @@ mod tests {
     #[test]
     fn each_acknowledged_element_is_delivered_once() {
         let timeout = || dequeue().info("timeout");
+        let timeout_of = |element: u64| Operation::new(0, "dequeue", "", element).info("timeout");
         for (rest, expected) in [
+            (vec![timeout_of(1), drain(&[2])], "valid"),
+            (vec![timeout_of(2), drain(&[2])], "lost-write [0, 3]"),
             (vec![dequeue().ok(2), dequeue().ok(1)], "valid"),
             (vec![enqueue(3).info("timeout"), drain(&[1, 2, 3])], "valid"),
             (vec![timeout(), drain(&[2])], "valid"),

@@ -355,6 +355,11 @@ impl Connection {
         self.stream.flush()?;
         let mut length = [0; 4];
         self.stream.read_exact(&mut length).map_err(|error| {
+            // A socket reports its read timeout as EAGAIN.
+            let error = match error.kind() {
+                ErrorKind::WouldBlock => ErrorKind::TimedOut.into(),
+                _ => error,
+            };
             let is_first = self.correlation_id == 1 && error.kind() != ErrorKind::ConnectionRefused;
             anyhow::Error::new(error).context(if is_first {
                 "no response; if the broker requires authentication, pass --user"

@@ -34,16 +34,28 @@ impl Worker for QueueClient {
                 .map(drop);
         }
         let _assignment = self.assignments[partition as usize].lock().await;
-        let request = Request::new("dequeue", Some(partition.to_string()), Value::Null);
+        let mut request = Request::new("dequeue", Some(partition.to_string()), Value::Null);
         let invoked = process.now();
-        let response = dequeue(&mut self.session, &process.endpoints(), partition).await;
+        let response = dequeue(
+            &mut self.session,
+            &process.endpoints(),
+            partition,
+            &mut request.value,
+        )
+        .await;
         self.session
             .record(process, &request, invoked, response)
             .map(drop)
     }
 }
 
-async fn dequeue(session: &mut Session, endpoints: &Endpoints, partition: i32) -> Response {
+/// Sets `in_doubt` to the element if its commit is indeterminate.
+async fn dequeue(
+    session: &mut Session,
+    endpoints: &Endpoints,
+    partition: i32,
+    in_doubt: &mut Value,
+) -> Response {
     let group = session.topic.name.clone();
     let head = session
         .committed(endpoints, group.clone(), partition)
@@ -53,7 +65,8 @@ async fn dequeue(session: &mut Session, endpoints: &Endpoints, partition: i32) -
     };
     session
         .commit(endpoints, group, partition, offset + 1)
-        .await?;
+        .await
+        .inspect_err(|_| *in_doubt = element.into())?;
     Ok(element.into())
 }
 
