@@ -133,6 +133,7 @@ impl World {
             op,
             value,
             barrier,
+            offset: node.offset(),
             owner,
         });
         self.end_round_soon(at);

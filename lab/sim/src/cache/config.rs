@@ -21,6 +21,7 @@ impl Parameters {
                 (1, self.one_way, World::cut_one_way),
                 (2, self.one_way, World::delay_one_way),
                 (2, self.pauses, World::pause),
+                (1, self.pauses, World::stall),
                 (1, self.leader_changes, World::transfer_leadership),
                 (2, self.leader_changes, World::stall_group_leader),
                 (1, self.restarts, World::restart),
@@ -34,7 +35,12 @@ impl Parameters {
             ..Nemesis::default()
         };
         if self.one_crash {
-            nemesis.faults = vec![(1, true, World::crash)];
+            nemesis.faults = vec![
+                (1, true, World::crash_once),
+                (1, true, World::stall_primary),
+            ];
+            // By then the shards have their replicas.
+            nemesis.start = ms(1000);
         }
         Config {
             nodes: self.nodes(),

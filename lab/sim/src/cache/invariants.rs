@@ -8,7 +8,7 @@ use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Role
 
 use super::commands::Dataset;
 use super::op::{Kind, Op};
-use super::process::Owner;
+use super::process::{Owner, PendingReply};
 use super::state::World;
 use super::store::{KEYS, Value, expires, slot_of};
 
@@ -54,6 +54,30 @@ impl World {
                 !is_candidate || includes(value, kind.oracle.floor(key), kind.parameters.dataset),
                 "durability: n-{at} is in sync, but has the old {value:?} of key {key}"
             );
+        }
+    }
+
+    /// Checks that no primary serves once most voters have been down for a lease.
+    pub(super) fn check_leases_need_quorum(&mut self) {
+        let settings = &self.kind.parameters.settings;
+        let voters = &self.nodes[..settings.group.len()];
+        let running = voters.iter().filter(|it| it.process.is_some()).count();
+        let lease = settings.lease * (100 + settings.drift_percent) / 100;
+        if 2 * running > voters.len()
+            || u128::from(self.now() - self.kind.oracle.voter_exited_at) <= lease.as_micros()
+        {
+            return;
+        }
+        for (at, host) in self.nodes.iter().enumerate() {
+            if let Some(process) = &host.process
+                && let Role::Primary { .. } = process.node.role()
+            {
+                assert!(
+                    process.node.admits(false, self.clock(at)).is_err(),
+                    "leases: n-{at} serves without a quorum"
+                );
+                self.counters.add("leases checked without a quorum");
+            }
         }
     }
 
@@ -127,6 +151,29 @@ impl World {
         if let Some(state) = holder.filter(|_| replicated && own.is_some()) {
             self.check_durability(state, op.key, value);
             self.counters.add("durability checks");
+        }
+    }
+
+    /// Checks that `WAIT` would count no replica that lacks a write.
+    pub(super) fn check_wait(&mut self, at: usize, reply: &PendingReply) {
+        let node = |at: usize| self.nodes[at].process.as_ref().map(|it| &it.node);
+        if let (Kind::Write { .. }, Some(primary)) = (reply.op.kind, node(at))
+            && let Role::Primary { shard, epoch } = primary.role()
+            && let Ok(count) = primary.count_acked_replicas(reply.barrier, self.clock(at))
+        {
+            // The primary cannot know yet that a replica has lost its data.
+            let may_have = primary.replicas().filter(|(name, _)| {
+                self.node_named(name).and_then(node).is_none_or(|replica| {
+                    replica.role() != (Role::Replica { shard, epoch })
+                        || !replica.is_complete()
+                        || replica.offset() >= reply.offset
+                })
+            });
+            assert!(
+                count <= may_have.count(),
+                "WAIT: n-{at} counts {count} replicas for {reply:?}"
+            );
+            self.counters.add_if("WAIT counts checked", count > 0);
         }
     }
 

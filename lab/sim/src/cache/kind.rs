@@ -28,6 +28,8 @@ use crate::seeds::{Bug, bugs_of};
 impl Kind for Cache {
     const NAME: &str = "cache";
     const COVERAGE: &[&str] = &[
+        "busy primaries checked",
+        "WAIT counts checked",
         "writes acknowledged",
         "reads",
         "stale reads",
@@ -73,19 +75,44 @@ impl Kind for Cache {
         IN_SYNC_CHANGE,
     ];
     const GUARANTEES: &[Guarantee] = &[
-        ("Memory", "memory checks after evictions"),
-        ("Reads", "reads"),
-        ("Expiry", "reads of keys with a TTL"),
-        ("Upgrades", "graceful shutdowns"),
-        ("`Replica`", "durability checks"),
-        ("`Primary`", "primaries isolated after a lease grant"),
-        ("A primary fails", "failovers"),
+        (
+            "Memory",
+            "memory: n-{at} uses",
+            "memory checks after evictions",
+        ),
+        ("Reads", "lost: key", "reads"),
+        ("Expiry", "expired: key", "reads of keys with a TTL"),
+        ("Upgrades", "exits as a primary", "graceful shutdowns"),
+        (
+            "`Replica`",
+            "lacks it and may be promoted",
+            "durability checks",
+        ),
+        (
+            "`Primary`",
+            "holds its lease",
+            "primaries isolated after a lease grant",
+        ),
+        (
+            "A primary fails",
+            "failover time:",
+            "failover times checked",
+        ),
         (
             "A primary is stopped",
+            "exits as a primary",
             "primaries that handed over before they exited",
         ),
-        ("All members of a shard fail", "shards that restarted empty"),
-        ("Two of the first three", "requests refused without a lease"),
+        (
+            "All members of a shard fail",
+            "starts empty, although",
+            "shards that restarted empty",
+        ),
+        (
+            "Two of the first three",
+            "without a quorum",
+            "leases checked without a quorum",
+        ),
     ];
     type Process = Process;
     type Message = Envelope;
@@ -152,10 +179,18 @@ impl Kind for Cache {
             }
             Event::Propose { at, id, request } => world.group_request(at, id, request),
             Event::Client { client } => world.start_request(client),
-            Event::Request { client, op, at } => world.request(client, op, at),
+            Event::Request { client, op, at } => match world.stalled_events(at) {
+                Some(events) => events.push(event),
+                None => world.request(client, op, at),
+            },
             Event::Reply { op, reply, .. } if world.is_scripted() => world.on_plan_reply(op, reply),
             Event::Reply { client, op, reply } => world.on_reply(client, op, reply),
             Event::ClientTimeout { client, number } => world.on_client_timeout(client, number),
+            Event::Input { at, input } => world.step_node(at, input),
+            Event::Keepalive { at } => world.tick_keepalive(at),
+            Event::EndStall { at, since } => world.end_stall(at, since),
+            Event::ExpectPrimary { at, role } => world.check_still_primary(at, role),
+            Event::ExpectFailover { role } => world.check_failed_over(role),
             Event::Scale => world.scale(),
             Event::Reconcile => world.reconcile(),
             Event::Observed { map } => world.on_observed(&map),
@@ -169,6 +204,12 @@ impl Kind for Cache {
         match world.phase {
             Phase::Healing => world.not_healed(),
             _ => world.not_converged(),
+        }
+    }
+
+    fn on_exit(world: &mut World, _: usize, process: Process) {
+        if process.controller.is_some() {
+            world.kind.oracle.voter_exited_at = world.now();
         }
     }
 

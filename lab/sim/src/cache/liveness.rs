@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quorate_cache_core::slot::SLOTS;
+
 use super::invariants::keys_of;
 use super::state::World;
 use super::store::{KEYS, expires, slot_of};
@@ -50,8 +52,19 @@ impl World {
         None
     }
 
+    /// Describes a node that still tells clients or the operator of a failure.
+    fn not_healthy(&self) -> Option<String> {
+        (0..self.nodes.len()).find_map(|at| {
+            let (node, clock) = (&self.nodes[at].process.as_ref()?.node, self.clock(at));
+            let is_healthy = node.slots_ok(clock) == usize::from(SLOTS)
+                && !node.is_failing_over(clock)
+                && !node.is_only_copy(clock);
+            (!is_healthy).then(|| format!("n-{at} reports a failure in a healthy cluster"))
+        })
+    }
+
     pub(super) fn not_converged(&mut self) -> Option<String> {
-        if let Some(missing) = self.not_replicated() {
+        if let Some(missing) = self.not_replicated().or_else(|| self.not_healthy()) {
             return Some(missing);
         }
         let (now, map) = (self.now(), self.kind.map.clone());

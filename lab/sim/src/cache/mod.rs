@@ -9,6 +9,7 @@
 //! | `kind` | the connection to the harness |
 //! | `process`, `store` | a node's I/O; its storage engine |
 //! | `client`, `operator` | requests; scaling |
+//! | `stall` | commands that block a node, and the time that a failover takes |
 //! | `op` | a client's operation and its reply |
 //! | `commands` | random commands of every data type, and bulk data |
 //! | `oracle`, `invariants` | the written values; safety checks |
@@ -26,6 +27,7 @@ mod oracle;
 mod parameters;
 mod plan;
 mod process;
+mod stall;
 mod state;
 mod store;
 #[cfg(test)]

@@ -26,6 +26,7 @@ impl World {
     /// Starts missing nodes and observes the map, periodically.
     pub(super) fn reconcile(&mut self) {
         self.after(ms(40), Event::Reconcile);
+        self.check_leases_need_quorum();
         let needed = self.kind.layout.nodes() as usize;
         for at in self.wanted_nodes()..needed {
             self.nodes[at].is_wanted = true;

@@ -20,6 +20,8 @@ pub struct Oracle {
     pub(super) floor: [u64; KEYS as usize],
     /// The shards that have acknowledged a write since the faults ended.
     pub served: BTreeSet<u32>,
+    /// When a Raft voter last exited.
+    pub voter_exited_at: Time,
 }
 
 impl Oracle {

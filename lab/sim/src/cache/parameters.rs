@@ -60,7 +60,7 @@ pub struct Parameters {
     pub slow_disks: bool,
     /// Clocks run at different speeds.
     pub skew: bool,
-    /// A single crash is the only fault, so no acknowledged write may be lost.
+    /// A single crash or stall is the only fault, so no acknowledged write may be lost.
     pub one_crash: bool,
 }
 

@@ -1,15 +1,18 @@
 //! A simulated Cache server process. It passes inputs to the production node state machine and performs its I/O.
 
+use std::time::Duration;
+
 use quorate_cache_core::change::{Change, frames};
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
 use quorate_cache_core::cluster::{
-    ControllerRequest, ControllerResponse, Endpoint, Envelope, Message, Name, Payload, ProcessId,
-    ReplicationMessage, Role,
+    ControllerRequest, ControllerResponse, Endpoint, Envelope, Keepalive, Message, Name, Payload,
+    ProcessId, ReplicationMessage, Role,
 };
 use quorate_multi_raft_core::metadata::Driver;
 
 use super::op::Op;
+use super::stall::MAX_STALL;
 use super::state::{Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC, World};
 use super::store::{Store, Value};
 use crate::harness::{Phase, metered};
@@ -22,6 +25,9 @@ pub struct Process {
     pub store: Store,
     pub controller: Option<Driver<Controller>>,
     pub replies: Vec<PendingReply>,
+    pub keepalive: Keepalive,
+    /// While a long command blocks the node: the events that wait for it.
+    pub stalled: Option<Vec<Event>>,
     /// When its shutdown began, if it was a primary with an in-sync replica then.
     stopping_since: Option<Time>,
 }
@@ -33,6 +39,8 @@ pub struct PendingReply {
     pub op: Op,
     pub value: Value,
     pub barrier: Barrier,
+    /// The replication offset after the request.
+    pub offset: u64,
     pub owner: Owner,
 }
 
@@ -71,6 +79,8 @@ impl World {
             ),
             node: Node::new(id, endpoint, settings.clone(), clock),
             replies: Vec::new(),
+            keepalive: Keepalive::new(settings, Duration::from_micros(MAX_STALL)),
+            stalled: None,
             stopping_since: None,
         }
     }
@@ -83,6 +93,9 @@ impl World {
 
     /// Gives a node an input.
     pub(super) fn step_node(&mut self, at: usize, input: Input) {
+        if let Some(events) = self.stalled_events(at) {
+            return events.push(Event::Input { at, input });
+        }
         let (now, clock) = (self.now(), self.clock(at));
         let Some(process) = &mut self.nodes[at].process else {
             return;
@@ -105,6 +118,9 @@ impl World {
 
     /// Ends a round (one event-loop iteration): sends to the replicas first, and then releases replies.
     pub(super) fn end_round(&mut self, at: usize) {
+        if self.stalled_events(at).is_some() {
+            return self.tick_controller(at);
+        }
         let (now, clock) = (self.now(), self.clock(at));
         let Some(process) = &mut self.nodes[at].process else {
             return;
@@ -114,7 +130,17 @@ impl World {
         metered(|| {
             data.engine.tick(data.now);
             process.node.flush(clock, &mut data, &mut effects);
+            process.node.poll_failures(clock, &mut effects);
         });
+        for effect in &effects {
+            if let Effect::Send {
+                message: Message::Request(request),
+                ..
+            } = effect
+            {
+                process.keepalive.on_request(request, clock);
+            }
+        }
         let deadline = process.node.deadline();
         self.apply_effects(at, effects);
         self.tick_controller(at);
@@ -137,6 +163,7 @@ impl World {
             }
         }
         for reply in leaving {
+            self.check_wait(at, &reply);
             self.acknowledge(at, &reply);
         }
     }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_cache_core::cluster::{ClusterMap, Layout, Name};
+use quorate_cache_core::cluster::member::Input;
+use quorate_cache_core::cluster::{ClusterMap, Layout, Name, Role};
 use quorate_multi_raft_core::Request;
 
 use super::op::{Op, Reply};
@@ -61,6 +63,16 @@ pub enum Event {
     Observed { map: Arc<ClusterMap> },
     /// The operator's layout arrives at a controller.
     SetLayout { at: usize, layout: Layout },
+    /// A node reads an input that waited for a long command.
+    Input { at: usize, input: Input },
+    /// A blocked node's keepalive runs.
+    Keepalive { at: usize },
+    /// A command that began at this reading of the node's clock ends.
+    EndStall { at: usize, since: Duration },
+    /// A busy primary must still have this role.
+    ExpectPrimary { at: usize, role: Role },
+    /// The primary with this role must have been replaced.
+    ExpectFailover { role: Role },
 }
 
 /// A client's request in flight and its cached route per key.

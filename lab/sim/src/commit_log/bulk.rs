@@ -14,7 +14,7 @@ use crate::queue::ms;
 
 /// The client's connection on every broker.
 pub const CONNECTION: usize = super::transactions::state::FIRST_CONNECTION - 1;
-const TOPIC: &str = "bulk";
+pub const TOPIC: &str = "bulk";
 const TIMEOUT_MS: i32 = 200;
 /// Correlation ids, which identify the type of a response.
 const PRODUCE: i32 = 1;
@@ -27,7 +27,10 @@ impl World {
         }
         let pause = self.rng.u64(..ms(30));
         self.after(pause, Event::Bulk);
-        self.check_deleted_records();
+        self.elect_unclean();
+        if !self.kind.bulk.may_have_lost_records {
+            self.check_deleted_records();
+        }
         if self.now() < self.kind.bulk.busy_until {
             return;
         }

@@ -3,7 +3,8 @@
 
 use std::path::PathBuf;
 
-use quorate_commit_log_core::cluster::{Command, ControllerRequest, Envelope, Message, Reassign};
+use quorate_commit_log_core::Broker;
+use quorate_commit_log_core::cluster::{Command, Reassign};
 use quorate_store::FileSystem;
 
 use super::files::{active_segments, content, log_dir};
@@ -47,7 +48,7 @@ impl World {
 
     /// Moves a partition to three random brokers, or cancels its move.
     pub(super) fn reassign(&mut self, _: usize) {
-        let (Some(controller), Some(topic)) = (
+        let (Some(_), Some(topic)) = (
             self.group_leader(),
             self.rng.choice(self.kind.metadata.topics.values()),
         ) else {
@@ -61,18 +62,8 @@ impl World {
             index: self.rng.i32(0..topic.partitions.len() as i32),
             target: (self.rng.u8(..4) > 0).then_some(brokers),
         };
-        let message = Message::Request(ControllerRequest {
-            number: 0,
-            commands: vec![Command::Reassign(reassign)],
-        });
         self.counters.add("reassignments");
-        self.controller_event(
-            controller,
-            Envelope {
-                message,
-                ..Envelope::default()
-            },
-        );
+        self.administer(Command::Reassign(reassign));
     }
 
     /// A volume fills up to the broker's reserve, or completely and in the middle of a write.
@@ -108,6 +99,25 @@ impl World {
         self.wake_at(at, self.now());
         let grace_period = ms(self.rng.u64(1..400));
         self.after(grace_period, Event::Crash { at, generation });
+    }
+
+    /// A controlled shutdown that ends by closing the logs.
+    pub(super) fn clean_shutdown(&mut self, at: usize) {
+        self.with_broker(at, Broker::begin_controlled_shutdown);
+        self.wake_at(at, self.now());
+        let delay = self.rng.u64(..ms(100));
+        // The disk faults assume that no restart is under way.
+        self.kind.faults.repaired_at = self.now() + delay + 1;
+        self.after_on(delay, at, Event::Close { at });
+    }
+
+    /// The next start trusts closed logs, so they must survive a power loss, even without fsync.
+    pub(super) fn close_broker(&mut self, at: usize) {
+        let process = self.nodes[at].process.as_mut();
+        let is_closed = process.is_some_and(|it| it.broker.close().is_ok());
+        self.counters.add_if("clean shutdowns", is_closed);
+        self.stop(at, is_closed);
+        self.restart_later(at);
     }
 
     /// A power loss. In a topic without fsync it always hits broker 0, and only if `min.insync.replicas` is above 1.

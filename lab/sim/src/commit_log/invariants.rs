@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_commit_log_core::cluster::ClusterMetadata;
+use quorate_commit_log_core::cluster::{ClusterMetadata, PartitionState};
 
+use super::bulk;
 use super::client::state::TOPIC;
 use super::files::{durable_end, log_dir};
 use super::state::World;
@@ -58,6 +59,7 @@ impl World {
             .broker
             .high_watermarks()
             .filter(|(.., committed)| *committed > 0)
+            .filter(|(name, ..)| !self.may_have_lost_records(name))
         {
             let Some(topic) = self.kind.metadata.topics.get(name) else {
                 continue;
@@ -94,6 +96,78 @@ impl World {
         self.counters.add("durability checks");
     }
 
+    /// Checks that a controller with a working group has fenced the brokers that are long dead.
+    pub(super) fn check_failover_time(&mut self, at: usize) {
+        let leader = self.raft(at).filter(|raft| raft.is_ready());
+        let Some(term) = leader.map(|raft| raft.term()) else {
+            return;
+        };
+        let is_scripted = self.is_scripted();
+        let (now, parameters, faults) = (self.now(), &self.kind.parameters, &mut self.kind.faults);
+        if faults.term.0 != term {
+            faults.term = (term, now);
+        }
+        // These faults can delay a dead broker's last heartbeat, or the controller, for long.
+        let has_delays = is_scripted
+            || parameters.one_way
+            || parameters.partitioned
+            || parameters.pauses
+            || parameters.slow_disks
+            || parameters.network.delay > 0;
+        if has_delays
+            || now < faults.last_exit_at.max(faults.term.1) + 2 * parameters.session_timeout
+        {
+            return;
+        }
+        for (broker, _) in (0..)
+            .zip(&self.nodes)
+            .filter(|(_, it)| it.process.is_none())
+        {
+            assert!(
+                !self.kind.metadata.is_live(broker),
+                "failover time: broker {broker} is not fenced within two session timeouts"
+            );
+            self.counters.add("failover times checked");
+        }
+    }
+
+    fn may_have_lost_records(&self, topic: &str) -> bool {
+        topic == bulk::TOPIC && self.kind.bulk.may_have_lost_records
+    }
+
+    /// Checks each partition's sets of replicas, and who leads after it was offline.
+    pub(super) fn check_partition_states(&self, before: &ClusterMetadata, after: &ClusterMetadata) {
+        for (name, topic) in &after.topics {
+            let old = before.topic(topic.id).map(|(_, old)| &old.partitions);
+            for (index, state) in topic.partitions.iter().enumerate() {
+                let candidates = state
+                    .replicas
+                    .iter()
+                    .filter(|it| state.is_leader_candidate(**it));
+                assert!(
+                    candidates.count()
+                        == state.isr.len() + state.elr.len() + state.unverified.len(),
+                    "metadata: the candidates of {name}-{index} are not distinct replicas: {state:?}"
+                );
+                if state.leader == PartitionState::NO_LEADER {
+                    continue;
+                }
+                assert!(
+                    state.isr.contains(&state.leader) && after.is_live(state.leader),
+                    "metadata: the leader of {name}-{index} is fenced or out of sync: {state:?}"
+                );
+                if let Some(old) = old.and_then(|old| old.get(index))
+                    && old.leader == PartitionState::NO_LEADER
+                {
+                    assert!(
+                        old.is_leader_candidate(state.leader) || self.may_have_lost_records(name),
+                        "unclean election: {name}-{index} goes from {old:?} to {state:?}"
+                    );
+                }
+            }
+        }
+    }
+
     /// Checks that the previous version could read the metadata until the upgrade is complete.
     pub(super) fn check_feature_level(&mut self, metadata: &ClusterMetadata) {
         if self.now() < self.kind.parameters.upgrade_at {
@@ -112,6 +186,7 @@ impl World {
             .brokers
             .keys()
             .filter(|it| before.is_live(**it) && after.is_live(**it))
+            .filter(|it| before.size.includes(**it) && after.size.includes(**it))
             .map(zone)
             .collect();
         let created = after

@@ -26,6 +26,10 @@ const MAX_CLOCK_SKEW: Time = ms(7_200_000);
 impl Kind for CommitLog {
     const NAME: &str = "logs";
     const COVERAGE: &[&str] = &[
+        "broker counts changed",
+        "topics altered",
+        "unclean elections requested",
+        "ends of leader epochs checked",
         "batches acknowledged",
         "batches refused",
         "records read",
@@ -83,38 +87,135 @@ impl Kind for CommitLog {
         RECORD_DELETION,
     ];
     const GUARANTEES: &[Guarantee] = &[
-        ("`acks=all`, `brokers: 3`", "durability checks"),
-        ("`acks=all`, `flush", "power losses without fsync"),
-        ("`acks=1`", "batches acknowledged with acks=1"),
-        ("`brokers: 1`", "damaged tails of an only replica"),
-        ("Ordering", "records read"),
-        ("Consumer groups", "coordinator moves without a rebalance"),
-        ("`group.protocol=consumer`", "consumer group heartbeats"),
-        ("Group expiry", "expired offsets read"),
-        ("Compaction", "partitions compacted"),
-        ("A replica that was down", "full follower truncations"),
-        ("Topic deletion", "topic deletions"),
-        ("`DeleteRecords`", "record deletions acknowledged"),
-        ("Placement", "placements checked"),
-        ("Clocks", "starts with a skewed clock"),
-        ("Commit", "transactions committed"),
-        ("Late batches", "late transactional requests"),
-        ("Clients with KIP-890", "late transactional requests"),
-        ("Older clients", "transactions committed without KIP-890"),
-        ("Timeout", "transactions timed out"),
+        (
+            "`acks=all`, `brokers: 3`",
+            "durability: on broker",
+            "durability checks",
+        ),
+        (
+            "`acks=all`, `flush",
+            "lost write: the log ends",
+            "power losses without fsync",
+        ),
+        (
+            "`acks=1`",
+            "acks=1: broker",
+            "batches acknowledged with acks=1",
+        ),
+        (
+            "`brokers: 1`",
+            "lost write: the log ends",
+            "damaged tails of an only replica",
+        ),
+        ("Ordering", "duplicate: value", "records read"),
+        (
+            "Consumer groups",
+            "a rebalance without a change of members",
+            "coordinator moves without a rebalance",
+        ),
+        (
+            "`group.protocol=consumer`",
+            "a partition has two consumers",
+            "consumer group heartbeats",
+        ),
+        (
+            "Group expiry",
+            "offsets: OffsetFetch returned",
+            "expired offsets read",
+        ),
+        ("Compaction", "latest: key", "partitions compacted"),
+        (
+            "A replica that was down",
+            "latest: key",
+            "full follower truncations",
+        ),
+        (
+            "Topic deletion",
+            "an offset outlives its topic",
+            "topic deletions",
+        ),
+        (
+            "`DeleteRecords`",
+            "DeleteRecords: broker",
+            "record deletions acknowledged",
+        ),
+        (
+            "Placement",
+            "placement: a new partition",
+            "placements checked",
+        ),
+        (
+            "Clocks",
+            "loses its membership",
+            "starts with a skewed clock",
+        ),
+        (
+            "Commit",
+            "was committed and is missing",
+            "transactions committed",
+        ),
+        (
+            "Late batches",
+            "a transaction hangs",
+            "late transactional requests",
+        ),
+        (
+            "Clients with KIP-890",
+            "torn transaction:",
+            "late transactional requests",
+        ),
+        (
+            "Older clients",
+            "aborted read:",
+            "transactions committed without KIP-890",
+        ),
+        ("Timeout", "is aborted early", "transactions timed out"),
         (
             "Compaction and retention",
+            "is deleted while its transaction is open",
             "open transactions checked against retention",
         ),
-        ("`quorate kafka`", "committed transactions browsed"),
-        ("Upgrades", "metadata checked before an upgrade"),
-        ("A broker dies", "partition leader changes"),
-        ("A broker is partitioned", "partitions"),
-        ("The ISR is below", "batches refused"),
-        ("A volume is full", "records read from a full volume"),
-        ("Restart or upgrade", "controlled shutdowns"),
-        ("A partition has no leader", "leaderless partitions"),
-        ("Corrupt data", "corruptions found by scrubbing"),
+        (
+            "`quorate kafka`",
+            "aborted read:",
+            "committed transactions browsed",
+        ),
+        (
+            "Upgrades",
+            "upgrade: the metadata uses",
+            "metadata checked before an upgrade",
+        ),
+        ("A broker dies", "failover time:", "failover times checked"),
+        (
+            "A broker is partitioned",
+            "is committed up to",
+            "partitions",
+        ),
+        (
+            "The ISR is below",
+            "too small an ISR accepts",
+            "batches refused below the minimum ISR",
+        ),
+        (
+            "A volume is full",
+            "does not serve an intact log",
+            "records read from a full volume",
+        ),
+        (
+            "Restart or upgrade",
+            "is under-replicated, with ISR",
+            "clean shutdowns",
+        ),
+        (
+            "A partition has no leader",
+            "unclean election:",
+            "leaderless partitions",
+        ),
+        (
+            "Corrupt data",
+            "inconsistent offset:",
+            "corruptions found by scrubbing",
+        ),
     ];
     type Process = Process;
     type Message = Envelope;
@@ -122,6 +223,7 @@ impl Kind for CommitLog {
 
     fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let parameters = Parameters::draw(shape, rng);
+        let admin = u32::from(parameters.administration);
         let config = Config {
             nodes: parameters.brokers,
             network: parameters.network,
@@ -150,6 +252,10 @@ impl Kind for CommitLog {
                     (1, parameters.leader_changes, World::transfer_leadership),
                     (1, parameters.slow_disks, World::stall_disk),
                     (4, parameters.brokers > 3, World::reassign),
+                    (4 * admin, parameters.brokers > 3, World::resize),
+                    (2 * admin, true, World::alter_topic),
+                    (3 * admin, true, World::change_bulk_topic),
+                    (3 * admin, true, World::clean_shutdown),
                 ],
                 start: ms(700),
                 duration: parameters.fault_duration,
@@ -193,6 +299,9 @@ impl Kind for CommitLog {
         if world.kind.parameters.bulk_client {
             world.after(ms(400), Event::Bulk);
         }
+        if world.kind.parameters.administration {
+            world.after(ms(400), Event::QueryOffsets);
+        }
         if world.kind.parameters.group_clients {
             world.after(ms(400), Event::GroupClients);
         }
@@ -213,6 +322,7 @@ impl Kind for CommitLog {
     fn wake(world: &mut World, at: usize) {
         world.tick_broker(at);
         world.tick_controller(at);
+        world.check_failover_time(at);
     }
 
     fn receive(world: &mut World, at: usize, _: usize, envelope: Envelope) {
@@ -295,6 +405,8 @@ impl Kind for CommitLog {
             Event::Scrub { at, until } => world.scrub_until(at, until),
             Event::Restore(damaged) => world.restore(&damaged),
             Event::Bulk => world.step_bulk_client(),
+            Event::QueryOffsets => world.query_offsets(),
+            Event::Close { at } => world.close_broker(at),
             Event::FreeSpace { at } => world.nodes[at].disk.free_space(),
         }
     }

@@ -26,6 +26,7 @@ impl World {
             _ => self
                 .not_at_rest()
                 .or(self.unfinished_transactions())
+                .or_else(|| self.unfinished_scaling())
                 .or_else(|| self.unsettled_groups())
                 .or_else(|| self.unsettled_classic_group()),
         }

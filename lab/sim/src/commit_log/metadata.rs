@@ -45,6 +45,7 @@ impl World {
         });
         self.count_leader_changes(&before, &after);
         check_leader_epochs(&before, &after);
+        self.check_partition_states(&before, &after);
         self.check_feature_level(&after);
         self.check_placement(&before, &after);
         self.kind.metadata = Arc::new(after);

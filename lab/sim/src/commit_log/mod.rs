@@ -11,15 +11,18 @@
 //! | `codec` | the clients' Kafka frames |
 //! | `client` | producers, consumers and an offset committer |
 //! | `bulk` | an `acks=1` producer that also deletes records |
+//! | `offset_queries` | the offsets that a consumer asks a new leader for |
 //! | `classic_group` | a consumer group of the classic protocol |
 //! | `groups` | a KIP-848 consumer group, and the deletion of topics with committed offsets |
 //! | `transactions` | transactional producers, their consumer and their invariants |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
+//! | `admin` | scaling, changes of topics, and unclean elections |
 //! | `failover` | outages and delayed ISR expansions that aim at leader election |
 //! | `files` | inspects the logs on a disk |
 //! | `oracle`, `invariants` | safety checks of the records; of the brokers |
 //! | `liveness` | the recovery check after faults end |
 
+mod admin;
 mod bulk;
 mod classic_group;
 mod client;
@@ -32,6 +35,7 @@ mod invariants;
 mod kind;
 mod liveness;
 mod metadata;
+mod offset_queries;
 mod oracle;
 mod parameters;
 mod plan;

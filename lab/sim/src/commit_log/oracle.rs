@@ -15,6 +15,8 @@ pub struct Oracle {
     pub(super) records: LogChecker,
     /// The group's last acknowledged offset commit.
     pub committed: OffsetCommit,
+    /// The leader epoch and the offset of the last ListOffsets response for partition 0.
+    pub latest_offset: Option<(i32, i64)>,
 }
 
 /// An offset, and when its commit was sent.
@@ -33,6 +35,7 @@ impl Oracle {
         Self {
             records: LogChecker::new(compacts),
             committed: OffsetCommit::default(),
+            latest_offset: None,
         }
     }
 

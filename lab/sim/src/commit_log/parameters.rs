@@ -81,6 +81,8 @@ pub struct Parameters {
     pub expires_transactions: bool,
     /// When the latest feature level is enabled.
     pub upgrade_at: Time,
+    /// An administrator scales the cluster, changes topics and restarts brokers.
+    pub administration: bool,
 }
 
 impl Parameters {
@@ -162,7 +164,10 @@ impl Parameters {
             } else {
                 0
             },
+            // A draw from `rng` itself would change every seed in `planted.txt`.
+            administration: rng.clone().fork().u8(..3) == 0,
         };
+        parameters.bulk_client |= parameters.administration;
         // A follower copies one segment per round trip, which must be much faster than the producers write.
         parameters.segment_bytes = parameters
             .segment_bytes

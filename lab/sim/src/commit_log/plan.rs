@@ -57,6 +57,7 @@ impl Target for CommitLog {
             offsets_retention: None,
             expires_transactions: false,
             upgrade_at: 0,
+            administration: false,
             ..kind.parameters
         };
         (kind.clients, kind.oracle) = (Client::all(&kind.parameters), Oracle::new(false));

@@ -15,6 +15,7 @@ use quorate_kafka::Batch;
 use quorate_multi_raft_core::metadata::Driver;
 
 use super::bulk;
+use super::offset_queries;
 use super::state::{Event, ISR_CHANGE, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World};
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
@@ -159,6 +160,10 @@ impl World {
         let responses: Vec<_> = responses.collect();
         let is_leader = self.leads_group(at);
         for (client, frame) in responses {
+            if client == offset_queries::CONNECTION {
+                self.on_offsets_response(frame);
+                continue;
+            }
             if client == bulk::CONNECTION {
                 self.on_bulk_response(at, frame);
                 continue;

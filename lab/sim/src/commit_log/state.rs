@@ -96,6 +96,10 @@ pub(crate) enum Event {
     Bulk,
     /// A client of the group coordinator sends its next request.
     GroupClients,
+    /// A consumer queries offsets.
+    QueryOffsets,
+    /// A broker closes its logs and exits.
+    Close { at: usize },
     /// A full volume has space again.
     FreeSpace { at: usize },
 }
@@ -105,6 +109,8 @@ pub(crate) enum Event {
 pub struct FaultState {
     /// When a process last exited.
     pub last_exit_at: Time,
+    /// The Raft leader's term, and when it was first seen.
+    pub term: (u64, Time),
     /// The broker whose new disk is not registered yet, and the old incarnation.
     pub(super) replaced: Option<(i32, i64)>,
     /// No new fault is injected before this time.
@@ -139,6 +145,9 @@ pub struct BulkClient {
     pub(super) deleted: (i64, i32),
     /// The value at each offset that any replica has held as committed.
     pub(super) committed: BTreeMap<i64, u64>,
+    pub(super) allows_unclean_election: bool,
+    /// Whether one was requested. The replicas must still converge.
+    pub(super) may_have_lost_records: bool,
 }
 
 pub(super) const CONSUMERS: usize = 3;

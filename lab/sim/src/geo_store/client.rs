@@ -67,6 +67,7 @@ impl World {
             )
         });
         let caught_up_id = overwrites.then(|| self.caught_up_id(region)).flatten();
+        let stable_tags = index.map(|it| self.stable_tags(it)).unwrap_or_default();
         self.kind.pending.insert(
             id,
             Pending {
@@ -78,6 +79,7 @@ impl World {
                 ticks: 0,
                 caught_up_id,
                 sent_ms,
+                stable_tags,
             },
         );
         self.exempt_sessions(region);
@@ -239,6 +241,17 @@ impl World {
             quorum_id.filter(|_| request.is_write() && request.write != WriteLevel::One);
         let (partition, dots) = &mut self.kind.dots_of[index];
         dots.end = self.kind.updates[*partition].dots.len();
+        if let Some(read) = &operation.read
+            && !pending.stable_tags.is_empty()
+            && !self.kind.updates[*partition].has_losses
+        {
+            assert!(
+                read.is_superset(&pending.stable_tags),
+                "first copy: operation {index} reads {read:?}, but every replica had {:?}",
+                pending.stable_tags
+            );
+            self.counters.add("reads checked against stable updates");
+        }
         self.counters.add(if request.is_write() {
             "writes acknowledged"
         } else {

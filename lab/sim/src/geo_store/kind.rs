@@ -18,6 +18,7 @@ pub(super) const WRITE: &str = "faults aimed at a write that waits for replicas"
 impl Kind for GeoStore {
     const NAME: &str = "geo";
     const COVERAGE: &[&str] = &[
+        "requests refused before the first copy",
         "writes acknowledged",
         "reads",
         "quorum reads",
@@ -57,17 +58,57 @@ impl Kind for GeoStore {
     ];
     const OPERATIONS: &[&str] = &[HANDOFF, RECOVERY, WRITE];
     const GUARANTEES: &[Guarantee] = &[
-        ("Convergence", "regions cut off"),
-        ("`write=one`", "durability checks"),
-        ("`read=one`", "quorum reads"),
-        ("Puts", "quorum overwrites"),
-        ("Other regions", "regions lost and removed"),
-        ("Session token", "session timeouts"),
-        ("Idempotency key", "increments retried"),
-        ("Errors", "requests refused as unavailable"),
-        ("Expiry", "reads of keys with an expiry"),
-        ("Renewal", "changed expiries checked"),
-        ("Empty volume", "requests refused before the first copy"),
+        (
+            "Convergence",
+            "partition {partition} differs",
+            "regions cut off",
+        ),
+        (
+            "`write=one`",
+            "is acknowledged at write=",
+            "durability checks",
+        ),
+        ("`read=one`", "lacks {tag}, which operation", "quorum reads"),
+        (
+            "Puts",
+            "which was removed as of operation",
+            "quorum overwrites",
+        ),
+        (
+            "Other regions",
+            "lacks {tag}, which operation",
+            "regions lost and removed",
+        ),
+        (
+            "Session token",
+            "lacks {tag}, which operation",
+            "session timeouts",
+        ),
+        (
+            "Idempotency key",
+            "no sum of distinct increments",
+            "increments retried",
+        ),
+        (
+            "Errors",
+            "which was not written",
+            "requests refused as unavailable",
+        ),
+        (
+            "Expiry",
+            "reads an expired key",
+            "reads of keys with an expiry",
+        ),
+        (
+            "Renewal",
+            "was {change}, and ends as",
+            "changed expiries checked",
+        ),
+        (
+            "Empty volume",
+            "first copy: operation",
+            "reads checked against stable updates",
+        ),
     ];
     type Process = Process;
     type Message = Bytes;

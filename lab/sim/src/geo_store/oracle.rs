@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_check::geo_store::Tag;
+use quorate_check::geo_store::{Outcome as HistoryOutcome, Tag, Tags, Update};
 use quorate_geo_store_core::api::{Command, Item, Outcome, WriteLevel};
 use quorate_geo_store_core::node::TICK_INTERVAL;
 use quorate_geo_store_core::replica::Replica;
@@ -69,6 +69,31 @@ impl World {
             });
             assert_eq!(live, stored, "audit: partition {partition} of n-{at}");
         }
+    }
+
+    /// The additions to an operation's key that every replica has had. A replica on an empty volume
+    /// gets them with its first copy, so a read at any level must see them.
+    pub(super) fn stable_tags(&self, index: usize) -> Tags {
+        let (kind, key) = (&self.kind, self.kind.history[index].key);
+        // A member that returns with an old disk serves from it.
+        let has_old_disks = kind.parameters.old_disks || kind.parameters.removals;
+        if !kind.parameters.lost_disks || has_old_disks || !kind.keys[key as usize].only_grows() {
+            return Tags::new();
+        }
+        let updates = &kind.updates[kind.dots_of[index].0];
+        let operations = kind.history.iter().zip(&kind.dots_of);
+        operations
+            .filter(|(it, _)| it.key == key && matches!(it.outcome, HistoryOutcome::Ok(_)))
+            .filter(|(_, (_, dots))| {
+                updates.dots[dots.clone()]
+                    .iter()
+                    .all(|dot| updates.stable.covers(*dot))
+            })
+            .filter_map(|(it, _)| match it.update {
+                Some(Update::Add(_, tag)) if !it.may_be_lost => Some(tag),
+                _ => None,
+            })
+            .collect()
     }
 
     /// Every request gets a response.

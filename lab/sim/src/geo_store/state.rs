@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_check::geo_store::Operation;
+use quorate_check::geo_store::{Operation, Tags};
 use quorate_geo_store_core::api::Request;
 use quorate_geo_store_core::causal::{Dependencies, Dot, VersionVector};
 use quorate_geo_store_core::node::{Input, Node, RequestId};
@@ -99,6 +99,8 @@ pub struct Pending {
     pub sent_ms: u64,
     /// For an overwrite: the region's [`super::World::caught_up_id`] when it was sent.
     pub caught_up_id: Option<u64>,
+    /// See [`World::stable_tags`], as of when it was sent.
+    pub stable_tags: Tags,
 }
 
 /// The updates of one partition that have reached a disk.

@@ -172,7 +172,7 @@ impl<K: Kind> Simulation for K {
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        let guarantees = K::GUARANTEES.iter().map(|(_, counter)| *counter);
+        let guarantees = K::GUARANTEES.iter().map(|(.., counter)| *counter);
         counters.without(
             K::COVERAGE
                 .iter()

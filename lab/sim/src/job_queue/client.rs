@@ -6,6 +6,7 @@ use quorate_job_queue_core::controller::{Call, Reply};
 use quorate_job_queue_core::error::{Error, Result};
 use serde_json::{Value, from_value, json};
 
+use super::oracle::CRON;
 use super::state::{Event, GANG_TENANT, Load, ReplyTo, SINGLE_TENANT, Submission, World};
 use crate::harness::Phase;
 use crate::queue::ms;
@@ -54,6 +55,7 @@ impl World {
     pub(super) fn client_step(&mut self) {
         let delay = ms(self.rng.u64(..300));
         self.after(delay, Event::ClientStep);
+        self.step_cron();
         if self.phase >= Phase::Draining {
             return self.release_holds();
         }
@@ -71,8 +73,9 @@ impl World {
         }
     }
 
-    /// Undoes the suspensions, cordons and quarantines that would keep jobs from finishing.
+    /// Undoes the rollouts, suspensions, cordons and quarantines that would keep jobs from finishing.
     fn release_holds(&mut self) {
+        self.send_rollout(Default::default());
         let jobs = self.kind.oracle.jobs.values();
         let unfinished = jobs.filter(|job| !job.state.is_finished());
         let mut requests =
@@ -155,9 +158,10 @@ impl World {
     }
 
     fn change_random_job(&mut self) {
-        // A rerun would give a probing tenant a second job.
+        // A rerun would give a probing tenant, or the cron job, a second job.
         if let Some(job) = self.rng.choice(self.kind.oracle.jobs.values())
             && !self.kind.probes.contains_key(&*job.tenant)
+            && job.spec.name != CRON
         {
             let verb =
                 [Verb::Cancel, Verb::Suspend, Verb::Resume, Verb::Rerun][self.rng.usize(..4)];
@@ -171,7 +175,7 @@ impl World {
     }
 
     /// Some calls go to any scheduler, which may be a deposed leader.
-    fn call(&mut self, reply_to: ReplyTo, call: Call) {
+    pub(super) fn call(&mut self, reply_to: ReplyTo, call: Call) {
         let at = self
             .group_leader()
             .filter(|_| self.rng.u8(..3) > 0)

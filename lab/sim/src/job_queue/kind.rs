@@ -12,7 +12,8 @@ use quorate_multi_raft_core::metadata::Driver;
 use quorate_multi_raft_core::read_state;
 use serde_json::{Value, json};
 
-use super::oracle::Oracle;
+use super::oracle::{CRON, Oracle};
+use super::spec_changes::attempts;
 use super::state::{
     Event, GANG_TENANT, JobQueue, Load, Message, Process, ReplyTo, SINGLE_TENANT, START, STOP,
     TAKEOVER, World,
@@ -45,6 +46,7 @@ fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
     "starvationSeconds": rng.u64(1..if load == Load::Mixed { 20 } else { 3 }),
     "maxLostAttempts": rng.choice([2, 3, 10]),
     "scaleInDelaySeconds": 1,
+        "webhooks": [{ "name": CRON }],
     // Shorter than the spec allows, so that faults often outlast it.
     "leaseSeconds": 2,
     })
@@ -53,6 +55,9 @@ fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
 impl Kind for JobQueue {
     const NAME: &str = "jobs";
     const COVERAGE: &[&str] = &[
+        "policies loaded by a leader",
+        "attempts requeued by a rollout",
+        "cron runs reported to a webhook",
         "attempts lost",
         "attempts preempted",
         "attempts timed out",
@@ -72,13 +77,33 @@ impl Kind for JobQueue {
     ];
     const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TAKEOVER, START, STOP];
     const GUARANTEES: &[Guarantee] = &[
-        ("An acknowledged job", "takeovers"),
-        ("A repeated submission", "submissions repeated"),
-        ("At most one attempt", "attempts lost"),
-        ("Quotas", "attempts preempted"),
-        ("Each attempt", "usage records checked"),
-        ("A job within", "waits of guaranteed jobs checked"),
-        ("A gang within", "waits of guaranteed gangs checked"),
+        (
+            "An acknowledged job",
+            "is acknowledged but not committed",
+            "takeovers",
+        ),
+        (
+            "A repeated submission",
+            "a submission was stored twice",
+            "submissions repeated",
+        ),
+        (
+            "At most one attempt",
+            "starts while {other:?} runs",
+            "attempts lost",
+        ),
+        ("Quotas", "has {sum} of {limit}", "attempts preempted"),
+        ("Each attempt", "is billed twice", "usage records checked"),
+        (
+            "A job within",
+            "guaranteed quota",
+            "waits of guaranteed jobs checked",
+        ),
+        (
+            "A gang within",
+            "gang starvation",
+            "waits of guaranteed gangs checked",
+        ),
     ];
 
     type Process = Process;
@@ -111,6 +136,10 @@ impl Kind for JobQueue {
                 (2, rng.bool(), World::drain_worker),
                 (2, rng.bool(), World::break_worker),
                 (3, rng.bool(), World::change_worker),
+                (3, rng.bool(), World::edit_policy),
+                // The checks of guaranteed quotas assume that a job may use any worker.
+                (4, load == Load::Mixed, World::roll_worker),
+                (3, rng.bool() && upgrade_at.is_some(), World::start_cron),
             ],
             duration: ms(8000),
             interval: ms(rng.u64(200..900)),
@@ -139,6 +168,9 @@ impl Kind for JobQueue {
         (
             Self {
                 schedulers,
+                latest_policy: Arc::clone(&policy),
+                loaded_policies: BTreeMap::new(),
+                cron: None,
                 policy,
                 submissions: Vec::new(),
                 oracle: Oracle::default(),
@@ -163,9 +195,14 @@ impl Kind for JobQueue {
         }
         let (node, now) = (&world.nodes[at], world.clock(at));
         let wall_clock = node.clock.wall(world.now()).as_millis() as u64;
+        let policy = world.kind.latest_policy.clone();
+        world
+            .kind
+            .loaded_policies
+            .insert(at, (policy.clone(), Default::default()));
         let controller = JobController::new(
             node.name.to_string(),
-            world.kind.policy.clone(),
+            policy,
             wall_clock,
             now,
             world.rng.u64(..),
@@ -208,6 +245,7 @@ impl Kind for JobQueue {
             Event::DrainTimeout(at) => world.restart_worker(at),
             Event::FailStart(at, id) => world.fail_start(at, id),
             Event::Repair(at) => world.repair_worker(at),
+            Event::LoadPolicy(at) => world.load_policy(at),
         }
     }
 
@@ -223,7 +261,8 @@ impl Kind for JobQueue {
         {
             return Some(format!("submission {index} is not acknowledged"));
         }
-        world.kind.oracle.unfinished().or_else(|| {
+        let unfinished = world.kind.oracle.unfinished();
+        unfinished.or_else(|| world.unfinished_cron()).or_else(|| {
             world
                 .live_processes()
                 .next()
@@ -240,7 +279,8 @@ impl Kind for JobQueue {
                     &world.kind.policy,
                     is_level_1,
                     &mut world.counters,
-                )
+                );
+                world.check_cron_runs();
             }
             other => world.notify_controller(at, other),
         }
@@ -308,16 +348,21 @@ impl MetadataKind for JobQueue {
                 if let Some((version, rows)) = &loaded {
                     world.counters.add("takeovers");
                     world.kind.oracle.check_loaded(*version, rows);
+                    world.kind.loaded_policies.entry(at).or_default().1 = attempts(rows);
                 }
                 world.controller_event(at, controller::Event::Loaded(loaded));
             }
             Output::Committed => {
+                if !world.is_scripted() {
+                    world.check_lowered_limit(at);
+                }
                 world.check_guarantees(at);
                 if world.rng.u8(..32) == 0 {
                     world.audit_soon(at);
                 }
             }
-            Output::Reply(ReplyTo::Ignored, _) | Output::Report(_) => {}
+            Output::Reply(ReplyTo::WebhookSender, Ok(Reply::Api(due))) => world.call_webhooks(&due),
+            Output::Reply(ReplyTo::Ignored | ReplyTo::WebhookSender, _) | Output::Report(_) => {}
         }
     }
 }

@@ -70,6 +70,12 @@ impl Limits {
             {
                 return counters.add("attempts requeued by a drain");
             }
+            if last["message"]
+                .as_str()
+                .is_some_and(|it| it.contains("by rollout"))
+            {
+                return counters.add("attempts requeued by a rollout");
+            }
             losses.count += 1;
             let is_capped = job["message"]
                 .as_str()

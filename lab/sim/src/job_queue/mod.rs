@@ -6,18 +6,22 @@
 //! | `kind` | the parameters of a seed, and the connection to the harness |
 //! | `worker` | an agent's driver, and the checks on what really runs |
 //! | `client` | tenants that submit, retry, cancel, suspend and rerun |
+//! | `spec_changes` | edits of the policy, and rollouts of workers |
+//! | `cron` | a cron job, and the webhook calls of its runs |
 //! | `oracle` | the checks on every committed batch |
 //! | `limits` | its checks on cordons, drains, lost attempts and parallelism |
 //! | `level_1` | its check that older members can load the rows |
 //! | `guarantees` | the checks that jobs within a quota start in time |
 
 mod client;
+mod cron;
 mod guarantees;
 mod kind;
 mod level_1;
 mod limits;
 mod oracle;
 mod plan;
+mod spec_changes;
 mod state;
 mod worker;
 

@@ -17,6 +17,9 @@ use super::limits::Limits;
 use crate::counters::Counters;
 use crate::harness::Applied;
 
+/// The name of the cron job, of its runs and of their webhook.
+pub(super) const CRON: &str = "cron";
+
 #[derive(Default)]
 pub(super) struct Oracle {
     version: Version,
@@ -180,17 +183,20 @@ impl Oracle {
     fn check_job(&mut self, id: u64, earlier_attempt: u32, counters: &mut Counters) {
         let job = &self.jobs[&id];
         let unit = job.task.as_ref().map_or(id, |task| task.workflow);
-        assert_eq!(
-            *self
-                .submissions
-                .entry(job.spec.command[0].clone())
-                .or_insert(unit),
-            unit,
+        let first = self.submissions.entry(job.spec.command[0].clone());
+        assert!(
+            job.spec.name == CRON || *first.or_insert(unit) == unit,
             "idempotency: a submission was stored twice"
         );
         assert!(
             job.attempt >= earlier_attempt,
             "fencing: the attempt of job {id} went back"
+        );
+        assert!(
+            job.state != JobState::Succeeded
+                || job.attempt == 0
+                || checkpoint(job) == Some(job.attempt.to_string()),
+            "checkpoints: the last one of job {id} is lost"
         );
         let finished_attempts = job.attempt as usize - usize::from(job.lease.is_some());
         assert_eq!(
@@ -304,6 +310,13 @@ impl Oracle {
             "leases: {id:?} starts without a committed lease"
         );
         assert_eq!(launch.env["QUORATE_ATTEMPT"], id.attempt.to_string());
+        if id.rank == 0 {
+            assert_eq!(
+                launch.env.get("QUORATE_CHECKPOINT"),
+                checkpoint(&self.jobs[&id.job]).as_ref(),
+                "checkpoints: {id:?} does not resume from the stored one"
+            );
+        }
     }
 
     pub fn check_loaded(&self, version: Version, rows: &Rows) {
@@ -318,4 +331,11 @@ impl Oracle {
         let job = self.jobs.values().find(|job| !job.state.is_finished())?;
         Some(format!("job {} is still {}", job.id, job.state))
     }
+}
+
+/// The checkpoint token in a job's row.
+fn checkpoint(job: &Job) -> Option<String> {
+    serde_json::json!(job)["checkpoint"]
+        .as_str()
+        .map(Into::into)
 }

@@ -43,6 +43,7 @@ impl Target for JobQueue {
         policy["maxFinishedJobs"] = json!(u32::MAX);
         let (mut kind, mut config) = Self::new(DataShape::PLAIN, rng);
         kind.policy = Arc::new(from_value(policy).context("target.spec")?);
+        kind.latest_policy = kind.policy.clone();
         (kind.schedulers, kind.load, kind.upgrade_at) = (schedulers, Load::Mixed, Some(0));
         let group = config
             .group

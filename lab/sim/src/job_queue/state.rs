@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_job_queue_core::agent::Agent;
 use quorate_job_queue_core::controller::{Call, JobController};
+use quorate_job_queue_core::delivery::DeliveryResult;
 use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse, Version};
 use quorate_job_queue_core::state::State;
 use quorate_multi_raft_core::metadata::Driver;
@@ -27,7 +28,12 @@ pub(super) type World = crate::harness::World<JobQueue>;
 /// The simulation of a JobQueue.
 pub struct JobQueue {
     pub(super) schedulers: usize,
+    /// The initial policy.
     pub(super) policy: Arc<Policy>,
+    pub(super) latest_policy: Arc<Policy>,
+    /// By scheduler: its policy, and the attempts that it did not start under that.
+    pub(super) loaded_policies: BTreeMap<usize, (Arc<Policy>, Attempts)>,
+    pub(super) cron: Option<CronClient>,
     pub(super) submissions: Vec<Submission>,
     pub(super) oracle: Oracle,
     pub(super) load: Load,
@@ -37,6 +43,19 @@ pub struct JobQueue {
     pub(super) probes: BTreeMap<&'static str, usize>,
     /// By scheduler, then by job and the time at which it became the oldest of its queue.
     pub(super) waits: BTreeMap<usize, BTreeMap<(u64, u64), GuaranteedWait>>,
+}
+
+/// Pairs of a job and an attempt.
+pub(super) type Attempts = BTreeSet<(u64, u32)>;
+
+/// The owner of a cron job, and the sender of its webhook calls.
+#[derive(Default)]
+pub(super) struct CronClient {
+    pub runs_during_faults: usize,
+    /// The jobs that the webhook has accepted.
+    pub reported: BTreeSet<u64>,
+    /// The results that the leader has not been sent yet.
+    pub results: Vec<DeliveryResult>,
 }
 
 /// What the tenants of a seed submit.
@@ -56,7 +75,7 @@ pub(super) struct GuaranteedWait {
     pub sampled_at: Time,
     /// The schedulable nodes and the running attempts at that time.
     pub nodes: BTreeSet<String>,
-    pub attempts: BTreeSet<(u64, u32)>,
+    pub attempts: Attempts,
 }
 
 pub(crate) enum Process {
@@ -83,6 +102,7 @@ pub(crate) enum ReplyTo {
     Submission(usize),
     Plan(u64),
     Ignored,
+    WebhookSender,
 }
 
 #[derive(Clone, Debug)]
@@ -100,6 +120,7 @@ pub(crate) enum Event {
     DrainTimeout(usize),
     FailStart(usize, ProcessId),
     Repair(usize),
+    LoadPolicy(usize),
 }
 
 pub(super) struct Submission {

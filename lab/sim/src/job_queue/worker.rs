@@ -186,6 +186,7 @@ impl World {
             } else {
                 2
             };
+            self.step_agent(at, Input::Checkpoint(id, id.attempt.to_string()));
             self.step_agent(at, Input::Log(id, format!("{id:?}\n").into()));
             self.step_agent(
                 at,
@@ -207,6 +208,10 @@ impl World {
     /// Fault: a worker gets SIGTERM, and is restarted when it has drained.
     pub(super) fn drain_worker(&mut self, _: usize) {
         let at = self.rng.usize(self.kind.schedulers..self.nodes.len());
+        self.terminate_worker(at);
+    }
+
+    pub(super) fn terminate_worker(&mut self, at: usize) {
         if !self.nodes[at].is_paused() {
             self.after_on(ms(DRAIN_TIMEOUT_MS), at, Event::DrainTimeout(at));
             self.step_agent(at, Input::Drain(Duration::from_millis(DRAIN_TIMEOUT_MS)));

@@ -25,23 +25,46 @@ impl Kind for Raft {
     const COVERAGE: &[&str] = super::counters::COVERAGE;
     const OPERATIONS: &[&str] = &[ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER];
     const GUARANTEES: &[Guarantee] = &[
-        ("Acknowledged write", "disks lost"),
-        ("Read", "stale reads with a bound"),
+        (
+            "Acknowledged write",
+            "which no quorum has on its disks",
+            "disks lost",
+        ),
+        (
+            "Read",
+            "linearizability: a read saw revision",
+            "stale reads with a bound",
+        ),
         (
             "Write without a response",
+            "sessions: one command was applied at",
             "session writes retried and answered from the session cache",
         ),
-        ("Crashed or partitioned", "long partial partitions"),
+        (
+            "Crashed or partitioned",
+            "a majority is connected but has had no leader",
+            "long partial partitions",
+        ),
         (
             "Lost quorum",
+            "has not heard from a quorum",
             "leaders that stepped down through check quorum",
         ),
         (
             "Full, slow or stalled",
+            "still leads although its disk is",
             "leaders replaced after a gray failure",
         ),
-        ("Checksum failure", "members that reported damage"),
-        ("Clock skew", "clocks that jumped ahead"),
+        (
+            "Checksum failure",
+            "is damaged but sends",
+            "members that reported damage",
+        ),
+        (
+            "Clock skew",
+            "expired after {idle_ms} ms",
+            "clocks that jumped ahead",
+        ),
     ];
     type Process = QuorumChecker;
     type Message = Infallible;

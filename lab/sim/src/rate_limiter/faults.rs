@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_multi_raft_core::metadata::proposal;
+use quorate_rate_limiter_core::Sharing;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{Command, Machine};
 
@@ -49,6 +50,8 @@ pub(super) fn nemesis(parameters: &Parameters) -> Nemesis<RateLimiter> {
             (1, parameters.slow_group, World::transfer_leadership),
             (1, parameters.slow_group, World::slow_disk),
             (1, parameters.slow_group, World::stall_disk),
+            // A lease outlasts the limit under which it was granted.
+            (2, parameters.sharing == Sharing::Owner, World::edit_limits),
         ],
         start: BEGIN + ms(200),
         duration: parameters.faults_for,
@@ -64,6 +67,14 @@ impl World {
     fn lossy(&mut self, fault: fn(&mut Self, usize), at: usize) {
         self.kind.oracle.losses.allow_loss();
         fault(self, at);
+    }
+
+    /// Raises or lowers the limits per user and per day. Their counters must keep their usage.
+    fn edit_limits(&mut self, _: usize) {
+        let [_, user, day] = &mut self.kind.parameters.limits;
+        (*user, *day) = (self.rng.u32(2..20), self.rng.u32(10..80));
+        self.kind.rules = self.kind.parameters.rules();
+        self.counters.add("limits edited");
     }
 
     /// Never extends a pause, because the oracle bounds the delay of a handover.

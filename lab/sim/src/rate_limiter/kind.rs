@@ -8,7 +8,7 @@ use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
     DecideResponse, Machine, Message, Notification, ProcessId, Ring, is_replicated_key,
 };
-use quorate_rate_limiter_core::{Action, Descriptor, Micros};
+use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros};
 
 use super::faults::nemesis;
 use super::oracle::{Oracle, UsageInFlight};
@@ -37,6 +37,7 @@ const MAX_SHARD_KEYS: usize = 40;
 impl Kind for RateLimiter {
     const NAME: &str = "limits";
     const COVERAGE: &[&str] = &[
+        "limits edited",
         "checkpoints restored under load",
         "allowed by the owner",
         "refused by the owner",
@@ -75,16 +76,40 @@ impl Kind for RateLimiter {
     ];
     const OPERATIONS: &[&str] = &[ELECTION, HANDOVER, LEASE, RESERVATION];
     const GUARANTEES: &[Guarantee] = &[
-        ("`Owner`", "refused by the owner"),
-        ("`Lease`", "allowed from a lease"),
-        ("`Gossip`", "allowed by gossip"),
-        ("Planned restart", "counters handed over"),
-        ("An owner dies", "counters replicated"),
-        ("All members are stopped", "all members stopped"),
-        ("All members are killed", "all members killed"),
-        ("`Deny`", "refused in doubt"),
-        ("`Local`", "allowed in doubt"),
-        ("`Allow`", "allowed in doubt"),
+        (
+            "`Owner`",
+            "bound: {} allowed {count} of",
+            "refused by the owner",
+        ),
+        ("`Lease`", "bound: with a lease", "allowed from a lease"),
+        (
+            "`Gossip`",
+            "and still allowed the request",
+            "allowed by gossip",
+        ),
+        (
+            "Planned restart",
+            "nothing can have been lost",
+            "counters handed over",
+        ),
+        (
+            "An owner dies",
+            "replication: {} did not send",
+            "counters replicated",
+        ),
+        (
+            "All members are stopped",
+            "before all members restarted",
+            "all members stopped",
+        ),
+        (
+            "All members are killed",
+            "before all members restarted",
+            "all members killed",
+        ),
+        ("`Deny`", "bound: all owners together", "refused in doubt"),
+        ("`Local`", "bound: all owners together", "allowed in doubt"),
+        ("`Allow`", "atomic: {} refused request", "allowed in doubt"),
     ];
     type Process = Process;
     type Message = Frame;
@@ -96,7 +121,11 @@ impl Kind for RateLimiter {
             nodes: parameters.members,
             network: parameters.network,
             max_drift: if parameters.skew { MAX_DRIFT } else { 0 },
-            max_wall_offset: MAX_CLOCK_OFFSET,
+            max_wall_offset: match parameters.daily_algorithm {
+                // A restart draws a new offset, and a bucket rightly refills for that time.
+                Algorithm::TokenBucket | Algorithm::LeakyBucket => ms(10_000),
+                _ => MAX_CLOCK_OFFSET,
+            },
             nemesis: nemesis(&parameters),
             group: Some(GroupConfig {
                 network: parameters.raft_network,

@@ -255,6 +255,10 @@ impl World {
             .iter()
             .zip(&found)
             .all(|(op, it)| it.is_within_limit || op.is_shadow);
+        assert!(
+            is_allowed || ops.iter().any(|op| op.on_partition != OnPartition::Allow),
+            "onPartition: n-{at} refused a request despite Allow"
+        );
         self.kind.last_fallback_at = now;
         self.trace
             .event(now, &[5, at as u64, is_allowed.into()], || {

@@ -11,6 +11,13 @@ use crate::queue::{Time, ms};
 
 /// The rule domains. Each request uses one.
 pub const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
+const ALGORITHMS: [Algorithm; 5] = [
+    Algorithm::TokenBucket,
+    Algorithm::LeakyBucket,
+    Algorithm::FixedWindow,
+    Algorithm::SlidingWindow,
+    Algorithm::SlidingLog,
+];
 
 /// The randomly drawn faults, sizes and rules of one simulation run.
 #[derive(Clone, Debug)]
@@ -32,6 +39,8 @@ pub struct Parameters {
     /// The short window in seconds, and the limits per tenant, per user and per day.
     pub seconds: u32,
     pub limits: [u32; 3],
+    /// The daily rule's algorithm. Within a run, each allows exactly the limit.
+    pub daily_algorithm: Algorithm,
     /// How long faults last.
     pub faults_for: Time,
     /// The mean time between two faults.
@@ -104,6 +113,7 @@ impl Parameters {
             false_evictions,
             slow_group: rng.bool(),
             skew: rng.bool(),
+            daily_algorithm: ALGORITHMS[rng.usize(..ALGORITHMS.len())],
         }
     }
 
@@ -150,7 +160,7 @@ impl Parameters {
         };
         let [tenant, user, day] = self.limits;
         let [days, tenants, gossip, pairs] = DOMAINS;
-        let daily = Quota::new(Algorithm::SlidingLog, day, Unit::Day);
+        let daily = Quota::new(self.daily_algorithm, day, Unit::Day);
         let mut rules = vec![
             rule("tenant", tenants, &["tenant"], Effect::Limit(quota(tenant))),
             rule(

@@ -64,7 +64,18 @@ impl World {
         if pending.is_none_or(|(pending, _, _)| pending != number) {
             return;
         }
+        self.kind.clients[client].must_be_refused = self.is_below_min_isr(client, at) == Some(true);
         self.deliver_request(client, at, frame);
+    }
+
+    /// Whether a broker knows that the partition of a producer's batch has too small an ISR.
+    fn is_below_min_isr(&self, client: usize, at: usize) -> Option<bool> {
+        let Role::Producer { batch, .. } = &self.kind.clients[client].role else {
+            return None;
+        };
+        let metadata = self.nodes[at].process.as_ref()?.broker.cluster_metadata();
+        let partition = metadata.partition(state::TOPIC, batch.as_ref()?.0)?;
+        Some(partition.isr.len() < metadata.topics[state::TOPIC].min_isr as usize)
     }
 
     /// Hands a request to a broker, on the client's connection.

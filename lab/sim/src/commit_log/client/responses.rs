@@ -87,11 +87,19 @@ impl World {
             let error = response.error;
             assert!(retriable.contains(&error), "producers: {error:?}");
             self.counters.add("batches refused");
+            self.counters.add_if(
+                "batches refused below the minimum ISR",
+                state.must_be_refused,
+            );
             state.needs_metadata = true;
             // The outcome is unknown, so only an idempotent producer retries.
             batch.take_if(|_| !*is_idempotent);
             return;
         }
+        assert!(
+            !state.must_be_refused,
+            "min.insync.replicas: too small an ISR accepts a batch"
+        );
         if let Some((partition, values)) = batch.take() {
             *sequences.entry(partition).or_default() += values.len() as i32;
             state.served.insert(partition);

@@ -64,6 +64,8 @@ pub struct Client {
     /// Leader and epoch of each partition.
     pub(super) leaders: BTreeMap<i32, (i32, i32)>,
     pub(super) needs_metadata: bool,
+    /// Whether its batch arrived while the ISR was below its minimum.
+    pub(super) must_be_refused: bool,
     /// Whether its records have keys: see `key_of`.
     pub(super) has_keys: bool,
     /// The partitions that have acknowledged one of its batches.
@@ -99,6 +101,7 @@ impl Client {
             in_flight: None,
             leaders: BTreeMap::new(),
             needs_metadata: true,
+            must_be_refused: false,
             has_keys: parameters.compacts,
             served: BTreeSet::new(),
             sent_after_last_write: false,
