@@ -4,6 +4,7 @@
 #[cfg(test)]
 mod alerts;
 mod architecture;
+mod coverage;
 mod dist;
 #[cfg(test)]
 mod documented;
@@ -56,6 +57,11 @@ enum Task {
         after_help = "Examples:\n  cargo xtask mutants --seed 6f1c2aa --sample 20\n  cargo xtask mutants --list\n  cargo xtask mutants --only raft/src/election.rs"
     )]
     Mutants(mutants::Mutants),
+    /// Measures which lines of the workloads' cores the simulations reach.
+    #[command(
+        after_help = "Examples:\n  cargo xtask coverage\n  cargo xtask coverage --seeds 500 --unreached cache/core/src/cluster"
+    )]
+    Coverage(coverage::Coverage),
     /// Runs a benchmark.
     #[command(subcommand)]
     Bench(quorate_bench::Bench),
@@ -80,6 +86,7 @@ fn main() -> Result<()> {
         Task::Gen(task) => task.run(&root()?),
         Task::Arrows => architecture::run(&root()?),
         Task::Mutants(task) => task.run(&root()?),
+        Task::Coverage(task) => task.run(&root()?),
         Task::Soak(task) => task.run(&root()?),
         Task::Variants => variants::run(&workspace()?),
         Task::Bench(task) => task.run(&root()?),
