@@ -360,7 +360,11 @@ impl Connection {
                 ErrorKind::WouldBlock => ErrorKind::TimedOut.into(),
                 _ => error,
             };
-            let is_first = self.correlation_id == 1 && error.kind() != ErrorKind::ConnectionRefused;
+            let is_first = self.correlation_id == 1
+                && !matches!(
+                    error.kind(),
+                    ErrorKind::ConnectionRefused | ErrorKind::TimedOut
+                );
             anyhow::Error::new(error).context(if is_first {
                 "no response; if the broker requires authentication, pass --user"
             } else {
