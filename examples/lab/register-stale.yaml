@@ -1,7 +1,7 @@
 # The plan `register` with stale reads: a member that lags returns an overwritten value.
 # Verdict: invalid
 target: {kind: RaftCluster, spec: {members: 5}}
-workload: {type: register, reads: stale}
+workload: {type: register, reads: stale, keys: 1}  # one key at a time, so that any lag shows
 concurrency: 20
 rate: 400
 duration: 30s
