@@ -32,9 +32,11 @@ const REGISTRIES: [&str; 12] = [
 ];
 
 /// Paths that are about particular kinds, although they are not in a kind's folder.
-const KIND_SPECIFIC: [&str; 2] = [
+const KIND_SPECIFIC: [&str; 3] = [
     // The Raft simulation runs the key-value store.
     "lab/sim/src/raft",
+    // Only GeoStore has this workload, whose values its checker decodes.
+    "lab/workloads/src/kv/generator/crdt.rs",
     // It lists recorded names that no release served.
     "xtask/src/generate/surface/record.rs",
 ];
