@@ -104,9 +104,10 @@ impl Operation {
         self.outcome == Outcome::Ok
     }
 
-    /// Whether it changed something. The result `false` means that the request was declined.
+    /// Whether it changed something. The result `false` means that the request was declined, but a
+    /// rate limiter's refusal counts: it is the only correct response for an exhausted key.
     pub fn is_acknowledged_write(&self) -> bool {
-        self.is_ok() && !self.is_read() && self.result != false
+        self.is_ok() && !self.is_read() && (self.result != false || self.f == "take")
     }
 
     /// Whether it changes nothing: a read, a poll, or a transaction of reads.
