@@ -115,7 +115,12 @@ impl<'a> Deployment<'a> {
         } = manifest;
         let client = self.host.client().await?;
         let name = format!("{NAME}{:09}", fastrand::u32(..1_000_000_000));
-        document["metadata"] = json!({ "name": name, "namespace": client.namespace() });
+        document["metadata"] = json!({
+            "name": name,
+            "namespace": client.namespace(),
+            // The chart's admission policy otherwise refuses a deletion that loses data.
+            "annotations": { "quorate.dev/confirm-deletion": name },
+        });
         self.injector(&client, &document).await?;
         let (existing, _) = client.preview(&document).await?;
         anyhow::ensure!(
