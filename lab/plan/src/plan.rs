@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use quorate_check::Checker;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use serde_saphyr::UserMessageFormatter;
 
 use crate::expect::Expect;
 use crate::fault::FaultAction;
 use crate::nemesis::{FaultSpec, Nemesis};
 use crate::target::Target;
-use crate::workload::Workload;
+use crate::workload::{Workload, WorkloadName};
 
 const MAX_CONCURRENCY: usize = 1000;
 
@@ -66,7 +67,12 @@ fn default_rate() -> u32 {
 impl Plan {
     /// Parses and validates YAML. An error names the field.
     pub fn parse(text: &str) -> Result<Self> {
-        let mut document: Value = serde_saphyr::from_str(text).context("it is not YAML")?;
+        let mut document: Value = serde_saphyr::from_str(text).map_err(|error| {
+            anyhow!(
+                "it is not YAML: {}",
+                error.render_with_formatter(&UserMessageFormatter)
+            )
+        })?;
         ensure!(
             document.is_object(),
             "a plan is a map with at least `target` and `workload`"
@@ -94,13 +100,20 @@ impl Plan {
         ensure!(
             self.expect
                 .min_availability
-                .is_none_or(|percent| (0.0..=100.0).contains(&percent)),
-            "expect.minAvailability: must be from 0 to 100"
+                .is_none_or(|percent| percent > 1.0 && percent <= 100.0),
+            "expect.minAvailability: must be a percentage above 1, such as 99.9"
         );
         ensure!(
             self.expect.max_recovery.is_none() || !self.nemeses.is_empty(),
             "expect.maxRecovery: the plan has no nemeses to recover from"
         );
+        let workload = self.workload.name;
+        for checker in &self.checkers {
+            ensure!(
+                applies(checker, workload),
+                "checkers: `{checker}` cannot check the workload `{workload}`"
+            );
+        }
         Ok(())
     }
 
@@ -112,5 +125,52 @@ impl Plan {
     /// The actions of all nemeses, so that a host can refuse them before it starts anything.
     pub fn actions(&self) -> Vec<FaultAction> {
         self.faults().map(|fault| fault.action.clone()).collect()
+    }
+}
+
+/// Whether a checker knows the operations of a workload.
+fn applies(checker: &Checker, workload: WorkloadName) -> bool {
+    use WorkloadName::{
+        Bank, Counter, Crdt, Jobs, ListAppend, Lock, Log, Queue, Rate, Register, Set,
+    };
+    match checker {
+        Checker::Linearizable => workload == Register,
+        Checker::Sequential
+        | Checker::Causal
+        | Checker::Session
+        | Checker::ReadYourWrites
+        | Checker::MonotonicReads => matches!(workload, Register | Set),
+        Checker::Serializable | Checker::StrictSerializable => workload == ListAppend,
+        Checker::Counter | Checker::EventualCounter => workload == Counter,
+        Checker::Set => workload == Set,
+        Checker::Bank => workload == Bank,
+        Checker::Lock => workload == Lock,
+        Checker::Crdt => workload == Crdt,
+        Checker::Log => workload == Log,
+        Checker::Queue => workload == Queue,
+        Checker::Jobs => workload == Jobs,
+        Checker::Rate => workload == Rate,
+        Checker::Convergence | Checker::Command(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn likely_mistakes_are_refused() {
+        for (fields, cause) in [
+            ("checkers: [bank]", "cannot check the workload `register`"),
+            ("expect: {minAvailability: 0.99}", "percentage"),
+            ("rate: 1, rate: 2", "duplicate"),
+        ] {
+            let plan = Plan::parse(&format!("{{target: Any, workload: register, {fields}}}"));
+            let error = plan.unwrap_err().to_string();
+            assert!(
+                error.contains(cause) && !error.contains("Policy"),
+                "{error}"
+            );
+        }
     }
 }
