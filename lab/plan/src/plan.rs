@@ -82,6 +82,7 @@ impl Plan {
                 *name = json!({ key: name.take() });
             }
         }
+        stringify_commands(&mut document)?;
         let plan: Self =
             serde_path_to_error::deserialize(document).map_err(|error| anyhow!("{error}"))?;
         plan.validate()?;
@@ -128,6 +129,32 @@ impl Plan {
     }
 }
 
+/// YAML reads `6379` as a number and `{port}` as a map, but arguments and variables are text.
+fn stringify_commands(document: &mut Value) -> Result<()> {
+    let nodes = document
+        .pointer_mut("/target/nodes")
+        .and_then(Value::as_array_mut);
+    for node in nodes.into_iter().flatten() {
+        for field in ["command", "env"] {
+            let words: Vec<&mut Value> = match node.get_mut(field) {
+                Some(Value::Array(arguments)) => arguments.iter_mut().collect(),
+                Some(Value::Object(variables)) => variables.values_mut().collect(),
+                _ => continue,
+            };
+            for word in words {
+                if word.is_i64() {
+                    *word = word.to_string().into();
+                }
+                ensure!(
+                    word.is_string(),
+                    "target.nodes: YAML reads a word of `{field}` as {word}; put it in quotes"
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Whether a checker knows the operations of a workload.
 fn applies(checker: &Checker, workload: WorkloadName) -> bool {
     use WorkloadName::{
@@ -157,6 +184,14 @@ fn applies(checker: &Checker, workload: WorkloadName) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_takes_integers_but_no_unquoted_placeholder() {
+        let plan = "workload: set\ntarget: {protocol: redis, nodes: [{name: a, port: 1, command: [b, 2]}]}";
+        Plan::parse(plan).unwrap();
+        let error = Plan::parse(&plan.replace('2', "{port}")).unwrap_err();
+        assert!(error.to_string().contains("in quotes"), "{error}");
+    }
 
     #[test]
     fn likely_mistakes_are_refused() {

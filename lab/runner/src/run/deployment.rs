@@ -4,7 +4,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use jiff::Timestamp;
 use quorate_faults::kubernetes::ChaosMeshInjector;
 use quorate_faults::{ExternalCluster, Injector, LocalInjector, Watchdog};
@@ -95,13 +95,15 @@ impl<'a> Deployment<'a> {
         let folder = self.temporary_folder()?;
         std::os::unix::fs::symlink(self.logs, folder.join("logs"))?;
         progress(&format!("starting {}", self.plan.target.name()));
-        let cluster = ExternalCluster::start(
-            nodes,
-            &self.plan.actions(),
-            &folder,
-            self.plan.ready_timeout,
-        )
-        .await?;
+        let actions = self.plan.actions();
+        let started = ExternalCluster::start(nodes, &actions, &folder, self.plan.ready_timeout);
+        // The link is gone by the time that the user reads the error.
+        let [link, logs] = [folder.join("logs").as_path(), self.logs]
+            .map(Path::display)
+            .map(|path| path.to_string());
+        let cluster = started
+            .await
+            .map_err(|error| anyhow!(format!("{error:#}").replace(&link, &logs)))?;
         Ok(Cluster::External(Box::new(cluster)))
     }
 
