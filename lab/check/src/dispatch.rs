@@ -69,9 +69,12 @@ pub fn infer(history: &History) -> Result<Vec<Checker>> {
     let any = |f: &str, test: fn(&Operation) -> bool| {
         has(f) && history.operations.iter().any(|o| o.f == f && test(o))
     };
+    if functions.len() == 1 && any("read", |o| o.result.is_object() || o.result.is_array()) {
+        bail!("the history has only reads, which fit several workloads; pass --checker");
+    }
     let rules = [
         (has("guarantees"), Checker::Crdt),
-        (has("txn"), Checker::Serializable),
+        (has("txn"), Checker::StrictSerializable),
         (has("transfer") || has("init"), Checker::Bank),
         (has("send") || has("poll"), Checker::Log),
         (

@@ -66,7 +66,7 @@ convergence valid 0 read x [1,2] final; 1 read x [1] final; 1 read x [2,1] final
 convergence divergence 0 write x 1; 0 read x 1; 1 read x null
 convergence unknown 0 write x 1; 0 read x 1 final
 convergence unknown 0 read x 1 final; 1 read x 1 final; 2 read x null info final
-*serializable G0 0 txn - [[a,1,1],[a,2,1]]; 1 txn - [[a,1,2],[a,2,2]]; 2 txn - [[r,1,[1,2]],[r,2,[2,1]]]
+serializable G0 0 txn - [[a,1,1],[a,2,1]]; 1 txn - [[a,1,2],[a,2,2]]; 2 txn - [[r,1,[1,2]],[r,2,[2,1]]]
 serializable G1a 0 txn - [[a,1,1]] fail; 1 txn - [[r,1,[1]]]
 serializable G1b 0 txn - [[a,1,1],[a,1,2]]; 1 txn - [[r,1,[1]]]
 serializable G1c 0 txn - [[a,1,1],[r,2,[1]]]; 1 txn - [[a,2,1],[r,1,[1]]]
@@ -77,7 +77,7 @@ serializable duplicate-elements 0 txn - [[a,1,1]]; 1 txn - [[r,1,[1,1]]]
 serializable torn-append 0 txn - [[a,1,1],[a,1,2]]; 1 txn - [[r,1,[2]]]
 serializable incompatible-order 0 txn - [[a,1,1],[r,1,[1]]]; 1 txn - [[a,1,2],[r,1,[2]]]
 serializable valid 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
-strict-serializable G-single-realtime 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
+*strict-serializable G-single-realtime 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
 *counter valid 0 add x 5; 0 add x -2 info; 1 read x 5; 1 read x 3
 counter counter-too-low 0 add x 5; 1 read x 0
 counter counter-too-high 0 add x 5 fail; 1 read x 5; 0 add x 5

@@ -91,11 +91,15 @@ fn skip_blanks(mut text: &str) -> &str {
 }
 
 fn next_map(rest: &mut &str) -> Result<Event> {
-    let value = next_value(rest)?;
+    let mut value = next_value(rest)?;
     ensure!(
         value.is_object(),
         "expected an operation; the formats are JSON Lines, EDN maps and Jepsen's log lines"
     );
+    // Elle does not require a function.
+    if value["f"].is_null() && value["value"][0].is_array() {
+        value["f"] = "txn".into();
+    }
     Ok(serde_json::from_value(value)?)
 }
 

@@ -2,6 +2,7 @@
 
 mod edn;
 mod events;
+mod literals;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ impl History {
         if is_log {
             edn::read_log(&text)
         } else {
+            text = literals::normalize(&text);
             edn::read_maps(&text)
         }
     }

@@ -93,3 +93,18 @@ fn a_malformed_line_is_an_error_with_its_number() {
         );
     }
 }
+
+#[test]
+fn edn_may_have_clojure_literals_and_transactions_without_a_function() {
+    let text = r#"; a "comment
+        {:process 0 :type :invoke :f :write :value [-3N 1.5M ##-Inf "\u00e9 3N\"\\" :N]}
+        {:process 1 :type :invoke :value [[:r 1 nil]]}
+        {:process 1 :type :ok :value [[:r 1 [2]]]}"#;
+    assert_eq!(
+        labels(text),
+        [
+            r#"write [-3,1.5,"-Inf","é 3N\"\\","N"], indeterminate"#,
+            r#"txn [["r",1,[2]]]"#
+        ]
+    );
+}
