@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use redis::{Value, cmd};
+use tokio::sync::watch;
 
 use super::commands;
 use super::connections::{Connections, failure};
@@ -20,6 +21,7 @@ pub(super) struct RedisClient {
     prefix: String,
     topology: Arc<Topology>,
     reads_replicas: bool,
+    last_primary: watch::Sender<Option<String>>,
     connections: Connections,
     /// Connections in `READONLY` mode, on which a cluster's replica would also accept a script.
     replica_connections: Connections,
@@ -28,11 +30,17 @@ pub(super) struct RedisClient {
 }
 
 impl RedisClient {
-    pub fn new(prefix: String, topology: Arc<Topology>, reads_replicas: bool) -> Self {
+    pub fn new(
+        prefix: String,
+        topology: Arc<Topology>,
+        reads_replicas: bool,
+        last_primary: watch::Sender<Option<String>>,
+    ) -> Self {
         Self {
             prefix,
             topology,
             reads_replicas,
+            last_primary,
             connections: Connections::default(),
             replica_connections: Connections::default(),
             routes: HashMap::new(),
@@ -104,6 +112,7 @@ impl Client for RedisClient {
             None => discover(&self.topology, endpoints, route).await?,
         };
         let reply = self.send(endpoints, node, command, false).await?;
+        self.last_primary.send_replace(Some(node.name.clone()));
         self.routes.insert(route.to_owned(), node.clone());
         Ok(commands::decode(&command.action, reply))
     }

@@ -8,12 +8,12 @@ mod commands;
 mod connections;
 mod topology;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use quorate_lab_plan::Reads;
+use tokio::sync::watch;
 
 use self::client::RedisClient;
 use self::topology::{Survey, Topology};
@@ -36,7 +36,7 @@ pub(crate) const SYSTEM: System = System {
             prefix: unique_prefix(),
             reads_replicas: config.workload.reads == Some(Reads::Stale),
             topology: OnceLock::new(),
-            leader_requests: AtomicUsize::new(0),
+            last_primary: watch::Sender::new(None),
         };
         kv::driver(config, &FEATURES, store)
     },
@@ -48,8 +48,8 @@ struct Redis {
     reads_replicas: bool,
     /// As of the setup, so that final reads look for each key where it was written.
     topology: OnceLock<Arc<Topology>>,
-    /// Makes the primaries of several shards take turns as `leader`.
-    leader_requests: AtomicUsize,
+    /// The name of the primary that served the latest command.
+    last_primary: watch::Sender<Option<String>>,
 }
 
 #[async_trait]
@@ -60,6 +60,7 @@ impl Store for Redis {
             self.prefix.clone(),
             topology,
             self.reads_replicas,
+            self.last_primary.clone(),
         ))
     }
 
@@ -77,9 +78,24 @@ impl Store for Redis {
     }
 
     async fn leader(&self, endpoints: &Endpoints) -> Result<Option<String>> {
-        let leaders = Survey::take(endpoints).await.leaders();
-        ensure!(!leaders.is_empty(), "no node is a primary");
-        let turn = self.leader_requests.fetch_add(1, Ordering::Relaxed);
-        Ok(Some(leaders[turn % leaders.len()].clone()))
+        let mut leaders = Survey::take(endpoints).await.leaders();
+        if self
+            .topology
+            .get()
+            .is_some_and(|it| !matches!(**it, Topology::Sentinel(_)))
+        {
+            // A fault on a shard without the workload's keys would test nothing.
+            let last = self
+                .last_primary
+                .borrow()
+                .clone()
+                .context("no command has succeeded")?;
+            ensure!(
+                leaders.contains(&last),
+                "{last} is no longer a primary, or has no replica in sync"
+            );
+            return Ok(Some(last));
+        }
+        leaders.pop().context("no node is a primary").map(Some)
     }
 }

@@ -44,11 +44,10 @@ impl Info {
         self.0.get::<String>("sentinel_masters").is_some()
     }
 
-    fn online_replicas(&self) -> usize {
-        let replicas = (0..).map_while(|number| self.0.get::<String>(&format!("slave{number}")));
-        replicas
-            .filter(|replica| replica.contains("state=online"))
-            .count()
+    fn has_online_replica(&self) -> bool {
+        let mut replicas =
+            (0..).map_while(|number| self.0.get::<String>(&format!("slave{number}")));
+        replicas.any(|replica| replica.contains("state=online"))
     }
 
     /// A field of the first primary that a sentinel monitors, such as `address`.
@@ -95,16 +94,13 @@ impl<'a> Survey<'a> {
         self.servers().filter(|(_, info)| info.is("role", "master"))
     }
 
-    /// The names of the primaries with the most replicas in sync. A deposed primary still claims
-    /// the role, but has lost its replicas.
+    /// The names of the primaries with a replica in sync, or of all if none has one. A deposed
+    /// primary still claims the role, but has lost its replicas.
     pub fn leaders(&self) -> Vec<String> {
-        let most = self
-            .primaries()
-            .map(|(_, info)| info.online_replicas())
-            .max();
+        let is_replicated = self.primaries().any(|(_, info)| info.has_online_replica());
         let best = self
             .primaries()
-            .filter(|(_, info)| Some(info.online_replicas()) == most);
+            .filter(|(_, info)| info.has_online_replica() == is_replicated);
         best.map(|(node, _)| node.name.clone()).collect()
     }
 
