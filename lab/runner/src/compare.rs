@@ -22,20 +22,26 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<()> {
         Some(source) => PlanSource::load(source)?.plan,
         None => Plan::parse(DEFAULT_PLAN)?,
     };
+    let seed = args.seed.or(plan.seed).unwrap_or(1);
     let announce = |protocol: &str| progress(&format!("simulating {protocol}"));
-    let rows = quorate_sim::compare::compare(
-        &plan,
-        args.seed.or(plan.seed).unwrap_or(1),
-        args.runs,
-        &announce,
-    )?;
+    let rows = quorate_sim::compare::compare(&plan, seed, args.runs, &announce)?;
     let models = tabulate(
         &rows,
         MODELS.map(|model| model.name().to_uppercase()),
         verdicts,
     );
     let figures = tabulate(&rows, FIGURES.map(String::from), figures);
-    print(&format!("{models}\n{figures}"))
+    let mut faults: Vec<_> = plan.faults().map(|fault| fault.action.name()).collect();
+    faults.dedup();
+    let faults = if faults.is_empty() {
+        "none".into()
+    } else {
+        faults.join(", ")
+    };
+    print(&format!(
+        "{models}\n{figures}\nruns: {}, from seed {seed}; faults: {faults}\n",
+        args.runs
+    ))
 }
 
 fn tabulate<const N: usize>(

@@ -29,7 +29,7 @@ impl Target for Cache {
         spec.require("mode", "Cluster")?;
         let shards = spec.count("shards", 1, 1..=MAX_SHARDS)?;
         let replicas = spec.count("replicas", 1, 0..=4)?;
-        let voters = (shards * (1 + replicas)).min(VOTERS as usize);
+        let voters = VOTERS as usize;
         let max_shards = largest_size(plan, shards, voters.div_ceil(1 + replicas)..=MAX_SHARDS)?;
         let (mut kind, _) = Self::new(DataShape::PLAIN, rng);
         (kind.layout.shards, kind.layout.replicas) = (shards as u32, replicas as u32);

@@ -55,7 +55,12 @@ impl ViewService {
             };
         };
         let is_alive = is_recent(self.started_at) || self.pinged_at[primary].is_some_and(is_recent);
-        if !is_alive && view.in_sync.contains(&from) {
+        // The service's own node comes last, because a primary there could not be replaced.
+        let successor = view
+            .in_sync
+            .iter()
+            .rfind(|node| self.pinged_at[**node].is_some_and(is_recent));
+        if !is_alive && successor == Some(&from) {
             let in_sync = &view.in_sync - &BTreeSet::from([from]);
             return View {
                 version,

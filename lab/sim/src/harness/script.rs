@@ -21,6 +21,7 @@ pub struct Call {
 pub enum Action {
     Read,
     Write,
+    Delete,
     Cas { expected: u64 },
     Add,
     ReadSet,

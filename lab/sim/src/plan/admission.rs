@@ -42,7 +42,12 @@ pub fn admit(plan: &Plan, features: &Features) -> Result<()> {
         tolerance.filter(|_| name != WorkloadName::Rate),
         &[],
     )?;
-    allow("workload.deletes", deletes.then_some(true), &[])?;
+    let has_deletes = features.has_cas && name == WorkloadName::Register;
+    allow(
+        "workload.deletes",
+        (deletes && !has_deletes).then_some(true),
+        &[],
+    )?;
     let max_keys = features.fixed_keys.unwrap_or(MAX_KEYS);
     ensure!(
         keys.is_none_or(|keys| (1..=max_keys).contains(&keys)),

@@ -171,6 +171,7 @@ impl<K: Target> Clients<K> {
             Action::Read | Action::ReadSet | Action::ReadCounter => ("read", key, Value::Null),
             Action::Write => ("write", key, json!(call.id)),
             Action::Cas { expected } => ("cas", key, json!([expected, call.id])),
+            Action::Delete => ("delete", key, Value::Null),
             Action::Add => ("add", key, json!(call.id)),
             Action::Increment => ("add", key, json!(1)),
             Action::Send => ("send", key, json!(call.id)),

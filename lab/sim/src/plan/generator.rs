@@ -14,6 +14,7 @@ const CALLS_PER_KEY: u64 = 100;
 
 pub struct Generator {
     workload: WorkloadName,
+    has_deletes: bool,
     features: Features,
     /// The number of keys in use at a time, and of those before them.
     window: u64,
@@ -29,6 +30,7 @@ impl Generator {
     pub fn new(plan: &Plan, features: Features) -> Self {
         Self {
             workload: plan.workload.name,
+            has_deletes: plan.workload.deletes,
             window: features.keys(plan),
             features,
             retired: 0,
@@ -53,6 +55,7 @@ impl Generator {
             (WorkloadName::Register, 0, Some(&expected)) if self.features.has_cas => {
                 Action::Cas { expected }
             }
+            (WorkloadName::Register, 1, _) if self.has_deletes => Action::Delete,
             (WorkloadName::Register, ..4, _) => Action::Write,
             (WorkloadName::Set, ..7, _) => Action::Add,
             (WorkloadName::Counter, ..6, _) => Action::Increment,

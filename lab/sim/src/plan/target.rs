@@ -17,7 +17,7 @@ pub struct Features {
     pub writes: &'static [Writes],
     /// The faults besides kills, pauses, partitions and delays.
     pub faults: &'static [&'static str],
-    /// Whether registers have compare-and-set.
+    /// Whether registers have compare-and-set, and can be deleted.
     pub has_cas: bool,
     /// Whether clients call [`Target::owner`] instead of any server.
     pub has_owners: bool,

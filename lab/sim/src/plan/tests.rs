@@ -42,7 +42,7 @@ fn every_kind_is_valid_and_reproducible_under_its_faults() {
     for (target, workload, checker, own_faults) in [
         (
             RAFT,
-            "register",
+            "{type: register, deletes: true}",
             Checker::Linearizable,
             &["disk-slow", "disk-full", scale][..],
         ),
@@ -114,7 +114,7 @@ fn weaker_settings_are_invalid() {
         let workload = format!("{{type: set, keys: 1, routing: random, reads: {reads}}}");
         assert_verdict(
             &plan("target: GeoStore", &workload, &["partition"; 2]),
-            &Checker::Session,
+            &Checker::ReadYourWrites,
             verdict,
         );
     }

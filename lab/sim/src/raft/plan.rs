@@ -57,7 +57,9 @@ impl Target for Raft {
     fn call(world: &mut World, slot: usize, call: Call) {
         let is_stale = world.script().workload.reads == Some(Reads::Stale);
         let request = match call.action {
-            Action::Write | Action::Add => return world.put(slot, call, None),
+            Action::Write | Action::Delete | Action::Add => {
+                return world.write_for(slot, call, None);
+            }
             Action::Read | Action::ReadSet if is_stale => Request::StaleRead,
             _ => Request::Read,
         };
@@ -86,8 +88,8 @@ fn key_of(call: Call) -> String {
 }
 
 impl World {
-    /// Writes a call's value. With a revision, only if the key still has it.
-    fn put(&mut self, slot: usize, call: Call, revision: Option<u64>) {
+    /// Writes or deletes a call's key. With a revision, only if the key still has it.
+    fn write_for(&mut self, slot: usize, call: Call, revision: Option<u64>) {
         let value = call.id.to_string();
         let key = Bytes::from(
             key_of(call)
@@ -105,7 +107,14 @@ impl World {
             key,
             value: value.into(),
         };
-        let command = Command::single(Vec::from_iter(condition), put).encode();
+        let mut command = Command::single(Vec::from_iter(condition), put);
+        if call.action == Action::Delete {
+            // The reference model needs unique commands, so it also deletes a key that never exists.
+            command.operations = [key_of(call), call.id.to_string()]
+                .map(|key| Operation::Delete { key: key.into() })
+                .into();
+        }
+        let command = command.encode();
         self.send_request(
             slot,
             Requester::Plan(call),
@@ -166,7 +175,7 @@ impl World {
             .expect("clients write numbers");
         let result = match call.action {
             Action::Cas { expected } if values == [expected] => {
-                return self.put(slot, call, Some(page.entries[0].record.mod_revision));
+                return self.write_for(slot, call, Some(page.entries[0].record.mod_revision));
             }
             Action::Cas { .. } => json!(false),
             Action::ReadSet => json!(values),

@@ -39,7 +39,7 @@ impl<K: Kind> World<K> {
             election_timeout: Duration::from_millis(150),
             heartbeat_interval: Duration::from_millis(50),
             request_timeout: Duration::from_millis(600),
-            compact_after_entries: 20,
+            compact_after_entries: if self.is_scripted() { 500 } else { 20 },
             keep_entries: 5,
             segment_bytes: 8 << 10,
             ..Config::new(self.member_address(at), self.rng.u64(..))

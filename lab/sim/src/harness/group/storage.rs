@@ -167,8 +167,10 @@ impl<K: Kind> World<K> {
             let delay = ms(self.rng.u64(1..200));
             return self.start_after(delay, at);
         }
+        // A sample reads the whole state, which a plan's load makes large.
+        let sample_interval = STATE_SAMPLE_INTERVAL * if self.is_scripted() { 50 } else { 1 };
         match &result {
-            TaskResult::Applied { index, .. } if index.is_multiple_of(STATE_SAMPLE_INTERVAL) => {
+            TaskResult::Applied { index, .. } if index.is_multiple_of(sample_interval) => {
                 self.sample_state(at, *index)
             }
             TaskResult::Installed { meta, .. } => {
