@@ -24,12 +24,7 @@ mod tests {
 
     fn assert_rows_are_checked<K: Kind>(page: &str, module: &str) {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let checkers = root.join("../check/src").join(module);
-        let paths = [
-            root.join("src").join(module),
-            checkers.with_extension("rs"),
-            checkers,
-        ];
+        let paths = [root.join("src").join(module), root.join("../check/src")];
         for (row, message, _) in K::GUARANTEES {
             assert!(
                 paths.iter().any(|path| has_check(path, message)),
