@@ -22,13 +22,14 @@ pub(crate) fn check(command: &str, history: &History, meter: &Meter) -> Result<C
     }
     // With files instead of pipes, neither side can block the other.
     let (input, output) = (NamedTempFile::new()?, NamedTempFile::new()?);
+    let errors = NamedTempFile::new()?;
     history.write_jsonl(input.as_file())?;
     let mut child = Command::new("sh")
         .args(["-c", command, "checker"])
         .arg(input.path())
         .stdin(input.reopen()?)
         .stdout(output.as_file().try_clone()?)
-        .stderr(output.as_file().try_clone()?)
+        .stderr(errors.as_file().try_clone()?)
         .process_group(0)
         .spawn()
         .context("cannot run sh")?;
@@ -36,7 +37,8 @@ pub(crate) fn check(command: &str, history: &History, meter: &Meter) -> Result<C
         if let Some(status) = child.try_wait()? {
             break status;
         }
-        if let Err(exhausted) = meter.check(output.as_file().metadata()?.len() as usize) {
+        let printed = output.as_file().metadata()?.len() + errors.as_file().metadata()?.len();
+        if let Err(exhausted) = meter.check(printed as usize) {
             kill_process_group(Pid::from_child(&child), Signal::KILL)?;
             child.wait()?;
             return Err(exhausted.into());
@@ -46,6 +48,7 @@ pub(crate) fn check(command: &str, history: &History, meter: &Meter) -> Result<C
     let mut bytes = Vec::new();
     output
         .reopen()?
+        .chain(errors.reopen()?)
         .take(MAX_OUTPUT_BYTES)
         .read_to_end(&mut bytes)?;
     let text = match String::from_utf8_lossy(&bytes).trim() {
@@ -54,6 +57,10 @@ pub(crate) fn check(command: &str, history: &History, meter: &Meter) -> Result<C
     };
     Ok(match status.code() {
         Some(0) => CheckResult::new(NAME, text, Vec::new()),
+        // Python, Node.js and Java also exit with 1 after an uncaught exception.
+        Some(1) if output.as_file().metadata()?.len() == 0 && !bytes.is_empty() => {
+            bail!("the command failed, and printed no anomaly on standard output: {text}")
+        }
         Some(1) => {
             let numbers = text.split('#').skip(1).filter_map(|rest| {
                 rest.split(|c: char| !c.is_ascii_digit())

@@ -136,6 +136,7 @@ fn a_command_answers_with_its_exit_code() {
     );
     assert_eq!(patient("exit 2").unwrap().verdict, Verdict::Unknown);
     assert!(patient("exit 3").is_err());
+    assert!(patient("echo Traceback >&2; exit 1").is_err());
     assert_eq!(
         answer("sleep 600", Duration::from_millis(50))
             .unwrap()
