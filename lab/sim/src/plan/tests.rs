@@ -114,7 +114,7 @@ fn weaker_settings_are_invalid() {
         let workload = format!("{{type: set, keys: 1, routing: random, reads: {reads}}}");
         assert_verdict(
             &plan("target: GeoStore", &workload, &["partition"; 2]),
-            &Checker::ReadYourWrites,
+            &Checker::Session,
             verdict,
         );
     }

@@ -136,10 +136,13 @@ impl<S: Read> Node<S> {
             origin,
             mut request,
             partition,
+            leaf,
+            at,
             ..
         } = accepted;
         let is_stable = |of: Partition, dot: Dot| is_stable(&self.partitions, of, dot);
         let mut session = request.session.take();
+        let has_token = session.as_ref().is_some_and(|it| !it.is_empty());
         let unstable = session.clone().map(|mut session| {
             session.retain(|of, dot| !is_stable(of, dot));
             session
@@ -163,6 +166,31 @@ impl<S: Read> Node<S> {
         if let Some(session) = &mut session {
             session.join(&executed.observed);
             retain_some(session, |of, dot| !is_stable(of, dot));
+        }
+        // Updates arrive out of order, so a read can find one without those that it depends on.
+        // A read without a token must stay available in a partition, and a write cannot run again.
+        if has_token
+            && !request.is_write()
+            && executed.deltas.is_empty()
+            && let Some(seen) = &session
+            && self.missing_updates(seen, partition).next().is_some()
+        {
+            if self.now.monotonic >= at + self.config.session_timeout {
+                self.respond(origin, Err(Error::SessionTimeout));
+                return Ok(());
+            }
+            request.session = session;
+            self.pending.parked.push(Accepted {
+                origin,
+                request,
+                partition,
+                leaf,
+                at,
+                // Only later reports can show that the new dependencies were lost.
+                round: self.round,
+                ticket: None,
+            });
+            return Ok(());
         }
         let response = Response {
             outcomes: executed.outcomes,
