@@ -34,9 +34,14 @@ impl FixedWindow {
     }
 
     /// Merges two copies of one counter: the later window wins, and within one window the higher usage.
-    pub fn merge(&mut self, other: Self) {
+    pub fn merge(&mut self, other: Self, now: Micros) {
         if self.ends.abs_diff(other.ends) < MAX_TRANSIT_TIME {
             self.used = self.used.max(other.used);
+        } else if self.ends.min(other.ends) > now.saturating_add(MAX_TRANSIT_TIME) {
+            // Both are open, so they are one window as two skewed clocks see it.
+            if other.used > self.used {
+                *self = other;
+            }
         } else if other.ends > self.ends {
             *self = other;
         }

@@ -65,6 +65,24 @@ fn of_two_copies_the_later_or_higher_one_counts() {
 }
 
 #[test]
+fn the_higher_copy_counts_although_the_clocks_are_skewed() {
+    for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
+        let (quota, now) = (Quota::new(algorithm, 100, Unit::Day), NOW + DAY / 2);
+        for sent in [now - DAY / 24, now + DAY / 24] {
+            for hits in [[1, 90], [90, 1]] {
+                let (room, mut bytes) = (&mut SlidingLogCapacity::new(0), Vec::new());
+                let [mut own, other] = hits.map(|hits| used(&quota, &[hits], room));
+                other.put(sent, &mut bytes);
+                let other = State::read(&mut Reader(&bytes), now, room).unwrap();
+                let expires_at = other.as_dyn().reset_at(&quota);
+                own.merge(other, expires_at, now, room);
+                assert_eq!(own.as_dyn().remaining(&quota, now), 10, "{algorithm:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_refund_returns_at_most_what_was_used() {
     for algorithm in ALGORITHMS {
         let (quota, room) = (

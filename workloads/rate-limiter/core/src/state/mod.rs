@@ -127,8 +127,8 @@ impl State {
     ) {
         match (self, other) {
             (Self::Bucket(own), Self::Bucket(other)) => own.merge(other, now),
-            (Self::Fixed(own), Self::Fixed(other)) => own.merge(other),
-            (Self::Sliding(own), Self::Sliding(other)) => own.merge(other),
+            (Self::Fixed(own), Self::Fixed(other)) => own.merge(other, now),
+            (Self::Sliding(own), Self::Sliding(other)) => own.merge(other, fresh_at),
             (Self::Log(own), Self::Log(other)) => {
                 if let Some(last) = other.last() {
                     own.merge(*other, fresh_at.saturating_sub(last), now, log_capacity);

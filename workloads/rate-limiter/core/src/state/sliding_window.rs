@@ -44,8 +44,11 @@ impl SlidingWindow {
     }
 
     /// Merges two copies of one counter: the later window wins, and within one window the higher usage.
-    pub fn merge(&mut self, other: Self) {
-        if self.start.abs_diff(other.start) < MAX_TRANSIT_TIME {
+    pub fn merge(&mut self, other: Self, other_expires_at: Micros) {
+        // Skewed clocks disagree on when a window began. A copy lasts for at most two windows, so
+        // this is at most half the distance to the next one.
+        let max_skew = other_expires_at.saturating_sub(other.start) / 4;
+        if self.start.abs_diff(other.start) < max_skew.max(MAX_TRANSIT_TIME) {
             self.previous = self.previous.max(other.previous);
             self.used = self.used.max(other.used);
         } else if other.start > self.start {
